@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, Sleep};
 use tower::{BoxError, Service};
 
-use crate::random::Random;
+use crate::{host::travel, random::Random};
 
 /// A client gives a request up after this time, as the operator's client does.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -392,7 +392,9 @@ impl Net {
         let bytes = bytes.to_bytes();
         let sent: Value = serde_json::from_slice(&bytes).unwrap_or_default();
         self.witness.asked(&asked, &sent);
-        tokio::time::sleep(self.latency()).await;
+        if !travel(self.latency()).await {
+            return Err(reset());
+        }
         let how = self.disturbance(&asked);
         if let Some(how) = how {
             self.witness.disturbed(&asked, how.label());
@@ -400,7 +402,9 @@ impl Net {
         match how {
             Some(How::Refused(status)) => return Ok(refusal(status, &asked)),
             Some(How::Broken) => return Err(reset()),
-            Some(How::Late(millis)) => tokio::time::sleep(Duration::from_millis(u64::from(millis))).await,
+            Some(How::Late(millis)) if !travel(Duration::from_millis(u64::from(millis))).await => {
+                return Err(reset());
+            }
             _ => {}
         }
         if self.is_dead() {

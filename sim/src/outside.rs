@@ -26,7 +26,11 @@ use routewright::{
 use routewright_tyk_double::{Double, Handle, Running};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{host::Host, random::Random, universe};
+use crate::{
+    host::{Host, travel},
+    random::Random,
+    universe,
+};
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -119,10 +123,10 @@ impl Way {
         if changes {
             listener.disturbed(call, name);
         }
-        if let Fate::Late(time) = fate {
-            tokio::time::sleep(time).await;
+        match fate {
+            Fate::Late(time) if !travel(time).await => Fate::Refused,
+            fate => fate,
         }
-        fate
     }
 }
 
@@ -278,9 +282,9 @@ impl Sites {
             url.host_str().unwrap_or_default(),
             url.port().map(|port| format!(":{port}")).unwrap_or_default()
         );
-        tokio::time::sleep(latency(random)).await;
+        let arrives = travel(latency(random)).await;
         let site = lock(&self.tyks).get(&place).cloned();
-        let Some(site) = site else {
+        let Some(site) = site.filter(|_| arrives) else {
             return Err(unreachable_error());
         };
         let writes = request.method() != http::Method::GET;
@@ -435,8 +439,8 @@ impl GarageClient {
         about: &str,
         answer: impl AsyncFnOnce(&FakeGarage) -> Result<T, AdminError>,
     ) -> Result<T, AdminError> {
-        tokio::time::sleep(latency(&self.random)).await;
-        let Some(site) = &self.site else {
+        let arrives = travel(latency(&self.random)).await;
+        let Some(site) = self.site.as_ref().filter(|_| arrives) else {
             return self.fail(AdminErrorClass::Connect, call, "connection refused");
         };
         let fate = site.way.go(&self.listener, call.name(), call.writes()).await;

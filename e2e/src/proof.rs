@@ -1,7 +1,10 @@
-//! Shows that the simulator finds faults: each known fault (`sim/faults/*.patch`) is put into a copy of the sources, one at a
-//! time, and the simulator must break a rule within a number of seeds. Prints the table of docs/src/simulator.md.
+//! Shows that the simulator finds faults. One build of a copy of the sources holds every known fault (`sim/faults/*.patch`),
+//! each behind a switch. With one switch on, the simulator must break a rule within a number of seeds; with none, the same
+//! seed must pass. Prints the table of docs/src/simulator.md.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use crate::cluster::repository;
@@ -11,6 +14,11 @@ use crate::sh::{self, say};
 /// Histories in which a fault must be found.
 const SEEDS: u32 = 2_000;
 
+/// The variable that `sim/faults/switch.rs` reads.
+const SWITCH: &str = "SIM_FAULT";
+/// The file that gets the switch.
+const SWITCHED: &str = "framework/src/lib.rs";
+
 /// A fault that is put back.
 struct Fault {
     name: String,
@@ -19,40 +27,33 @@ struct Fault {
     finding: Option<String>,
 }
 
-/// Puts back every fault whose name holds `filter`, one after the other. True when each was found.
+/// Switches on every fault whose name holds `filter`, one after the other. True when each was found. The story of each goes
+/// to `target/proof/NAME.txt`, shortened if the filter selects one fault.
 ///
 /// # Errors
-/// A patch does not apply, or the sources do not build.
+/// A patch does not apply, the sources do not build, or a seed fails without any fault.
 pub fn run(filter: &str) -> Result<bool> {
-    let folder = repository().join("target/proof");
-    let (sources, target) = (folder.join("sources"), folder.join("target"));
-    let mut tried = Vec::new();
-    for fault in faults(filter)? {
-        say(format!("fault: {}", fault.name));
-        copy_sources(&sources)?;
-        apply(&sources, &fault.patch)?;
-        let found = search(&sources, &target)?;
-        tried.push((fault, found));
-    }
-    if tried.is_empty() {
+    let wanted = faults(filter)?;
+    if wanted.is_empty() {
         return Err(Error::other(format!("no fault in sim/faults is called {filter}")));
     }
-    let mut out = std::io::stdout().lock();
-    use std::io::Write as _;
-    let missing = format!("not within {SEEDS} seeds | ");
-    for (fault, found) in &tried {
+    let folder = repository().join("target/proof");
+    let program = build(&folder)?;
+    let mut missed = 0;
+    for fault in &wanted {
+        let found = search(&program, fault, wanted.len() == 1)?;
+        missed += usize::from(found.is_none());
+        let found = found.unwrap_or_else(|| format!("not within {SEEDS} seeds | "));
         let finding = fault.finding.as_deref().unwrap_or("–");
-        let found = found.as_ref().unwrap_or(&missing);
         // A closed pipe is the reader's decision.
-        let _ = writeln!(out, "| `{}` | {finding} | {found} |", fault.name);
+        let _ = writeln!(std::io::stdout(), "| `{}` | {finding} | {found} |", fault.name);
     }
-    let missed = tried.iter().filter(|(_, found)| found.is_none()).count();
-    let known = tried.iter().filter(|(fault, _)| fault.finding.is_some()).count();
-    let _ = writeln!(
-        out,
-        "faults: {} put back, {known} of them findings, {missed} not found",
-        tried.len()
-    );
+    let findings: BTreeSet<_> = wanted.iter().filter_map(|fault| fault.finding.as_ref()).collect();
+    say(format!(
+        "faults: {} put back, for {} findings; {missed} not found; their stories are in target/proof",
+        wanted.len(),
+        findings.len()
+    ));
     Ok(missed == 0)
 }
 
@@ -83,37 +84,66 @@ fn finding(patch: &str) -> Option<String> {
     Some(finding.split('.').next()?.to_owned())
 }
 
-/// What is committed or about to be, without what is built. Files that are the same already are left, so that only what a
-/// patch touches is built again.
-fn copy_sources(to: &Path) -> Result<()> {
-    fs::create_dir_all(to).at("create", to)?;
-    let mut list = sh::command("git", ["ls-files", "-z"]);
-    list.current_dir(repository());
-    let files = sh::run(list)?;
-    for file in files.split('\0').filter(|file| !file.is_empty()) {
-        let (from, to) = (repository().join(file), to.join(file));
-        if from.is_symlink() || !from.exists() {
-            continue;
-        }
-        let same = fs::read(&to).is_ok_and(|old| fs::read(&from).is_ok_and(|new| new == old));
-        if !same {
-            if let Some(folder) = to.parent() {
-                fs::create_dir_all(folder).at("create", folder)?;
-            }
-            fs::copy(&from, &to).at("copy", &from)?;
-        }
+fn read_file(file: &Path) -> Result<Vec<u8>> {
+    fs::read(file).at("read", file)
+}
+
+/// Leaves a file alone that has this content, so that Cargo does not build it again.
+fn update_file(file: &Path, content: &[u8]) -> Result<()> {
+    if fs::read(file).is_ok_and(|old| old == content) {
+        return Ok(());
     }
-    Ok(())
+    if let Some(folder) = file.parent() {
+        fs::create_dir_all(folder).at("create", folder)?;
+    }
+    fs::write(file, content).at("write", file)
 }
 
-fn apply(sources: &Path, patch: &Path) -> Result<()> {
-    let mut c = sh::command("patch", ["-p1", "--force", "--silent", "-i"]);
-    c.arg(patch).current_dir(sources);
-    sh::run(c).map(drop)
+/// Applies all patches in the folder `scratch`, removes it, and returns the changed files by their paths in the repository.
+fn patch_files(scratch: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
+    let mut files = BTreeSet::new();
+    for fault in faults("")? {
+        let text = fs::read_to_string(&fault.patch).at("read", &fault.patch)?;
+        for file in text.lines().filter_map(|line| line.strip_prefix("+++ b/")) {
+            if files.insert(file.to_owned()) {
+                update_file(&scratch.join(file), &read_file(&repository().join(file))?)?;
+            }
+        }
+        let mut c = sh::command("patch", ["-p1", "--force", "--silent", "--fuzz=0", "-i"]);
+        c.arg(&fault.patch).current_dir(scratch);
+        sh::run(c)?;
+    }
+    let mut patched = BTreeMap::new();
+    for file in files {
+        let content = read_file(&scratch.join(&file))?;
+        patched.insert(file, content);
+    }
+    fs::remove_dir_all(scratch).at("remove", scratch)?;
+    Ok(patched)
 }
 
-/// `seed N | rule` of the first history that breaks one, if one does.
-fn search(sources: &Path, target: &Path) -> Result<Option<String>> {
+/// Builds the simulator with every fault in it, and returns the program.
+fn build(folder: &Path) -> Result<PathBuf> {
+    say("building the simulator with every fault behind a switch (some minutes)");
+    let (root, sources) = (repository(), folder.join("sources"));
+    let mut patched = patch_files(&folder.join("patched"))?;
+    let mut list = sh::command(
+        "git",
+        ["ls-files", "-z", "--cached", "--others", "--exclude-standard"],
+    );
+    list.current_dir(&root);
+    for file in sh::run(list)?
+        .split('\0')
+        .filter(|file| root.join(file).is_file())
+    {
+        let mut content = patched
+            .remove(file)
+            .map_or_else(|| read_file(&root.join(file)), Ok)?;
+        if file == SWITCHED {
+            content.extend(read_file(&root.join("sim/faults/switch.rs"))?);
+        }
+        update_file(&sources.join(file), &content)?;
+    }
     let mut build = sh::command(
         "cargo",
         [
@@ -126,21 +156,57 @@ fn search(sources: &Path, target: &Path) -> Result<Option<String>> {
             "sim",
         ],
     );
-    build.current_dir(sources).env("CARGO_TARGET_DIR", target);
+    // Cargo keeps the crates of a wrapper apart from the plain ones and shares their dependencies.
+    build
+        .env("RUSTC_WORKSPACE_WRAPPER", "env")
+        .env("CARGO_TARGET_DIR", root.join("target"));
+    build.current_dir(&sources);
     sh::run(build)?;
-    let seeds = SEEDS.to_string();
-    let mut c = sh::command(
-        target.join("sim/sim"),
-        ["--seeds", &seeds, "--from", "1", "--most", "1", "--shorten", "0"],
-    );
-    c.current_dir(sources);
-    let text = sh::output(c)?;
-    let text = String::from_utf8_lossy(&text.stdout).into_owned();
-    let mut lines = text.lines();
-    let seed = lines.find(|line| line.starts_with("seed "));
-    let rule = lines.next().map(str::trim).unwrap_or_default();
-    let seed = seed.and_then(|line| line.split(':').next());
-    Ok(seed.map(|seed| format!("{seed} | {}", rule.split(" (at ").next().unwrap_or_default())))
+    let (built, program) = (root.join("target/sim/sim"), folder.join("sim"));
+    fs::copy(&built, &program).at("copy", &built)?;
+    Ok(program)
+}
+
+/// `seed | rule` of the first history that breaks a rule, if one does.
+fn search(program: &Path, fault: &Fault, shorten: bool) -> Result<Option<String>> {
+    let play = |switch: &str, words: &[&str]| {
+        let mut c = sh::command(program, words);
+        c.env(SWITCH, switch);
+        sh::output(c)
+    };
+    let searched = play(
+        &fault.name,
+        &["--seeds", &SEEDS.to_string(), "--most", "1", "--shorten", "0"],
+    )?;
+    let text = String::from_utf8_lossy(&searched.stdout);
+    let Some((seed, rule)) = first_violation(&text) else {
+        return Ok(None);
+    };
+    let seed = seed.to_string();
+    if !play("", &["--seed", &seed])?.status.success() {
+        return Err(Error::other(format!(
+            "seed {seed} breaks a rule without any fault, so it proves nothing: cargo e2e sim --seed {seed}"
+        )));
+    }
+    let story = match shorten {
+        true => play(&fault.name, &["--seeds", "1", "--from", &seed])?,
+        false => play(&fault.name, &["--seed", &seed])?,
+    };
+    update_file(
+        &program.with_file_name(format!("{}.txt", fault.name)),
+        &story.stdout,
+    )?;
+    Ok(Some(format!("{seed} | {rule}")))
+}
+
+/// The lowest seed that the simulator reports with a rule, and that rule. Histories end in any order.
+fn first_violation(text: &str) -> Option<(u32, &str)> {
+    let reports = text.lines().zip(text.lines().skip(1)).filter_map(|(head, next)| {
+        let (seed, _) = head.strip_prefix("seed ")?.split_once(':')?;
+        let (rule, _) = next.trim().split_once(" (at ")?;
+        Some((seed.parse().ok()?, rule))
+    });
+    reports.min()
 }
 
 #[cfg(test)]
@@ -158,11 +224,26 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_applies_to_the_sources() {
-        for fault in faults("").unwrap() {
-            let mut c = sh::command("patch", ["-p1", "--dry-run", "--force", "--silent", "-i"]);
-            c.arg(&fault.patch).current_dir(repository());
-            sh::run(c).unwrap_or_else(|e| panic!("{}: {e}", fault.name));
+    fn every_fault_applies_to_the_sources_behind_its_own_switch() {
+        let scratch = std::env::temp_dir().join(format!("routewright-proof-{}", std::process::id()));
+        let patched = patch_files(&scratch).unwrap();
+        let all = String::from_utf8(patched.into_values().flatten().collect()).unwrap();
+        let page = fs::read_to_string(repository().join("docs/src/simulator.md")).unwrap();
+        for Fault { name, .. } in faults("").unwrap() {
+            assert!(
+                all.contains(&format!("has_fault(\"{name}\")")),
+                "{name} has no switch"
+            );
+            assert!(
+                page.contains(&format!("| `{name}` |")),
+                "{name} is not in the table of the page"
+            );
         }
+    }
+
+    #[test]
+    fn the_lowest_seed_with_a_rule_counts() {
+        let text = "seed 9: bad\n  b (at 1 s): x\nseed 2: the process ended\nseed 8: bad\n  a (at 1 s): y\n";
+        assert_eq!(first_violation(text), Some((8, "a")));
     }
 }

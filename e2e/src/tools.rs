@@ -714,7 +714,8 @@ impl Tools {
     fn build(&self, part: Part, step: &Step, work: &Path, log: &Path) -> Result<()> {
         let go = |cgo: bool| {
             let mut c = nice("go");
-            c.env("GOFLAGS", "-buildvcs=false")
+            // The linker drops the debug information, so the compiler need not write it.
+            c.env("GOFLAGS", "-buildvcs=false -gcflags=all=-dwarf=false")
                 .env("GOWORK", "off")
                 .env_remove("GOBIN");
             if !cgo {
@@ -781,6 +782,9 @@ impl Tools {
                 c.arg("--target-dir")
                     .arg(self.root.join(format!("target-{krate}")));
                 c.env_remove("CARGO_TARGET_DIR").env_remove("RUSTFLAGS");
+                // The program is built once and stripped.
+                c.env("CARGO_PROFILE_DEV_DEBUG", "false")
+                    .env("CARGO_INCREMENTAL", "0");
                 logged(c, log)?;
                 let binary = work.join("root/bin").join(krate);
                 logged(sh::command("strip", [&binary]), log)?;

@@ -10,6 +10,7 @@ use crate::{
     history::{Action, Target},
     judge::OPERATOR_NAMESPACE,
     random::Random,
+    register::Register,
     universe,
     world::{Flags, World},
 };
@@ -124,7 +125,7 @@ const NAMESPACES: [&str; 5] = ["web", "shop", "evil", "infra", "tyk"];
 pub fn watched(random: &mut Random) -> Option<Vec<String>> {
     let some: &[&str] = match random.below(24) {
         0 => &["web"],
-        1 => &["web", "shop"],
+        1 => &["web", universe::DELETED_NAMESPACE],
         2 => &["evil"],
         3 => &["evil", "web"],
         _ => return None,
@@ -226,7 +227,8 @@ fn other_flags(random: &mut Random, installations: &[(Flags, usize)]) -> Flags {
     flags
 }
 
-fn lease_edit(random: &mut Random, (flags, replicas): &(Flags, usize)) -> Value {
+/// Draws a merge patch of the Lease.
+pub(crate) fn lease_edit(random: &mut Random, (flags, replicas): &(Flags, usize)) -> Value {
     let spec = match random.below(9) {
         0 => json!({"holderIdentity": null}),
         1 => json!({"holderIdentity": ""}),
@@ -242,7 +244,7 @@ fn lease_edit(random: &mut Random, (flags, replicas): &(Flags, usize)) -> Value 
 }
 
 /// A status that a tenant writes, who may write the status of own objects, or that a backup tool brings back.
-fn status_edit(random: &mut Random) -> Action {
+pub(crate) fn status_edit(random: &mut Random) -> Action {
     // A backup may be of a later generation than the object that it is restored on.
     let generation = *random.pick(&[1, 1, 99]);
     let condition = |kind: &str, status: &str| {
@@ -434,10 +436,8 @@ pub fn follow(world: &mut World, then: &Then) {
             world.give_role(namespace);
         }
         Then::FieldBack(crd) => {
-            let all = routewright_crds::all().expect("the CRDs are generated");
-            let wanted = all.iter().map(|crd| json!(crd));
-            let wanted = wanted
-                .into_iter()
+            let wanted = universe::CRDS
+                .iter()
                 .find(|wanted| wanted["metadata"]["name"] == *crd);
             if let (Some(wanted), Some(mut live)) =
                 (wanted, world.server.get("CustomResourceDefinition", "", crd))
@@ -471,6 +471,22 @@ pub fn judge_leaders(world: &World) {
         if leading != 1 {
             let detail = format!("{leading} replicas of {} lead", one.flags.instance);
             world.judge.violated("in the end one replica leads", detail);
+        }
+    }
+}
+
+/// Moves each Lease into a [`Register`]. No replica may start after this.
+pub fn divert_leases(world: &World) {
+    for (number, installation) in world.installations.iter().enumerate() {
+        let Some(lease) = world
+            .server
+            .get("Lease", OPERATOR_NAMESPACE, &lease_name(world, number))
+        else {
+            continue;
+        };
+        let register = Register::holding(&lease);
+        for (net, _) in (0..installation.replicas.len()).filter_map(|replica| world.net(number, replica)) {
+            net.divert_lease(register.clone());
         }
     }
 }
@@ -512,10 +528,8 @@ mod tests {
 
     #[test]
     fn every_field_to_lose_is_in_its_schema() {
-        let all = routewright_crds::all().expect("the CRDs are generated");
-        let all: Vec<Value> = all.iter().map(|crd| json!(crd)).collect();
         for (name, field) in FIELDS {
-            let crd = all.iter().find(|crd| crd["metadata"]["name"] == name);
+            let crd = universe::CRDS.iter().find(|crd| crd["metadata"]["name"] == name);
             let before = &crd.expect("the CRD is there")["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
             let mut after = before.clone();
             drop_field(&mut after, field);

@@ -35,11 +35,17 @@ pub fn enter(seed: u64) {
     BASE.set(Some(Instant::now()));
 }
 
-/// Gives every `AHashMap` (the stores of kube's reflectors are such) an order that follows from the seed of the thread that
-/// makes it. Without it, the order follows from where the process lies in memory. Comes before the first of them.
-pub fn order_hash_maps() {
-    // Once in a process; a second call changes nothing.
+/// Prepares a process that plays one history. Call it first in `main`, before another thread exists.
+///
+/// Every `AHashMap` (the stores of kube's reflectors are such) gets an order that follows from the seed, not from addresses
+/// in memory. HTTP clients find no root certificates: those differ between machines and take long to read.
+pub fn prepare_process() {
     let _ = ahash::random_state::set_random_source(Entropy);
+    // SAFETY: no other thread exists that could read the environment.
+    unsafe {
+        std::env::set_var("SSL_CERT_FILE", "/dev/null");
+        std::env::remove_var("SSL_CERT_DIR");
+    }
 }
 
 struct Entropy;
@@ -111,6 +117,7 @@ struct Timespec {
 const SYS_GETRANDOM: i64 = if cfg!(target_arch = "aarch64") { 278 } else { 318 };
 const SYS_CLOCK_GETTIME: i64 = if cfg!(target_arch = "aarch64") { 113 } else { 228 };
 const CLOCK_REALTIME: i32 = 0;
+const CLOCK_MONOTONIC: i32 = 1;
 
 unsafe extern "C" {
     fn syscall(number: i64, ...) -> i64;
@@ -144,7 +151,8 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, flags: u32) -> is
 /// `time` points to a writable `timespec`, as the C function demands.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: i32, time: *mut Timespec) -> i32 {
-    if !INSIDE.try_with(Cell::get).unwrap_or(false) {
+    // The allocator reads a coarse clock, at moments when tokio's must not be asked.
+    if !matches!(clock, CLOCK_REALTIME | CLOCK_MONOTONIC) || !INSIDE.try_with(Cell::get).unwrap_or(false) {
         // SAFETY: the arguments are handed on as they came.
         let done = unsafe { syscall(SYS_CLOCK_GETTIME, i64::from(clock), time) };
         return i32::try_from(done).unwrap_or(-1);

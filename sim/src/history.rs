@@ -6,13 +6,13 @@ use std::{fmt, time::Duration};
 use serde_json::{Value, json};
 
 use crate::{
-    cluster,
+    cluster, episode,
     net::{How, Kill, Sort, Which},
     others,
     outside::Mood,
     random::Random,
     schema, universe,
-    world::{Flags, LEADER},
+    world::{FOLLOWER, Flags, LEADER},
 };
 
 /// A history.
@@ -24,6 +24,22 @@ pub struct History {
     pub installations: Vec<(Flags, usize)>,
     /// What happens, in the order of time.
     pub steps: Vec<Step>,
+}
+
+impl History {
+    /// Keeps only the steps with these numbers, each at the time that it had.
+    #[must_use]
+    pub fn select_steps(mut self, numbers: &[usize]) -> Self {
+        let mut waited = Duration::ZERO;
+        for (number, Step { after, action }) in std::mem::take(&mut self.steps).into_iter().enumerate() {
+            waited += after;
+            if numbers.contains(&number) {
+                let after = std::mem::take(&mut waited);
+                self.steps.push(Step { after, action });
+            }
+        }
+        self
+    }
 }
 
 /// Something that happens.
@@ -44,6 +60,17 @@ pub struct Target {
     pub namespace: String,
     /// Its name.
     pub name: String,
+}
+
+impl Target {
+    /// Names an object; `namespace` is empty for cluster scope.
+    pub fn new(kind: &str, namespace: &str, name: &str) -> Self {
+        Self {
+            kind: kind.into(),
+            namespace: namespace.into(),
+            name: name.into(),
+        }
+    }
 }
 
 impl fmt::Display for Target {
@@ -299,14 +326,14 @@ impl fmt::Display for Action {
             Self::PutOld { target } => write!(f, "an old copy of {target} is written back"),
             other => {
                 let text = format!("{other:?}").replace(&LEADER.to_string(), "leader");
-                f.write_str(&text)
+                f.write_str(&text.replace(&FOLLOWER.to_string(), "follower"))
             }
         }
     }
 }
 
 const USERS: [&str; 3] = ["user", "gitops", "tenant"];
-const HOSTS: [&str; 6] = [
+pub(crate) const HOSTS: [&str; 6] = [
     "a.example.com",
     "b.example.com",
     "blog.example.com",
@@ -336,32 +363,17 @@ const WRITTEN: [&str; 6] = [
     "garageclusters",
 ];
 
-/// Every object of the world, and an operator that does everything; nothing goes wrong.
-pub fn everything() -> History {
-    let flags = Flags {
-        instance: "rw".into(),
-        ingress: true,
-        gateway_api: true,
-        buckets: true,
-        tyk: Some(universe::CONTROLLERS[0].to_owned()),
-        namespaces: None,
-    };
-    let create = |object| Step {
-        after: Duration::from_millis(500),
-        action: Action::Create { user: "user", object },
-    };
-    History {
-        seed: 0,
-        installations: vec![(flags, 1)],
-        steps: universe::templates().into_iter().map(create).collect(),
-    }
-}
-
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
     let mut random = Random::seeded(seed);
-    let installations = installations(&mut random);
-    let templates = universe::templates();
+    let mut installations = installations(&mut random);
+    let mut templates = universe::templates();
+    // A history about one half of the operator is short and deep; the others mix everything.
+    let half = *random.pick(&[None, Some(episode::Half::Garage), Some(episode::Half::Tyk)]);
+    if let Some(half) = half {
+        half.enable(&mut installations);
+        templates.retain(|object| half.needs(object));
+    }
     let mut steps = Vec::new();
     // A start: most objects are there from the beginning, in some order.
     let mut order: Vec<usize> = (0..templates.len()).collect();
@@ -369,7 +381,7 @@ pub fn write(seed: u64) -> History {
         order.swap(at, usize::try_from(random.below(at as u64 + 1)).unwrap_or(0));
     }
     // Where everything is there, most is done; where something is missing, most is waited for.
-    let there = *random.pick(&[3, 4, 4]);
+    let there = if half.is_some() { 4 } else { *random.pick(&[3, 4]) };
     for at in order {
         if random.chance(there, 4) {
             let object = templates[at].clone();
@@ -396,34 +408,35 @@ pub fn write(seed: u64) -> History {
     // Trouble that is there from the beginning meets the first writes of everything.
     if random.chance(1, 3) {
         let at = usize::try_from(random.below(steps.len().max(1) as u64)).unwrap_or(0);
-        steps.insert(
-            at,
-            Step {
-                after: Duration::ZERO,
-                action: disturb(&mut random, &installations),
-            },
-        );
+        let (action, after) = (trouble(&mut random, &installations), Duration::ZERO);
+        // Some writes happen only at the start: the Lease, the finalizer of a class.
+        let (at, after) = if random.chance(1, 3) {
+            (0, Duration::from_millis(1))
+        } else {
+            (at, after)
+        };
+        steps.insert(at, Step { after, action });
     }
-    for _ in 0..random.below(3) {
+    for _ in 0..random.below(if half.is_some() { 2 } else { 3 }) {
         let at = usize::try_from(random.below(steps.len().div_ceil(2).max(1) as u64)).unwrap_or(0);
         let (action, after) = (mood(&mut random), Duration::ZERO);
         steps.insert(at, Step { after, action });
     }
-    for _ in 0..random.between(4, 24) {
+    if let Some(half) = half {
+        for _ in 0..random.between(1, 6) {
+            steps.extend(episode::draw(&mut random, half, &installations, &templates));
+        }
+    }
+    let templates = universe::templates();
+    let more = if half.is_some() {
+        random.below(3)
+    } else {
+        random.between(4, 24)
+    };
+    for _ in 0..more {
         // What goes wrong with a request shows when there is one: some trouble, and then its occasion.
         if random.chance(1, 3) {
-            let trouble = match random.below(4) {
-                3 => mood(&mut random),
-                0 => Action::Kill {
-                    who: who(&mut random, &installations),
-                    kill: Kill {
-                        writes: u32::try_from(random.between(1, 5)).unwrap_or(1),
-                        lose_answer: random.chance(1, 2),
-                        any: random.chance(1, 8),
-                    },
-                },
-                _ => disturb(&mut random, &installations),
-            };
+            let trouble = trouble(&mut random, &installations);
             steps.push(Step {
                 after: pause(&mut random),
                 action: trouble,
@@ -471,6 +484,41 @@ pub fn write(seed: u64) -> History {
         seed,
         installations,
         steps,
+    }
+}
+
+/// Draws a fault that waits for the next requests.
+fn trouble(random: &mut Random, installations: &[(Flags, usize)]) -> Action {
+    match random.below(4) {
+        0 => Action::Kill {
+            who: who(random, installations),
+            kill: kill(random),
+        },
+        1 => mood(random),
+        _ => disturb(random, installations),
+    }
+}
+
+/// Draws the end of a process at one of its next writes.
+pub(crate) fn kill(random: &mut Random) -> Kill {
+    Kill {
+        writes: *random.pick(&[1, 1, 2, 2, 3, 4, 5, 6, 7]),
+        lose_answer: random.chance(1, 2),
+        any: random.chance(1, 8),
+    }
+}
+
+/// Draws the fault of a request.
+pub(crate) fn how(random: &mut Random) -> How {
+    match random.below(9) {
+        0 => How::Refused(409),
+        1 => *random.pick(&[How::Refused(429), How::Throttled]),
+        2 => How::Refused(403),
+        3 | 8 => How::Refused(*random.pick(&[500, 500, 503])),
+        4 => How::Broken,
+        5 => How::AnswerLost,
+        6 => How::Late(u32::try_from(random.between(10, 4_000)).unwrap_or(10)),
+        _ => How::AnswerLate(u32::try_from(random.between(10, 9_000)).unwrap_or(10)),
     }
 }
 
@@ -531,7 +579,7 @@ pub(crate) fn template<'t>(random: &mut Random, templates: &'t [Value], kinds: &
     *random.pick(&fitting)
 }
 
-fn target(random: &mut Random, templates: &[Value], kinds: &[&str]) -> Target {
+pub(crate) fn target(random: &mut Random, templates: &[Value], kinds: &[&str]) -> Target {
     let (kind, namespace, name) = universe::id_of(template(random, templates, kinds));
     Target {
         kind,
@@ -541,7 +589,9 @@ fn target(random: &mut Random, templates: &[Value], kinds: &[&str]) -> Target {
 }
 
 /// Kinds that users change. What most of the operator is about comes twice.
-const USER_KINDS: [&str; 9] = [
+const USER_KINDS: [&str; 11] = [
+    "TykOasApiDefinition",
+    "ConfigMap",
     "GarageBucket",
     "GarageBucket",
     "GarageCluster",
@@ -684,16 +734,7 @@ fn disturb(random: &mut Random, installations: &[(Flags, usize)]) -> Action {
             ]),
             resource: random.chance(1, 4).then(|| *random.pick(&WRITTEN)),
         },
-        how: match random.below(8) {
-            0 => How::Refused(409),
-            1 => How::Refused(429),
-            2 => How::Refused(403),
-            3 => How::Refused(*random.pick(&[500, 503])),
-            4 => How::Broken,
-            5 => How::AnswerLost,
-            6 => How::Late(u32::try_from(random.between(10, 4_000)).unwrap_or(10)),
-            _ => How::AnswerLate(u32::try_from(random.between(10, 9_000)).unwrap_or(10)),
-        },
+        how: how(random),
         times: u32::try_from(random.between(1, 20)).unwrap_or(1),
         seconds: random.between(1, 90),
     }
@@ -703,19 +744,17 @@ fn disturb(random: &mut Random, installations: &[(Flags, usize)]) -> Action {
 fn mood(random: &mut Random) -> Action {
     // Those of the platform have more to do than the tenant's own.
     let site = usize::from(random.chance(1, 4));
-    let mood = *random.pick(&[
-        Mood::Slow(700),
-        Mood::Slow(20_000),
-        Mood::Down,
-        Mood::Lossy,
-        Mood::LossyForChanges,
-        Mood::LossyForChanges,
-        Mood::LossyForChanges,
-        Mood::Failing,
-        Mood::ReadOnly,
-        Mood::Flaky,
-        Mood::Flaky,
-    ]);
+    let mood = match random.chance(1, 2) {
+        true => Mood::Flaky(how(random)),
+        false => *random.pick(&[
+            Mood::Slow(700),
+            Mood::Slow(20_000),
+            Mood::Down,
+            Mood::Lossy,
+            Mood::Failing,
+            Mood::ReadOnly,
+        ]),
+    };
     let seconds = random.chance(3, 4).then(|| random.between(1, 120));
     if random.chance(1, 2) {
         Action::Garage { site, mood, seconds }
@@ -725,20 +764,37 @@ fn mood(random: &mut Random) -> Action {
 }
 
 /// The schemas of the kinds that the operator brings along.
-fn schema_of(kind: &str) -> Option<Value> {
-    let crds = routewright_crds::all().ok()?;
-    let crd = crds
+fn schema_of(kind: &str) -> Option<&'static Value> {
+    let crd = universe::CRDS
         .iter()
-        .map(|crd| json!(crd))
         .find(|crd| crd["spec"]["names"]["kind"] == kind)?;
-    Some(crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone())
+    Some(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"])
 }
 
 fn edit(random: &mut Random, user: &'static str, templates: &[Value]) -> Action {
     let target = target(random, templates, &USER_KINDS);
+    edit_of(random, user, templates, target)
+}
+
+/// Draws an edit of this object.
+pub(crate) fn edit_of(
+    random: &mut Random,
+    user: &'static str,
+    templates: &[Value],
+    target: Target,
+) -> Action {
+    if target.kind == "ConfigMap" {
+        let document = match random.below(6) {
+            0 => Value::Null,
+            1 => json!("{}"),
+            rate => json!(universe::base_document(rate)),
+        };
+        let patch = json!({"data": {"oas.json": document}});
+        return Action::Edit { user, target, patch };
+    }
     if random.chance(1, 3)
         && let Some(schema) = schema_of(&target.kind)
-        && let Some(patch) = schema::edit(random, &schema)
+        && let Some(patch) = schema::edit(random, schema)
     {
         return Action::Edit { user, target, patch };
     }
@@ -763,7 +819,7 @@ fn edit(random: &mut Random, user: &'static str, templates: &[Value]) -> Action 
             9 => json!({"quotas": {"maxObjects": random.pick(&[json!(0), json!(5), Value::Null])}}),
             _ => {
                 json!({"websiteExposure": {"ingress": {"ingressClassName": random.pick(&[json!("none"), Value::Null]),
-                                                        "annotations": {"a": "b"}}}})
+                                                        "annotations": {*random.pick(&["a", "kubernetes.io/ingress.class"]): "b"}}}})
             }
         },
         "GarageCluster" => match random.below(4) {
@@ -828,7 +884,7 @@ fn edit(random: &mut Random, user: &'static str, templates: &[Value]) -> Action 
 }
 
 /// The rules that a route began with, with another backend.
-fn elsewhere(random: &mut Random, templates: &[Value], target: &Target) -> Value {
+pub(crate) fn elsewhere(random: &mut Random, templates: &[Value], target: &Target) -> Value {
     let template = templates.iter().find(|object| {
         universe::id_of(object) == (target.kind.clone(), target.namespace.clone(), target.name.clone())
     });
@@ -862,7 +918,7 @@ fn forged(random: &mut Random) -> Value {
 }
 
 /// An edit of what the operator owns.
-fn child_edit(random: &mut Random) -> Action {
+pub(crate) fn child_edit(random: &mut Random) -> Action {
     let (kind, name) = *random.pick(&[("Ingress", "blog-website"), ("HTTPRoute", "docs-website")]);
     let target = Target {
         kind: kind.into(),
@@ -873,7 +929,8 @@ fn child_edit(random: &mut Random) -> Action {
         0 => return Action::Delete { user: "user", target },
         1 => json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": null}}}),
         2 => json!({"metadata": {"annotations": {"routewright.dev/applied-hash": "0"}}}),
-        3 => json!({"metadata": {"labels": {"team": "web"}}}),
+        3 => json!({"metadata": {"labels": {"team": "web"},
+                                 "annotations": {"external-dns.alpha.kubernetes.io/ttl": "60"}}}),
         4 if kind == "Ingress" => {
             json!({"spec": {"defaultBackend": {"service": {"name": "x", "port": {"number": 80}}}}})
         }
@@ -890,12 +947,8 @@ fn child_edit(random: &mut Random) -> Action {
 }
 
 /// A change of what the platform team keeps.
-fn platform_edit(random: &mut Random) -> Action {
-    let target = |kind: &str, namespace: &str, name: &str| Target {
-        kind: kind.into(),
-        namespace: namespace.into(),
-        name: name.into(),
-    };
+pub(crate) fn platform_edit(random: &mut Random) -> Action {
+    let target = Target::new;
     match random.below(6) {
         0 => Action::Delete {
             user: "user",

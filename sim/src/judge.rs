@@ -2,8 +2,8 @@
 //! violation, whatever state the world is in. What the world must come to in the end is the oracle's matter.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -11,8 +11,9 @@ use reconcile_kit::runtime::Leadership;
 use serde_json::{Value, json};
 
 use crate::{
+    coverage::{Coverage, DONE},
     determinism,
-    net::{Asked, Witness, Write},
+    net::{Asked, NEAR_END, Witness, Write},
     outside::Outside,
     rights::Rights,
 };
@@ -43,9 +44,9 @@ struct State {
     writes: u64,
     renewals: u64,
     tampered: bool,
-    written: BTreeMap<(String, String), u64>,
-    disturbed: BTreeMap<(String, &'static str), u64>,
-    refused: BTreeSet<(String, u16)>,
+    coverage: Coverage,
+    /// When each child was written, by `namespace/name`.
+    children: BTreeMap<String, Vec<Duration>>,
     granted: BTreeMap<String, Rights>,
     excused: BTreeMap<String, Duration>,
     story: Vec<String>,
@@ -139,14 +140,9 @@ impl Judge {
         self.lock().renewals
     }
 
-    /// How often which kind of write was seen, by field manager.
-    pub fn written(&self) -> BTreeMap<(String, String), u64> {
-        self.lock().written.clone()
-    }
-
-    /// How often which fault met which kind of request.
-    pub fn disturbed(&self) -> BTreeMap<(String, &'static str), u64> {
-        self.lock().disturbed.clone()
+    /// How often each kind of write took effect or met a fault.
+    pub fn coverage(&self) -> Coverage {
+        self.lock().coverage.clone()
     }
 
     /// A line of the history.
@@ -162,10 +158,27 @@ impl Judge {
         self.lock().story.clone()
     }
 
+    fn is_excused(&self, installation: &str) -> bool {
+        self.lock()
+            .excused
+            .get(installation)
+            .is_some_and(|until| *until > determinism::now())
+    }
+
+    /// Checks between two steps that at most one replica may act, whether or not it has anything to write.
+    pub fn check_term(&self, installation: &str) {
+        let leaders = self.leaders(installation);
+        if leaders.len() > 1 && !self.is_excused(installation) {
+            self.violated(
+                "two replicas lead at once",
+                format!("replicas {leaders:?} of {installation}"),
+            );
+        }
+    }
+
     /// No other replica leads while one acts.
     fn check_leaders(&self, who: &Who, what: &str) {
-        let excused = self.lock().excused.get(&who.installation).copied();
-        if excused.is_some_and(|until| until > determinism::now()) {
+        if self.is_excused(&who.installation) {
             return;
         }
         let mut others = self.leaders(&who.installation);
@@ -196,16 +209,18 @@ impl Judge {
             short(&call.about)
         ));
         self.check_leaders(who, &call.call);
+        if call.is_foreign {
+            let detail = format!("{who}: {} {}", call.call, call.about);
+            self.violated("a resource of another owner in Garage or Tyk is changed", detail);
+        }
         let mut state = self.lock();
         state.writes += 1;
-        let sort = sort_of_call(&call.call);
-        *state.written.entry(("outside".into(), sort)).or_default() += 1;
+        state.coverage.count(&sort_of_call(&call.call), DONE, 1);
     }
 
     /// A call outside of the cluster met this.
     pub fn disturbed_outside(&self, call: &str, fault: &'static str) {
-        let key = (sort_of_call(call), fault);
-        *self.lock().disturbed.entry(key).or_default() += 1;
+        self.lock().coverage.count(&sort_of_call(call), fault, 1);
     }
 
     /// A witness for one process, which has these rights by its own flags. The cluster lets pass what [`Judge::grant`]
@@ -215,6 +230,7 @@ impl Judge {
             judge: self.clone(),
             who,
             rights,
+            first_fault: OnceLock::new(),
         })
     }
 
@@ -239,11 +255,24 @@ impl Judge {
     }
 }
 
-/// `Tyk POST`, `Garage CreateBucket`.
+/// The row of a write to the API server in the table of coverage.
+fn row_of(asked: &Asked) -> String {
+    let controller = match (asked.resource.as_str(), asked.manager.as_str()) {
+        ("leases", _) => "election",
+        ("events", _) => "all",
+        // A deletion has no field manager.
+        ("ingresses", "") => "ingress-exposure",
+        ("httproutes", "") => "httproute-exposure",
+        (_, manager) => manager.trim_start_matches("routewright-"),
+    };
+    format!("{controller}: {}", kind_of_request(asked))
+}
+
+/// The row of a call to Garage or Tyk in the table of coverage.
 fn sort_of_call(call: &str) -> String {
     match call.split_once(' ') {
-        Some((method, _)) => format!("Tyk {method}"),
-        None => format!("Garage {call}"),
+        Some((method, _)) => format!("tyk-httproute: Tyk {method}"),
+        None => format!("garage-bucket: Garage {call}"),
     }
 }
 
@@ -266,6 +295,72 @@ struct Process {
     judge: Judge,
     who: Who,
     rights: Rights,
+    /// When the first request of this process met a fault.
+    first_fault: OnceLock<Duration>,
+}
+
+/// More writes of one child in a minute are a fight with another client.
+const CHILD_WRITES: usize = 30;
+/// The longest status of a bucket, in bytes.
+const STATUS_BYTES: usize = 16 << 10;
+/// A failure of the API server that is younger than this is worth no status write.
+const HICCUP: Duration = Duration::from_secs(5);
+
+impl Process {
+    /// Records a write of a child and checks the pace of these writes.
+    fn check_pace(&self, asked: &Asked) {
+        let (child, now) = (format!("{}/{}", asked.namespace, asked.name), determinism::now());
+        let mut state = self.judge.lock();
+        let writes = state.children.entry(child.clone()).or_default();
+        writes.retain(|at| *at + Duration::from_secs(60) > now);
+        writes.push(now);
+        if writes.len() > CHILD_WRITES {
+            drop(state);
+            self.judge.violated("a child is written without a pause", child);
+        }
+    }
+
+    /// Checks the status of a website, whose text is `status`.
+    fn check_exposure(&self, write: &Write<'_>, status: &str) {
+        let namespace = &write.asked.namespace;
+        let name_in = |bucket: &Value| Some(bucket["status"]["websiteExposure"]["name"].as_str()?.to_owned());
+        let named = name_in(write.sent).filter(|_| write.before.and_then(name_in).is_none());
+        let is_invented = named.is_some_and(|name| {
+            !self
+                .judge
+                .lock()
+                .children
+                .contains_key(&format!("{namespace}/{name}"))
+        });
+        let mut sharers = status.split("exposed by GarageBucket ").skip(1);
+        let is_hiccup = self
+            .first_fault
+            .get()
+            .is_some_and(|at| determinism::now() < *at + HICCUP);
+        for (rule, is_broken) in [
+            ("a status names a child that never existed", is_invented),
+            (
+                "a status names another tenant's bucket",
+                sharers.any(|rest| !rest.starts_with(namespace)),
+            ),
+            (
+                "a status holds text that changes with each try",
+                status.contains(NEAR_END),
+            ),
+            ("a status is too long", status.len() > STATUS_BYTES),
+            (
+                "a short failure becomes a status write",
+                is_hiccup && status.contains(", simulated"),
+            ),
+        ] {
+            if is_broken {
+                self.judge.violated(
+                    rule,
+                    format!("{namespace}/{}: {}", write.asked.name, short(status)),
+                );
+            }
+        }
+    }
 }
 
 impl Witness for Process {
@@ -287,12 +382,13 @@ impl Witness for Process {
             "{}: {place} {}/{}{gap}{message}",
             self.who, asked.namespace, asked.name
         ));
-        self.judge.lock().refused.insert((place, status));
     }
 
     fn disturbed(&self, asked: &Asked, fault: &'static str) {
-        let key = (kind_of_request(asked), fault);
-        *self.judge.lock().disturbed.entry(key).or_default() += 1;
+        self.first_fault.get_or_init(determinism::now);
+        if asked.writes() {
+            self.judge.lock().coverage.count(&row_of(asked), fault, 1);
+        }
     }
 
     fn is_allowed(&self, asked: &Asked) -> bool {
@@ -304,6 +400,7 @@ impl Witness for Process {
     fn wrote(&self, write: &Write<'_>) {
         let asked = write.asked;
         let what = kind_of_request(asked);
+        self.judge.lock().coverage.count(&row_of(asked), DONE, 1);
         if asked.method == http::Method::PATCH && write.before.is_none() {
             self.judge
                 .check_right(&self.who, self.rights.may_create(asked), asked);
@@ -349,13 +446,11 @@ impl Witness for Process {
         self.judge
             .tell(format!("{}: {detail} {}", self.who, short(status)));
         self.judge.check_leaders(&self.who, &detail);
-        {
-            let mut state = self.judge.lock();
-            state.writes += 1;
-            *state
-                .written
-                .entry((asked.manager.clone(), what.clone()))
-                .or_default() += 1;
+        self.judge.lock().writes += 1;
+        match asked.manager.as_str() {
+            "routewright-website-exposure" => self.check_exposure(write, status),
+            "routewright-ingress-exposure" | "routewright-httproute-exposure" => self.check_pace(asked),
+            _ => {}
         }
         for wrong in foreign(&self.who, write) {
             self.judge.violated(

@@ -8,6 +8,8 @@
 //! universe      the objects that histories are about             history   what happens: written from a seed, as data
 //! schema        edits of any field of a kind          rights    what the service account may do, from the page
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
+//! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
+//! coverage      which write of which controller met which fault
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
 //! ```
 #![allow(
@@ -19,7 +21,9 @@
 #![allow(clippy::explicit_auto_deref)] // without the star, `pick` would be inferred to give a `str`
 
 pub mod cluster;
+pub mod coverage;
 pub mod determinism;
+pub mod episode;
 pub mod history;
 pub mod host;
 pub mod judge;
@@ -29,6 +33,7 @@ pub mod others;
 pub mod outside;
 pub mod play;
 pub mod random;
+pub mod register;
 pub mod rights;
 pub mod schema;
 pub mod universe;

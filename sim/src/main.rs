@@ -3,7 +3,6 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, clippy::expect_used)] // a program for the terminal
 
 use std::{
-    collections::BTreeMap,
     process::{Command, ExitCode, Stdio},
     sync::{
         Mutex,
@@ -14,11 +13,15 @@ use std::{
 
 use clap::Parser;
 use routewright_sim::{
+    coverage::Coverage,
     determinism, history,
     play::{self, Verdict},
 };
 use serde_json::{Value, json};
 use tracing_subscriber::fmt::{format::Writer, time::FormatTime};
+
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Plays histories of the simulated world.
 #[derive(Parser)]
@@ -32,6 +35,9 @@ struct Arguments {
     /// Play this one alone and tell it whole.
     #[arg(long)]
     seed: Option<u64>,
+    /// With `--seed`: play only these steps, counted from 0 (`3,17,40`), as a shortened history lists them.
+    #[arg(long, requires = "seed", value_delimiter = ',', num_args = 0..)]
+    steps: Option<Vec<usize>>,
     /// With `--seed`: print what the replicas log, too, as far as this filter lets it pass (`info`, `routewright=debug`).
     #[arg(long, requires = "seed")]
     log: Option<String>,
@@ -63,14 +69,12 @@ struct Played {
 struct Sum {
     played: u64,
     simulated: u64,
-    /// By kind of write and field manager.
-    written: BTreeMap<(String, String), u64>,
-    /// By kind of request and fault.
-    disturbed: BTreeMap<(String, String), u64>,
+    coverage: Coverage,
     bad: Vec<Played>,
 }
 
 fn main() -> ExitCode {
+    determinism::prepare_process();
     let arguments = Arguments::parse();
     match arguments.seed {
         Some(seed) => {
@@ -81,7 +85,7 @@ fn main() -> ExitCode {
                     .with_ansi(false)
                     .init();
             }
-            play_one(seed, arguments.counts)
+            play_one(seed, &arguments)
         }
         None => play_many(&arguments),
     }
@@ -96,9 +100,13 @@ impl FormatTime for SimulatedTime {
     }
 }
 
-fn play_one(seed: u64, counts: bool) -> ExitCode {
-    let verdict = play::play(&history::write(seed));
-    if counts {
+fn play_one(seed: u64, arguments: &Arguments) -> ExitCode {
+    let mut history = history::write(seed);
+    if let Some(steps) = &arguments.steps {
+        history = history.select_steps(steps);
+    }
+    let verdict = play::play(&history);
+    if arguments.counts {
         println!("{}", counted(&verdict));
     } else {
         for line in &verdict.story {
@@ -124,7 +132,7 @@ fn play_many(arguments: &Arguments) -> ExitCode {
                     if seed >= end || locked().bad.len() >= arguments.most {
                         return;
                     }
-                    let counts = play_apart(seed);
+                    let counts = play_apart(seed, None);
                     let mut sum = locked();
                     if let Some(bad) = add(&mut sum, seed, &counts) {
                         println!("{}", bad.text);
@@ -143,14 +151,17 @@ fn play_many(arguments: &Arguments) -> ExitCode {
             continue;
         }
         let until = Instant::now() + Duration::from_secs(arguments.shorten);
-        let short = play::shorten(&history::write(*seed), rule, until);
-        println!("\nseed {seed}, shortened: {rule}");
-        println!("{}", play::tell(&short));
-        for line in play::play(&short).story {
-            println!("    {line}");
-        }
+        let whole = history::write(*seed);
+        let is_bad =
+            |steps: &[usize]| Instant::now() < until && play_apart(*seed, Some(steps))["rule"] == **rule;
+        let steps = play::shorten(whole.steps.len(), is_bad);
+        println!("\nshortened: {rule}\n{}", play::tell(&whole.select_steps(&steps)));
+        println!(
+            "every write of it: cargo e2e sim --seed {seed} --steps {}\n",
+            join_steps(&steps)
+        );
     }
-    print_coverage(&sum.written, &sum.disturbed);
+    println!("{}", sum.coverage);
     let (seconds, bad) = (begun.elapsed().as_secs_f64(), sum.bad.len());
     println!(
         "{} histories in {seconds:.0} s ({:.2} a second), {:.0} hours simulated, {bad} with violations",
@@ -168,14 +179,20 @@ fn play_many(arguments: &Arguments) -> ExitCode {
 }
 
 /// Plays one seed in another process; `Null` of a process that told nothing.
-fn play_apart(seed: u64) -> Value {
+fn play_apart(seed: u64, steps: Option<&[usize]>) -> Value {
     let program = std::env::current_exe().expect("the program knows where it lies");
     let output = Command::new(program)
         .args(["--counts", "--seed", &seed.to_string()])
+        .args(steps.map(|_| "--steps"))
+        .args(steps.unwrap_or_default().iter().map(usize::to_string))
         .stderr(Stdio::inherit())
         .output()
         .expect("the program can be started again");
     serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+fn join_steps(steps: &[usize]) -> String {
+    steps.iter().map(usize::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// What [`add`] reads.
@@ -184,8 +201,7 @@ fn counted(verdict: &Verdict) -> Value {
         "text": summary(verdict),
         "rule": verdict.violations.first().map(|found| found.rule),
         "simulated": verdict.simulated.as_secs(),
-        "written": verdict.written.iter().map(|((manager, what), n)| json!([what, manager, n])).collect::<Vec<_>>(),
-        "disturbed": verdict.disturbed.iter().map(|((what, fault), n)| json!([what, fault, n])).collect::<Vec<_>>(),
+        "coverage": verdict.coverage.0,
     })
 }
 
@@ -194,11 +210,9 @@ fn add(sum: &mut Sum, seed: u64, counts: &Value) -> Option<Played> {
     sum.played += 1;
     sum.simulated += counts["simulated"].as_u64().unwrap_or(0);
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    for (name, all) in [("written", &mut sum.written), ("disturbed", &mut sum.disturbed)] {
-        for one in counts[name].as_array().into_iter().flatten() {
-            *all.entry((text(&one[0]), text(&one[1]))).or_insert(0) += one[2].as_u64().unwrap_or(0);
-        }
-    }
+    sum.coverage.merge(&Coverage(
+        serde_json::from_value(counts["coverage"].clone()).unwrap_or_default(),
+    ));
     let rule = counts["rule"].as_str().map(str::to_owned);
     if counts.is_null() {
         let text = format!("seed {seed}: the process that plays it ended without a word");
@@ -209,48 +223,6 @@ fn add(sum: &mut Sum, seed: u64, counts: &Value) -> Option<Played> {
         text: text(&counts["text"]),
         rule,
     })
-}
-
-/// Columns of the table of coverage.
-const FAULTS: [&str; 9] = [
-    "409",
-    "429",
-    "403",
-    "5xx",
-    "broken",
-    "answer lost",
-    "late",
-    "answer late",
-    "killed",
-];
-
-/// How often each kind of write was done, and which faults it met.
-fn print_coverage(written: &BTreeMap<(String, String), u64>, disturbed: &BTreeMap<(String, String), u64>) {
-    let mut rows: BTreeMap<&str, (u64, Vec<&str>)> = BTreeMap::new();
-    for ((what, manager), count) in written {
-        let row = rows.entry(what).or_default();
-        row.0 += count;
-        row.1.push(manager);
-    }
-    for (what, _) in disturbed.keys() {
-        rows.entry(what).or_default();
-    }
-    print!("{:<34} {:>8}", "request", "done");
-    for fault in FAULTS {
-        print!(" {fault:>11}");
-    }
-    println!("  field managers");
-    for (what, (done, managers)) in rows {
-        print!("{what:<34} {done:>8}");
-        for fault in FAULTS {
-            let met = disturbed
-                .get(&(what.to_owned(), fault.to_owned()))
-                .copied()
-                .unwrap_or(0);
-            print!(" {met:>11}");
-        }
-        println!("  {}", managers.join(" "));
-    }
 }
 
 fn summary(verdict: &Verdict) -> String {

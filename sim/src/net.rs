@@ -7,7 +7,7 @@ use std::{
     future::Future,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::{Context, Poll},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -21,10 +21,13 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, Sleep};
 use tower::{BoxError, Service};
 
-use crate::{host::travel, random::Random};
+use crate::{host::travel, random::Random, register::Register};
 
 /// A client gives a request up after this time, as the operator's client does.
 const PATIENCE: Duration = Duration::from_secs(15);
+
+/// The part of an error's text that a real server changes with each try.
+pub const NEAR_END: &str = "10.0.0.1:48211";
 
 /// What a request is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +143,8 @@ impl Which {
 pub enum How {
     /// Refused with this status; nothing is done.
     Refused(u16),
+    /// Refused with 429 and a Retry-After of a day.
+    Throttled,
     /// The connection breaks before the server sees the request.
     Broken,
     /// The server does it; the answer is lost.
@@ -155,7 +160,7 @@ impl How {
     pub fn label(self) -> &'static str {
         match self {
             Self::Refused(409) => "409",
-            Self::Refused(429) => "429",
+            Self::Refused(429) | Self::Throttled => "429",
             Self::Refused(403) => "403",
             Self::Refused(_) => "5xx",
             Self::Broken => "broken",
@@ -180,6 +185,15 @@ struct Watches {
     /// By resource: watches that began before this count are cut.
     cut: BTreeMap<String, u64>,
     begun: u64,
+    /// The readers of the open watches, by the number of the watch.
+    readers: BTreeMap<u64, Waker>,
+}
+
+impl Watches {
+    /// Lets every open watch check whether it is cut or stuck.
+    fn wake_readers(&self) {
+        self.readers.values().for_each(Waker::wake_by_ref);
+    }
 }
 
 struct State {
@@ -190,6 +204,7 @@ struct State {
     dead: bool,
     kill: Option<Kill>,
     requests: u64,
+    register: Option<Register>,
 }
 
 /// The process ends after a number of writes.
@@ -295,6 +310,7 @@ impl Net {
                 dead: false,
                 kill: None,
                 requests: 0,
+                register: None,
             })),
             witness,
         }
@@ -324,6 +340,7 @@ impl Net {
         let mut state = self.lock();
         let begun = state.watches.begun;
         state.watches.cut.insert(resource.to_owned(), begun);
+        state.watches.wake_readers();
     }
 
     /// Ends the process after some writes.
@@ -346,7 +363,13 @@ impl Net {
         let mut state = self.lock();
         state.disturbances.clear();
         state.watches.stuck.clear();
+        state.watches.wake_readers();
         state.kill = None;
+    }
+
+    /// Sends the requests for the Lease to `register` from now on.
+    pub fn divert_lease(&self, register: Register) {
+        self.lock().register = Some(register);
     }
 
     /// Requests so far.
@@ -378,12 +401,10 @@ impl Net {
         (asked.namespace.clone(), name)
     }
 
-    async fn exchange(self, request: Request<Body>) -> Result<Response<AnswerBody>, BoxError> {
-        let asked = Asked::of(request.method(), request.uri());
+    async fn exchange(self, asked: Asked, request: Request<Body>) -> Result<Response<AnswerBody>, BoxError> {
         if self.is_dead() {
             return std::future::pending().await;
         }
-        self.lock().requests += 1;
         let (head, body) = request.into_parts();
         let bytes = body
             .collect()
@@ -401,6 +422,7 @@ impl Net {
         }
         match how {
             Some(How::Refused(status)) => return Ok(refusal(status, &asked)),
+            Some(How::Throttled) => return Ok(failure(429, "TooManyRequests", "try tomorrow", 86_400)),
             Some(How::Broken) => return Err(reset()),
             Some(How::Late(millis)) if !travel(Duration::from_millis(u64::from(millis))).await => {
                 return Err(reset());
@@ -546,24 +568,32 @@ fn refusal(status: u16, asked: &Asked) -> Response<AnswerBody> {
         ),
         _ => (
             "InternalError",
-            "an internal error occurred, simulated".to_owned(),
+            format!(
+                "failed calling a webhook, simulated: read tcp {NEAR_END}->10.0.0.2:443: connection reset"
+            ),
         ),
     };
+    failure(status, reason, &message, u32::from(status == 429))
+}
+
+/// A `Status` that asks for `patience` seconds before the next try; 0 asks for none.
+fn failure(status: u16, reason: &str, message: &str, patience: u32) -> Response<AnswerBody> {
     let body = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": status, "reason": reason,
-                      "message": message});
-    let body = Full::new(Bytes::from(body.to_string()))
-        .map_err(|never| match never {})
-        .boxed_unsync();
-    let mut response = Response::new(body);
-    *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let headers = response.headers_mut();
-    headers.insert(
-        http::header::CONTENT_TYPE,
-        http::HeaderValue::from_static("application/json"),
-    );
-    if status == 429 {
-        headers.insert(http::header::RETRY_AFTER, http::HeaderValue::from_static("1"));
+                      "message": message, "details": {"retryAfterSeconds": patience}});
+    let mut response = respond(status, body.to_string().into());
+    if patience > 0 {
+        response
+            .headers_mut()
+            .insert(http::header::RETRY_AFTER, patience.into());
     }
+    response
+}
+
+fn respond(status: u16, body: Bytes) -> Response<AnswerBody> {
+    let mut response = Response::new(Full::new(body).map_err(|never| match never {}).boxed_unsync());
+    *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let json = http::HeaderValue::from_static("application/json");
+    response.headers_mut().insert(http::header::CONTENT_TYPE, json);
     response
 }
 
@@ -577,8 +607,19 @@ impl Service<Request<Body>> for Net {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let watch = Asked::of(request.method(), request.uri()).watch;
-        let exchange = self.clone().exchange(request);
+        self.lock().requests += 1;
+        if request.uri().path().contains("/leases/")
+            && let Some(register) = self.lock().register.clone()
+        {
+            return Box::pin(async move {
+                let sent = request.into_body().collect().await?.to_bytes();
+                let (status, body) = register.answer(&sent);
+                Ok(respond(status, body))
+            });
+        }
+        let asked = Asked::of(request.method(), request.uri());
+        let watch = asked.watch;
+        let exchange = self.clone().exchange(asked, request);
         Box::pin(async move {
             if watch {
                 return exchange.await;
@@ -600,8 +641,12 @@ struct Gate {
     waiting: Option<Pin<Box<Sleep>>>,
 }
 
-/// How often an open watch looks whether it was cut or is stuck.
-const LOOK: Duration = Duration::from_secs(2);
+impl Drop for Gate {
+    fn drop(&mut self) {
+        // Dropped outside of the lock: the last waker of a task frees the task.
+        let _reader = self.net.lock().watches.readers.remove(&self.begun);
+    }
+}
 
 impl HttpBody for Gate {
     type Data = Bytes;
@@ -612,37 +657,25 @@ impl HttpBody for Gate {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let this = &mut *self;
-        loop {
-            let (cut, stuck, dead) = {
-                let state = this.net.lock();
-                let cut = state
-                    .watches
-                    .cut
-                    .get(&this.resource)
-                    .is_some_and(|upto| this.begun <= *upto);
-                let stuck = state.watches.stuck.get(&this.resource).copied();
-                (cut, stuck.filter(|until| *until > Instant::now()), state.dead)
-            };
-            if dead {
-                return Poll::Pending;
-            }
-            if cut {
-                return Poll::Ready(Some(Err(reset())));
-            }
-            if stuck.is_none() {
-                match Pin::new(&mut this.inner).poll_frame(cx) {
-                    Poll::Pending => {}
-                    ready => return ready,
-                }
-            }
-            // A disturbance that begins while nothing happens must be noticed too.
-            let waiting = this
-                .waiting
-                .get_or_insert_with(|| Box::pin(tokio::time::sleep(LOOK)));
-            match waiting.as_mut().poll(cx) {
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(()) => this.waiting = None,
-            }
+        let mut state = this.net.lock();
+        if state.dead {
+            return Poll::Pending;
         }
+        let watches = &mut state.watches;
+        if watches
+            .cut
+            .get(&this.resource)
+            .is_some_and(|upto| this.begun <= *upto)
+        {
+            return Poll::Ready(Some(Err(reset())));
+        }
+        watches.readers.insert(this.begun, cx.waker().clone());
+        let stuck = watches.stuck.get(&this.resource).copied();
+        drop(state);
+        if let Some(until) = stuck.filter(|until| *until > Instant::now()) {
+            let waiting = this.waiting.insert(Box::pin(tokio::time::sleep_until(until)));
+            ready!(waiting.as_mut().poll(cx));
+        }
+        Pin::new(&mut this.inner).poll_frame(cx)
     }
 }

@@ -3,14 +3,14 @@
 //! refuses one document, people who take an id in Tyk or name a bucket in Garage. What an event does, and what follows of
 //! it; no assertion. What happens to the cluster and to installations is in `cluster`.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use routewright::garage::admin::GarageAdmin as _;
-use routewright_tyk_double::{Fault, Handle, Mode};
+use routewright_tyk_double::{Fault, Mode};
 use serde_json::{Value, json};
 
-use crate::{history, random::Random, universe, world::World};
+use crate::{history, outside::TykSite, random::Random, universe, world::World};
 
 /// Something that others do.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,6 +42,15 @@ pub enum Event {
     Webhook {
         /// For how long, in seconds.
         seconds: u64,
+    },
+    /// A policy engine removes the operator's hash from an Ingress again and again.
+    HashStripped,
+    /// A user hands the object that has a child's name over to the bucket.
+    HandedOver {
+        /// `Ingress` or `HTTPRoute`.
+        kind: &'static str,
+        /// The bucket, in the namespace `web`.
+        bucket: &'static str,
     },
     /// A Tyk refuses to change one document.
     TykRefuses {
@@ -88,6 +97,8 @@ pub enum Then {
     Solved,
     /// The controller writes back what it read.
     Put(Value),
+    /// The policy engine removes the hash.
+    StripHash,
     /// The webhook is gone.
     Unhook,
     /// The Tyk takes every document.
@@ -102,6 +113,9 @@ pub enum Then {
 fn injected() -> Value {
     json!({"metadata": {"annotations": {"mesh.example.org/injected": "true"}, "labels": {"mesh": "on"}}})
 }
+
+/// How often the policy engine strips the hash, twice a second.
+const STRIPS: u32 = 50;
 
 const SOLVER: &str = "/.well-known/acme-challenge/token";
 
@@ -123,6 +137,10 @@ impl fmt::Display for Event {
                 )
             }
             Self::Webhook { seconds } => write!(f, "a webhook adds to every Ingress for {seconds} s"),
+            Self::HashStripped => write!(f, "a policy engine strips the hash of an Ingress {STRIPS} times"),
+            Self::HandedOver { kind, bucket } => {
+                write!(f, "user hands the {kind} over to the bucket web/{bucket}")
+            }
             Self::TykRefuses { site, nth, seconds } => {
                 write!(f, "Tyk {site} refuses document {nth} for {seconds} s")
             }
@@ -146,7 +164,12 @@ pub fn draw(random: &mut Random, templates: &[Value]) -> Event {
     let nth = usize::try_from(random.below(8)).unwrap_or(0);
     let site = usize::try_from(random.below(2)).unwrap_or(0);
     let seconds = random.between(5, 200);
-    match random.below(12) {
+    match random.below(14) {
+        12 => Event::HashStripped,
+        13 => {
+            let (kind, bucket) = *random.pick(&[("Ingress", "blog"), ("HTTPRoute", "docs")]);
+            Event::HandedOver { kind, bucket }
+        }
         0 | 1 => Event::GitOps {
             object: history::template(random, templates, &["GarageBucket", "HTTPRoute", "Gateway"]).clone(),
             every: random.between(1, 30),
@@ -196,6 +219,20 @@ pub fn act(world: &mut World, event: &Event) -> Vec<(Duration, Then)> {
                 .into_iter()
                 .collect()
         }
+        Event::HashStripped => (0..STRIPS)
+            .map(|nth| (now + Duration::from_millis(500) * nth, Then::StripHash))
+            .collect(),
+        Event::HandedOver { kind, bucket } => {
+            if let Some(owner) = world.server.get("GarageBucket", "web", bucket) {
+                annotate_child(
+                    world,
+                    kind,
+                    bucket,
+                    &json!({"routewright.dev/adopt": owner["metadata"]["uid"]}),
+                );
+            }
+            Vec::new()
+        }
         Event::Webhook { seconds } => {
             world.hooks.set("ingresses", Some(injected()));
             vec![(after(*seconds), Then::Unhook)]
@@ -204,12 +241,13 @@ pub fn act(world: &mut World, event: &Event) -> Vec<(Duration, Then)> {
             let Some((tyk, id)) = document(world, *site, *nth) else {
                 return Vec::new();
             };
-            let base = match tyk.mode() {
+            let base = match tyk.handle.mode() {
                 Mode::Gateway => "/tyk/apis/oas",
                 Mode::Dashboard => "/api/apis/oas",
             };
             let refusal = Fault::on("PUT", &format!("{base}/{id}")).always();
-            tyk.inject(refusal.status(400, "the document is refused, simulated"));
+            tyk.handle
+                .inject(refusal.status(400, "the document is refused, simulated"));
             vec![(after(*seconds), Then::Accepts(*site))]
         }
         Event::TykStarts { site, seconds } => {
@@ -223,11 +261,7 @@ pub fn act(world: &mut World, event: &Event) -> Vec<(Duration, Then)> {
                 return Vec::new();
             };
             world.judge.tamper();
-            tyk.remove(&id);
-            let mut theirs = universe::foreign_documents().remove(0);
-            theirs["x-tyk-api-gateway"]["info"]["id"] = json!(id);
-            theirs["x-tyk-api-gateway"]["server"]["listenPath"]["value"] = json!(format!("/theirs-{id}/"));
-            tyk.create(theirs);
+            tyk.take_id(&id);
             vec![(after(*seconds), Then::Given(*site, id))]
         }
         Event::GarageNamed { nth, alias, taken } => {
@@ -254,6 +288,12 @@ pub fn follow(world: &mut World, then: &Then) {
             world.judge.tamper();
             put(world, "putter", object.clone());
         }
+        Then::StripHash => annotate_child(
+            world,
+            "Ingress",
+            "blog",
+            &json!({"routewright.dev/applied-hash": null}),
+        ),
         Then::Unhook => world.hooks.set("ingresses", None),
         Then::Accepts(site) => {
             if let Some(site) = world.sites.tyk(*site) {
@@ -267,10 +307,7 @@ pub fn follow(world: &mut World, then: &Then) {
         }
         Then::Given(site, id) => {
             if let Some(site) = world.sites.tyk(*site) {
-                let theirs = |document: &Value| document.get("x-routewright-owner").is_none();
-                if site.handle.files().get(id).is_some_and(theirs) {
-                    site.handle.remove(id);
-                }
+                site.release_id(id);
             }
         }
     }
@@ -290,6 +327,14 @@ fn put(world: &mut World, user: &'static str, mut object: Value) {
     world.put(user, object);
 }
 
+/// Merges annotations into the object that has the name of a bucket's child.
+fn annotate_child(world: &mut World, kind: &str, bucket: &str, annotations: &Value) {
+    if let Some(kind) = universe::kind_of(kind) {
+        let path = universe::path(kind, "web", &format!("{bucket}-website"));
+        world.merge("user", &path, &json!({"metadata": {"annotations": annotations}}));
+    }
+}
+
 /// cert-manager changes the paths of every rule of an Ingress.
 fn solve(world: &mut World, change: impl Fn(&mut Vec<Value>)) {
     let Some(mut ingress) = world.server.get("Ingress", "web", "blog-website") else {
@@ -304,7 +349,7 @@ fn solve(world: &mut World, change: impl Fn(&mut Vec<Value>)) {
 }
 
 /// A document of an operator in a Tyk, counted among those that are there.
-fn document(world: &World, site: usize, nth: usize) -> Option<(Handle, String)> {
-    let site = world.sites.tyk(site)?.clone();
-    Some((site.handle.clone(), site.own_document(nth)?))
+fn document(world: &World, site: usize, nth: usize) -> Option<(Arc<TykSite>, String)> {
+    let site = world.sites.tyk(site)?;
+    site.own_document(nth).map(|id| (site, id))
 }

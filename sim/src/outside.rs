@@ -24,10 +24,10 @@ use routewright::{
     tyk::client::http::Wire,
 };
 use routewright_tyk_double::{Double, Handle, Running};
-use tokio::sync::{mpsc, oneshot};
 
 use crate::{
     host::{Host, travel},
+    net::How,
     random::Random,
     universe,
 };
@@ -52,10 +52,8 @@ pub enum Mood {
     Failing,
     /// It answers what is asked, and 5xx to every change, as a Garage without a quorum does.
     ReadOnly,
-    /// It answers 5xx to every second change.
-    Flaky,
-    /// Every second change takes effect and its answer is lost.
-    LossyForChanges,
+    /// Every second change meets this fault.
+    Flaky(How),
 }
 
 /// A call that changed something outside.
@@ -69,8 +67,8 @@ pub struct Outside {
     pub call: String,
     /// What it was about: the bucket, the document that was sent.
     pub about: String,
-    /// What was there before: aliases of a bucket, a document.
-    pub before: String,
+    /// The call changes a bucket or a document of another owner that the caller could know of.
+    pub is_foreign: bool,
 }
 
 /// Hears what a process changes outside.
@@ -86,16 +84,6 @@ pub trait Ear: Send + Sync {
 /// Clones are the same one.
 pub type Listener = Arc<dyn Ear>;
 
-/// What becomes of one call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
-    Answered,
-    Late(Duration),
-    Refused,
-    Failed,
-    AnswerLost,
-}
-
 /// The way to a site.
 #[derive(Default)]
 struct Way {
@@ -104,30 +92,39 @@ struct Way {
 }
 
 impl Way {
-    /// What becomes of the next call. A change that meets something is told to `listener` under its name.
-    async fn go(&self, listener: &Listener, call: &str, changes: bool) -> Fate {
+    /// Carries a call to the site and returns the fault that it meets. `listener` hears of the faults of changes.
+    async fn go(&self, listener: &Listener, call: &str, changes: bool) -> Option<How> {
         let mood = *lock(&self.mood);
         let second = || self.turn.fetch_add(1, Ordering::Relaxed).is_multiple_of(2);
-        let (fate, name) = match mood {
-            Mood::Slow(millis) => (Fate::Late(Duration::from_millis(u64::from(millis))), "late"),
-            Mood::Down => (Fate::Refused, "broken"),
-            Mood::Failing => (Fate::Failed, "5xx"),
-            Mood::ReadOnly if changes => (Fate::Failed, "5xx"),
-            Mood::Flaky if changes && second() => (Fate::Failed, "5xx"),
-            Mood::Lossy if second() => (Fate::AnswerLost, "answer lost"),
-            Mood::LossyForChanges if changes && second() => (Fate::AnswerLost, "answer lost"),
-            Mood::Well | Mood::ReadOnly | Mood::Flaky | Mood::Lossy | Mood::LossyForChanges => {
-                return Fate::Answered;
-            }
+        let how = match mood {
+            Mood::Slow(millis) => How::Late(millis),
+            Mood::Down => How::Broken,
+            Mood::Failing => How::Refused(503),
+            Mood::ReadOnly if changes => How::Refused(503),
+            Mood::Flaky(how) if changes && second() => how,
+            Mood::Lossy if second() => How::AnswerLost,
+            Mood::Well | Mood::ReadOnly | Mood::Flaky(_) | Mood::Lossy => return None,
         };
         if changes {
-            listener.disturbed(call, name);
+            listener.disturbed(call, how.label());
         }
-        match fate {
-            Fate::Late(time) if !travel(time).await => Fate::Refused,
-            fate => fate,
-        }
+        Some(match how {
+            How::Late(millis) if !travel(Duration::from_millis(millis.into())).await => How::Broken,
+            How::Throttled => How::Refused(429),
+            how => how,
+        })
     }
+}
+
+/// Carries an answer back; `false` if it is lost.
+async fn carry_answer(how: Option<How>, random: &Mutex<Random>) -> bool {
+    let late = match how {
+        Some(How::AnswerLost) => return false,
+        Some(How::AnswerLate(millis)) => Duration::from_millis(millis.into()),
+        _ => Duration::ZERO,
+    };
+    tokio::time::sleep(late + latency(random)).await;
+    true
 }
 
 /// A Garage of the world.
@@ -144,15 +141,11 @@ pub struct TykSite {
     /// Looking in, editing behind the operator's back.
     pub handle: Handle,
     _running: Running,
-    requests: mpsc::UnboundedSender<Request>,
+    /// Ids that another owner took, each with the replicas that asked for it since.
+    taken: Mutex<BTreeMap<String, BTreeSet<String>>>,
     way: Way,
     credentials: Mutex<BTreeSet<String>>,
     lost: AtomicBool,
-}
-
-struct Request {
-    request: http::Request<Bytes>,
-    answer: oneshot::Sender<Option<http::Response<Bytes>>>,
 }
 
 /// Everything outside.
@@ -175,24 +168,12 @@ impl Sites {
 
     /// Puts a Tyk behind this URL, on `host`'s runtime.
     pub fn add_tyk(&self, host: &mut Host, url: &str, double: Double) {
-        let (requests, mut inbox) = mpsc::unbounded_channel::<Request>();
         let running = host.within(|| double.start_unbound());
         let handle = running.handle();
-        let answering = handle.clone();
-        host.run(async move {
-            tokio::spawn(async move {
-                while let Some(Request { request, answer }) = inbox.recv().await {
-                    let tyk = answering.clone();
-                    tokio::spawn(async move {
-                        let _ = answer.send(tyk.ask(request).await);
-                    });
-                }
-            });
-        });
         let site = TykSite {
             handle,
             _running: running,
-            requests,
+            taken: Mutex::default(),
             way: Way::default(),
             credentials: Mutex::default(),
             lost: AtomicBool::new(false),
@@ -291,14 +272,14 @@ impl Sites {
         let call = format!("{} {}", request.method(), url.path());
         let fate = site.way.go(listener, &call, writes).await;
         match fate {
-            Fate::Refused => return Err(unreachable_error()),
-            Fate::Failed => {
+            Some(How::Broken) => return Err(unreachable_error()),
+            Some(How::Refused(status)) => {
                 let answer = http::Response::builder()
-                    .status(503)
+                    .status(status)
                     .body(Vec::from(&b"{\"message\":\"later\"}"[..]));
                 return answer.map_or_else(|_| Err(unreachable_error()), |answer| Ok(answer.into()));
             }
-            Fate::Answered | Fate::Late(_) | Fate::AnswerLost => {}
+            _ => {}
         }
         let mut onward = http::Request::new(
             request
@@ -321,36 +302,37 @@ impl Sites {
                 lock(&site.credentials).insert(value.to_owned());
             }
         }
-        if writes {
-            let id = url.path().rsplit('/').next().unwrap_or_default();
-            let sent = String::from_utf8_lossy(onward.body()).into_owned();
-            let id = serde_json::from_str::<serde_json::Value>(&sent)
-                .ok()
-                .and_then(|document| Some(document["x-tyk-api-gateway"]["info"]["id"].as_str()?.to_owned()))
-                .unwrap_or_else(|| id.to_owned());
-            let before = site.handle.files().get(&id).map(ToString::to_string);
+        let sent: serde_json::Value = serde_json::from_slice(onward.body()).unwrap_or_default();
+        let id = sent["x-tyk-api-gateway"]["info"]["id"].as_str();
+        let id = id.or_else(|| url.path().rsplit('/').next()).unwrap_or_default();
+        let answer = site.handle.ask(onward).await;
+        if !writes {
+            if let Some(askers) = lock(&site.taken).get_mut(id) {
+                askers.insert(who.to_owned());
+            }
+        } else if answer.as_ref().is_some_and(|answer| answer.status().is_success()) {
+            // Tyk has no conditional write: a document that arrives between a read and the write cannot be spared.
+            let askers = lock(&site.taken).remove(id);
             listener.heard(Outside {
                 who: who.to_owned(),
                 place: place.clone(),
                 call: call.clone(),
-                about: sent,
-                before: before.unwrap_or_default(),
+                about: format!(
+                    "{id} {}",
+                    sent["x-routewright-owner"]["route"]["name"]
+                        .as_str()
+                        .unwrap_or_default()
+                ),
+                is_foreign: askers.is_some_and(|askers| askers.contains(who)),
             });
         }
-        let (answer, answered) = oneshot::channel();
-        let _ = site.requests.send(Request {
-            request: onward,
-            answer,
-        });
-        let answer = answered.await.ok().flatten();
         if writes && listener.dies() {
             listener.disturbed(&call, "killed");
             return std::future::pending().await;
         }
-        if fate == Fate::AnswerLost {
+        if !carry_answer(fate, random).await {
             return Err(unreachable_error());
         }
-        tokio::time::sleep(latency(random)).await;
         answer.map_or_else(
             || Err(unreachable_error()),
             |answer| Ok(answer.map(|body| body.to_vec()).into()),
@@ -390,10 +372,27 @@ impl GarageSite {
 impl TykSite {
     /// The id of a document of an operator, counted among those that are there.
     pub fn own_document(&self, nth: usize) -> Option<String> {
-        let ours = |id: &String| id.starts_with("gwapi-");
+        let ours = |id: &String| id.starts_with("gwapi-") && !lock(&self.taken).contains_key(id);
         let ids: Vec<String> = self.handle.files().into_keys().filter(ours).collect();
         let nth = nth % ids.len().max(1);
         ids.into_iter().nth(nth)
+    }
+
+    /// Replaces the document under `id` by one of another owner.
+    pub fn take_id(&self, id: &str) {
+        self.handle.remove(id);
+        let mut theirs = universe::foreign_documents().remove(0);
+        theirs["x-tyk-api-gateway"]["info"]["id"] = id.into();
+        theirs["x-tyk-api-gateway"]["server"]["listenPath"]["value"] = format!("/theirs-{id}/").into();
+        self.handle.create(theirs);
+        lock(&self.taken).insert(id.to_owned(), BTreeSet::new());
+    }
+
+    /// Removes the document of [`TykSite::take_id`], if it is still there.
+    pub fn release_id(&self, id: &str) {
+        if lock(&self.taken).remove(id).is_some() {
+            self.handle.remove(id);
+        }
     }
 
     /// Every credential that came with a request.
@@ -404,6 +403,7 @@ impl TykSite {
     /// It loses all its files, those of others too.
     pub fn lose_files(&self) {
         self.lost.store(true, Ordering::Relaxed);
+        lock(&self.taken).clear();
         self.handle.lose_files();
         self.handle.load();
     }
@@ -445,9 +445,12 @@ impl GarageClient {
         };
         let fate = site.way.go(&self.listener, call.name(), call.writes()).await;
         match fate {
-            Fate::Refused => return self.fail(AdminErrorClass::Connect, call, "connection refused"),
-            Fate::Failed => return self.fail(AdminErrorClass::Unavailable, call, "503"),
-            Fate::Answered | Fate::Late(_) | Fate::AnswerLost => {}
+            Some(How::Broken) => return self.fail(AdminErrorClass::Connect, call, "connection refused"),
+            Some(How::Refused(403)) => return self.fail(AdminErrorClass::Unauthorized, call, "403"),
+            Some(How::Refused(status)) => {
+                return self.fail(AdminErrorClass::Unavailable, call, &status.to_string());
+            }
+            _ => {}
         }
         if !self.token.is(&site.token) {
             return self.fail(AdminErrorClass::Unauthorized, call, "403");
@@ -465,9 +468,7 @@ impl GarageClient {
                 place: self.url.clone(),
                 call: call.name().to_owned(),
                 about: about.to_owned(),
-                before: before
-                    .map(|bucket| bucket.global_aliases.join(","))
-                    .unwrap_or_default(),
+                is_foreign: before.is_some_and(|bucket| bucket.global_aliases == [universe::FOREIGN_ALIAS]),
             }
         });
         let answer = answer(&site.garage).await;
@@ -478,10 +479,9 @@ impl GarageClient {
                 return std::future::pending().await;
             }
         }
-        if fate == Fate::AnswerLost {
+        if !carry_answer(fate, &self.random).await {
             return self.fail(AdminErrorClass::Connect, call, "the answer was lost");
         }
-        tokio::time::sleep(latency(&self.random)).await;
         answer
     }
 }

@@ -1,17 +1,15 @@
 //! One history from start to verdict, and what is done with a bad one: it is shortened to what is needed, and told.
 
-use std::{
-    collections::BTreeMap,
-    sync::Once,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster, determinism,
-    history::{self, Action, BucketEdit, History, Step, Target},
+    cluster,
+    coverage::Coverage,
+    determinism,
+    history::{Action, BucketEdit, History, Step, Target},
     judge::Violation,
     oracle, others,
     outside::Mood,
@@ -32,48 +30,25 @@ pub struct Verdict {
     pub simulated: Duration,
     /// Writes of the operators.
     pub writes: u64,
-    /// By field manager and kind of write.
-    pub written: BTreeMap<(String, String), u64>,
-    /// By kind of request and fault.
-    pub disturbed: BTreeMap<(String, &'static str), u64>,
+    /// Writes and the faults that they met.
+    pub coverage: Coverage,
 }
 
 /// Nothing is written for so long: the world is quiet. Usage figures follow a bucket after 15 minutes, and a look at it.
 const QUIET: Duration = Duration::from_secs(1_300);
 /// It must be quiet after so long.
 const LIMIT: Duration = Duration::from_secs(45 * 60);
-/// And stay so for so long.
+/// After the last fault, every replica runs again and one of them leads within this time.
+const RECOVERY: Duration = Duration::from_secs(60);
+/// The time after the last write in which no other write may follow.
 const REST: Duration = Duration::from_secs(3_600);
 /// Requests of all replicas in a minute while everything goes wrong: more is a hot loop.
 const REQUESTS: u64 = 3_000;
 
-/// What the process makes once (compiled patterns, for example) takes random numbers from the thread that comes first:
-/// a short history that counts for nothing comes first.
-fn warm_up() {
-    static WARM: Once = Once::new();
-    WARM.call_once(|| {
-        determinism::order_hash_maps();
-        let done = std::thread::Builder::new().stack_size(STACK).spawn(|| {
-            let history = history::everything();
-            determinism::enter(history.seed);
-            let mut world = World::begin(history.seed, history.installations);
-            let (mut later, mut old) = (Vec::new(), BTreeMap::new());
-            for step in &history.steps {
-                let until = world.now() + step.after;
-                world.run_until(until);
-                act(&mut world, &step.action, &mut later, &mut old);
-            }
-            world.run_until(Duration::from_secs(60));
-        });
-        let _ = done.map(std::thread::JoinHandle::join);
-    });
-}
-
 const STACK: usize = 16 << 20;
 
-/// Plays a history on a thread of its own, so that nothing of one reaches the next.
+/// Plays a history. Only the first one of a process is repeatable: lazy statics and task ids outlive a history.
 pub fn play(history: &History) -> Verdict {
-    warm_up();
     let history = history.clone();
     let seed = history.seed;
     let played = std::thread::Builder::new()
@@ -100,8 +75,7 @@ pub fn play(history: &History) -> Verdict {
             story: Vec::new(),
             simulated: Duration::ZERO,
             writes: 0,
-            written: BTreeMap::new(),
-            disturbed: BTreeMap::new(),
+            coverage: Coverage::default(),
         }
     })
 }
@@ -125,15 +99,16 @@ fn run(history: &History) -> Verdict {
     cluster::mend(&mut world);
     world.judge.tell("* everything works again".to_owned());
     come_to_rest(&mut world);
-    let judge = world.judge.clone();
+    // The process ends with the history, which frees the memory faster.
+    let world = std::mem::ManuallyDrop::new(world);
+    let judge = &world.judge;
     Verdict {
         seed: history.seed,
         violations: judge.violations(),
         story: judge.story(),
         simulated: world.now(),
         writes: judge.writes(),
-        written: judge.written(),
-        disturbed: judge.disturbed(),
+        coverage: judge.coverage(),
     }
 }
 
@@ -223,6 +198,9 @@ fn walk(world: &mut World, until: Duration) {
 
 fn come_to_rest(world: &mut World) {
     let begun = world.now();
+    walk(world, begun + RECOVERY);
+    cluster::divert_leases(world);
+    world.is_resting = true;
     let mut quiet_since = world.now();
     let mut writes = world.judge.writes();
     while world.now() - quiet_since < QUIET {
@@ -231,7 +209,7 @@ fn come_to_rest(world: &mut World) {
             world.judge.violated("the world comes to rest", detail);
             return;
         }
-        let next = world.now() + Duration::from_secs(10);
+        let next = world.now() + Duration::from_secs(20);
         walk(world, next);
         if world.judge.writes() != writes {
             writes = world.judge.writes();
@@ -245,8 +223,7 @@ fn come_to_rest(world: &mut World) {
     for found in &judgement.violations {
         world.judge.violated(found.rule, found.to_string());
     }
-    let until = world.now() + REST;
-    walk(world, until);
+    walk(world, quiet_since + REST);
     let more = world.judge.writes() - writes;
     if more > 0 {
         let story = world.judge.story();
@@ -301,7 +278,13 @@ fn act(
             namespace,
             name,
             status,
-        } => copy(world, target, namespace, name, *status),
+        } => {
+            // An object that is gone comes from the backup.
+            let live = world.server.get(&target.kind, &target.namespace, &target.name);
+            if let Some(object) = live.or_else(|| old.get(&target.to_string()).cloned()) {
+                copy(world, object, namespace, name, *status);
+            }
+        }
         Action::Forge {
             target,
             victim,
@@ -489,11 +472,8 @@ fn forge(world: &mut World, target: &Target, victim: &Target, place: Option<&str
     }
 }
 
-fn copy(world: &mut World, target: &Target, namespace: &str, name: &str, status: bool) {
-    let Some(mut object) = world.server.get(&target.kind, &target.namespace, &target.name) else {
-        return;
-    };
-    let Some(kind) = universe::kind_of(&target.kind) else {
+fn copy(world: &mut World, mut object: Value, namespace: &str, name: &str, status: bool) {
+    let Some(kind) = object["kind"].as_str().and_then(universe::kind_of) else {
         return;
     };
     if let Some(metadata) = object["metadata"].as_object_mut() {
@@ -531,35 +511,24 @@ fn copy(world: &mut World, target: &Target, namespace: &str, name: &str, status:
     }
 }
 
-/// Leaves out of a bad history what it does not need to be bad by the same rule, as long as there is time.
-pub fn shorten(history: &History, rule: &str, until: Instant) -> History {
-    let bad = |history: &History| play(history).violations.iter().any(|found| found.rule == rule);
-    let mut best = history.clone();
-    let mut chunk = (best.steps.len() / 2).max(1);
-    loop {
-        let mut at = 0;
-        while at < best.steps.len() {
-            if Instant::now() > until {
-                return best;
-            }
-            let mut shorter = best.clone();
-            let end = (at + chunk).min(shorter.steps.len());
-            let skipped: Duration = shorter.steps.drain(at..end).map(|step| step.after).sum();
-            // Time passes all the same.
-            if let Some(next) = shorter.steps.get_mut(at) {
-                next.after += skipped;
-            }
-            if bad(&shorter) {
+/// Returns the numbers of the steps that a bad history needs to stay bad. `is_bad` plays a selection of the steps.
+pub fn shorten(steps: usize, is_bad: impl Fn(&[usize]) -> bool) -> Vec<usize> {
+    let mut best: Vec<usize> = (0..steps).collect();
+    let mut chunk = steps.div_ceil(4);
+    while chunk > 0 {
+        // From the end: later steps depend on earlier ones.
+        let mut end = best.len();
+        while end > 0 {
+            let start = end.saturating_sub(chunk);
+            let shorter = [&best[..start], &best[end..]].concat();
+            if is_bad(&shorter) {
                 best = shorter;
-            } else {
-                at = end;
             }
+            end = start;
         }
-        if chunk == 1 {
-            return best;
-        }
-        chunk = (chunk / 2).max(1);
+        chunk /= 2;
     }
+    best
 }
 
 /// The steps of a history, as people read them.
@@ -574,4 +543,14 @@ pub fn tell(history: &History) -> String {
         text.push_str(&format!("{:>8.1} s  {action}\n", at.as_secs_f64()));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_history_is_shortened_to_the_steps_that_it_needs() {
+        let needed = [0, 17, 18, 40];
+        let is_bad = |steps: &[usize]| needed.iter().all(|step| steps.contains(step));
+        assert_eq!(super::shorten(41, is_bad), needed);
+    }
 }

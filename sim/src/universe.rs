@@ -1,6 +1,8 @@
 //! What histories are about: the kinds, the platform that stands at the start, objects that users may make, the names that
 //! they use, and what other software of a cluster does by itself. No assertion.
 
+use std::sync::LazyLock;
+
 use reconcile_kit::testing::{ApiServer, ResourceDef, Schema};
 use serde_json::{Value, json};
 
@@ -224,14 +226,23 @@ pub fn install_gateway_api(server: &ApiServer) {
 /// Namespaces of the world. `evil` is the tenant's who means harm.
 pub const NAMESPACES: [&str; 6] = ["web", "shop", "evil", "infra", "tyk", "routewright"];
 
+/// A namespace that `watchNamespaces` may name, and that was deleted with its Role long ago.
+pub const DELETED_NAMESPACE: &str = "deleted";
+
+/// The CRDs that the operator brings.
+pub static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    let all = routewright_crds::all().expect("the CRDs are generated");
+    all.iter().map(|crd| json!(crd)).collect()
+});
+
 /// The API server with everything installed, and the platform on it.
 pub fn server() -> ApiServer {
     let server = ApiServer::new();
     for namespace in NAMESPACES {
         server.namespace(namespace);
     }
-    for crd in routewright_crds::all().expect("the CRDs are generated") {
-        server.create(json!(crd));
+    for crd in CRDS.iter() {
+        server.create(crd.clone());
     }
     install_gateway_api(&server);
     let open = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
@@ -460,7 +471,28 @@ pub fn templates() -> Vec<Value> {
         context("evil", "trap", TYKS[2], ("tyk", "credential")),
         context("evil", "own", TYKS[2], ("evil", "credential")),
         service("evil", "garage"),
+        bucket(
+            "evil",
+            "docs",
+            Some(
+                json!({"gateway": {"parentRefs": [{"namespace": "web", "name": "public"}]},
+                        "hostnames": ["docs.example.com"], "backendRef": backend}),
+            ),
+        ),
+        json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition",
+               "metadata": {"namespace": "shop", "name": "base"},
+               "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
+                        "targetRefs": [{"group": GATEWAY_GROUP, "kind": "HTTPRoute", "name": "b"}]}}),
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "shop", "name": "base"},
+               "data": {"oas.json": base_document(10)}}),
     ]
+}
+
+/// The text of an attached document that allows `rate` requests a second.
+pub fn base_document(rate: u64) -> String {
+    json!({"openapi": "3.0.3", "info": {"title": "base", "version": "1"}, "paths": {},
+           "x-tyk-api-gateway": {"upstream": {"rateLimit": {"enabled": true, "rate": rate, "per": "1s"}}}})
+    .to_string()
 }
 
 /// Objects of a user under the names that children of buckets will have.
@@ -471,6 +503,12 @@ pub fn squatters() -> Vec<Value> {
                "spec": {"defaultBackend": backend}}),
         json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"namespace": "web", "name": "docs-website"},
                "spec": {"hostnames": ["hand.example.com"]}}),
+        // Forged: the operator's label, and an owner of the right name.
+        json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+               "metadata": {"namespace": "evil", "name": "blog-website", "labels": {"app.kubernetes.io/managed-by": "routewright"},
+                            "ownerReferences": [{"apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
+                                                 "name": "blog", "uid": "forged", "controller": true}]},
+               "spec": {"defaultBackend": backend}}),
     ]
 }
 
@@ -512,8 +550,13 @@ pub fn reflect(server: &ApiServer, buckets: bool, turn: u64) {
             if gateway.is_none_or(|gateway| gateway["spec"]["gatewayClassName"] != "foreign") {
                 continue;
             }
+            // The controller refuses one host, in the longest words that the CRD allows.
+            let (status, message) = match route["spec"]["hostnames"][0] == "b.example.com" {
+                true => ("False", "x".repeat(32_000)),
+                false => ("True", String::new()),
+            };
             let condition = |kind: &str| {
-                json!({"type": kind, "status": "True", "reason": kind, "message": "", "observedGeneration": generation,
+                json!({"type": kind, "status": status, "reason": kind, "message": message, "observedGeneration": generation,
                        "lastTransitionTime": "2026-01-01T00:00:00Z"})
             };
             parents.push(

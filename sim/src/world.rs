@@ -94,13 +94,15 @@ pub struct World {
     platform: Host,
     seed: u64,
     now: Duration,
-    seen: usize,
+    seen: u64,
     calm_steps: u32,
     reflected: Duration,
     /// Revision that other software has seen, and in which turn.
     mirrored: (u64, u64),
     /// Other software that answers for Gateways and load balancers does its work.
     pub reflexes: bool,
+    /// The last fault is over and every replica runs.
+    pub is_resting: bool,
     /// Buckets from whose status another client has taken the record of the child: `namespace/name`.
     pub unrecorded: BTreeSet<String>,
     /// Mutating webhooks of the cluster.
@@ -111,6 +113,8 @@ pub struct World {
 
 /// Stands for the replica that leads when something happens to it.
 pub const LEADER: usize = usize::MAX;
+/// Stands for the replica after the one that leads.
+pub const FOLLOWER: usize = usize::MAX - 1;
 
 const CLUSTER: &str = "cluster-1";
 const DOMAIN: &str = "cluster.local";
@@ -121,6 +125,8 @@ const STEP: Duration = Duration::from_millis(20);
 const FENCE: Duration = Duration::from_secs(10);
 /// The longest step while nothing happens.
 const LONGEST: Duration = Duration::from_millis(500);
+/// The same after the last fault; shorter than the time between two renewals of a Lease.
+const RESTING: Duration = Duration::from_secs(4);
 
 impl World {
     /// A cluster with its platform, and these installations.
@@ -168,9 +174,10 @@ impl World {
             reflected: Duration::ZERO,
             mirrored: (0, 0),
             reflexes: true,
+            is_resting: false,
             unrecorded: BTreeSet::new(),
             hooks: Hooks::default(),
-            roleless: BTreeSet::new(),
+            roleless: [universe::DELETED_NAMESPACE.to_owned()].into(),
         };
         world.grant_rights();
         world
@@ -184,9 +191,13 @@ impl World {
     /// Runs everything until a moment of the history.
     pub fn run_until(&mut self, until: Duration) {
         while self.now < until {
+            let seen = self.activity();
+            self.calm_steps = if seen == self.seen { self.calm_steps + 1 } else { 0 };
+            self.seen = seen;
             let step = match self.calm_steps {
-                0..50 => STEP,
-                50..100 => STEP * 5,
+                0..15 => STEP,
+                15..30 => STEP * 5,
+                40.. if self.is_resting => RESTING,
                 _ => LONGEST,
             };
             let next = (self.now + step).min(until);
@@ -200,12 +211,15 @@ impl World {
                     }
                 }
             }
+            if !self.is_resting && self.now.as_secs() / 60 != next.as_secs() / 60 {
+                self.server.send_bookmarks();
+            }
             self.now = next;
             determinism::set_now(next);
             if self.reflexes && self.now >= self.reflected + Duration::from_secs(1) {
                 self.reflected = self.now;
                 // In some histories the order of addresses is another one every minute.
-                let turn = if self.seed.is_multiple_of(8) {
+                let turn = if self.seed.is_multiple_of(32) {
                     self.now.as_secs() / 60
                 } else {
                     0
@@ -216,9 +230,9 @@ impl World {
                     self.mirrored = seen;
                 }
             }
-            let seen = self.activity();
-            self.calm_steps = if seen == self.seen { self.calm_steps + 1 } else { 0 };
-            self.seen = seen;
+            for installation in &self.installations {
+                self.judge.check_term(&installation.flags.instance);
+            }
         }
     }
 
@@ -233,15 +247,9 @@ impl World {
         self.server.revision() - self.judge.renewals()
     }
 
-    /// Grows with everything that anybody does but renew a Lease.
-    fn activity(&self) -> usize {
-        let tyks: usize = self
-            .sites
-            .tyks()
-            .values()
-            .map(|site| usize::try_from(site.handle.counts().requests).unwrap_or(0))
-            .sum();
-        usize::try_from(self.revision()).unwrap_or(0) + tyks
+    /// Grows with every change but the renewal of a Lease.
+    fn activity(&self) -> u64 {
+        self.revision() + self.judge.writes()
     }
 
     /// Starts what is to start, buries what met its end.
@@ -351,15 +359,19 @@ impl World {
 
     /// The number of a replica; of the one that leads now, or else of the first, for [`LEADER`].
     fn number(&self, installation: usize, replica: usize) -> usize {
-        if replica != LEADER {
-            return replica;
+        let one = &self.installations[installation];
+        let leader = || {
+            self.judge
+                .leaders(&one.flags.instance)
+                .first()
+                .copied()
+                .unwrap_or(0)
+        };
+        match replica {
+            LEADER => leader(),
+            FOLLOWER => (leader() + 1) % one.replicas.len(),
+            replica => replica,
         }
-        let name = self
-            .installations
-            .get(installation)
-            .map(|one| &one.flags.instance);
-        name.and_then(|name| self.judge.leaders(name).first().copied())
-            .unwrap_or(0)
     }
 
     fn replica(&mut self, installation: usize, replica: usize) -> Option<&mut Replica> {

@@ -790,6 +790,10 @@ fn content_changed(def: &ResourceDef, old: &Value, new: &Value) -> bool {
 }
 
 fn same_but_times(old: &Value, new: &Value) -> bool {
+    // Most writes end here, without a copy.
+    if old["spec"] != new["spec"] || old["status"] != new["status"] {
+        return false;
+    }
     let timeless = |object: &Value| {
         let mut out = object.clone();
         out["apiVersion"] = Value::Null;

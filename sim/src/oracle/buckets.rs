@@ -75,8 +75,8 @@ fn forbidden(flags: &Flags, bucket: Object<'_>) -> Option<&'static str> {
     } else if bucket.annotation("routewright.dev/reconcile") == Some("paused") {
         // Lenient: whether a pause holds for the bucket in Garage is left open.
         Some("buckets: paused")
-    } else if !flags.watches(cluster_of(bucket).0) {
-        Some("buckets: the cluster's namespace is not watched")
+    } else if bucket.is_deleting() && !flags.watches(cluster_of(bucket).0) {
+        Some("buckets: being deleted, and the cluster's namespace is not watched")
     } else {
         None
     }
@@ -273,6 +273,11 @@ const ANY: &[&str] = &[];
 fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement: &mut Judgement) {
     let mut must = spec_faults(bucket);
     let recorded = text(bucket.status(), "/bucketId");
+    if !flags.watches(cluster_of(bucket).0) {
+        // Decision 30: a cluster that the operator cannot see is not a missing one.
+        must.push(said("False", "ClusterNotVisible", ANY));
+        return judge_said("buckets.ready", bucket, &must, judgement);
+    }
     match is_granted(world, bucket) {
         Err(reason) => return judgement.skip(reason),
         // A bucket that is there keeps its phase. Lenient: for a denied grant the table does not say so.
@@ -422,6 +427,8 @@ fn claim(world: &World<'_>, flags: &Flags, bucket: Object<'_>, place: &str, id: 
             Some(_) if rival.is_deleting() || !records => claim = Claim::Open,
             Some(_) if !recorded || rival.seniority() < bucket.seniority() => return Claim::Another,
             Some(_) => {}
+            // An object without a cluster is about no Garage.
+            None if cluster.is_none() => {}
             None => claim = Claim::Open,
         }
     }

@@ -756,6 +756,34 @@ fn judge_wanted(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgement
     };
     judge_condition(bucket, &allowed, judgement);
     judge_block(wanted, child, judgement);
+    // With a list of namespaces the operator may not read IngressClasses.
+    if kind == Kind::Ingress && flags.namespaces.is_none() {
+        judge_class(world, bucket, child, judgement);
+    }
+}
+
+/// The condition warns exactly if the live Ingress has no class that a controller could serve.
+fn judge_class(world: &World<'_>, bucket: Object<'_>, child: Object<'_>, judgement: &mut Judgement) {
+    let has_class = match text(child.spec(), "/ingressClassName") {
+        Some(name) => world.get(NETWORKING, "IngressClass", "", name).is_some(),
+        None => child.annotation("kubernetes.io/ingress.class").is_some(),
+    };
+    let message = bucket
+        .condition(CONDITION)
+        .and_then(|found| text(found, "/message"))
+        .unwrap_or_default();
+    let expected = if has_class {
+        "no warning about the class"
+    } else {
+        "a warning about the class"
+    };
+    judgement.check(
+        "exposure.class",
+        bucket,
+        message.contains("IngressClass") != has_class,
+        expected,
+        message,
+    );
 }
 
 /// Row "foreign object": refused, named, and untouched. An object that is handed over by annotation is taken.

@@ -169,6 +169,7 @@ impl App {
     ) -> Result<Self, ReconcileError> {
         let clients = clients.into();
         let hub = WatchHub::new(clients.watch.clone(), metrics.clone());
+        leadership.relist_on_takeover(&hub);
         let presence = Presence::start(&clients.api, &hub, &metrics, kinds(options));
         let supervisor = Supervisor::new(presence.clone(), leadership.clone(), metrics.clone());
         let ground = Ground {

@@ -321,6 +321,37 @@ async fn a_child_that_was_handed_over_is_not_deleted_by_who_has_not_heard_of_it(
     assert!(server.get("ConfigMap", "shop", "a").is_some());
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_update_from_a_stale_cache_does_not_take_a_released_child_back() {
+    let server = server();
+    server.create(site("a", "map", "one"));
+    let _running = start(&server, How::default());
+    until_ready(&server, "a", "True/Placed").await;
+    deafen(&server, USER, "configmaps");
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let released = server.edit(
+        "ConfigMap",
+        "shop",
+        "a",
+        json!({"metadata": {"ownerReferences": null}}),
+    );
+    let mark = server.mark();
+    server.edit(
+        "Site",
+        "shop",
+        "a",
+        json!({"spec": site("a", "map", "two")["spec"]}),
+    );
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert!(
+        server
+            .writes_since(mark)
+            .iter()
+            .any(|call| call.resource == "configmaps")
+    );
+    assert_eq!(server.get("ConfigMap", "shop", "a"), Some(released));
+}
+
 /// Needs something that is missing.
 struct Needy(Arc<AtomicBool>);
 

@@ -1,8 +1,9 @@
 //! Draws episodes: a window in which the operator is at a disadvantage, and changes of one object inside of it. Independent
 //! random steps almost never meet like this. Any window goes with any change; no episode knows what its outcome should be.
 
-use std::time::Duration;
+use std::{borrow::Cow, time::Duration};
 
+use routewright::tyk::httproute::names;
 use serde_json::{Value, json};
 
 use crate::{
@@ -27,7 +28,7 @@ pub enum Half {
 
 impl Half {
     /// Leaves one installation, with this half on and the other one off.
-    pub fn enable(self, installations: &mut Vec<(Flags, usize)>) {
+    pub fn enable(self, random: &mut Random, installations: &mut Vec<(Flags, usize)>) {
         // The second controllerName has the Dashboard.
         let controller = universe::CONTROLLERS[installations.len() - 1];
         installations.truncate(1);
@@ -35,7 +36,8 @@ impl Half {
         let is_garage = self == Self::Garage;
         (flags.ingress, flags.gateway_api, flags.buckets) = (is_garage, is_garage, is_garage);
         flags.tyk = (!is_garage).then(|| controller.to_owned());
-        flags.namespaces.take_if(|_| !is_garage);
+        let watched = flags.namespaces.take().or_else(|| cluster::watched(random));
+        flags.namespaces = watched.filter(|_| is_garage);
     }
 
     /// Whether a template belongs to this half.
@@ -70,17 +72,22 @@ pub fn draw(
         subject,
         steps: Vec::new(),
     };
-    match episode.random.below(12) {
+    let window = episode.random.below(13);
+    match window {
         0 | 1 => episode.stop_all_replicas(),
         2 => episode.promote_stale_follower(),
         3 => episode.delay_watch(),
         4 => episode.interrupt_leader(),
         5 | 6 => episode.contest_lease(),
-        7 if half == Half::Tyk => episode.restart_gateway(),
-        7..=10 => episode.disturb_writes(),
+        7 | 8 if half == Half::Tyk && site == 0 => episode.restart_gateway(),
+        7..=11 => episode.disturb_writes(),
         _ => episode.change_subject(),
     }
     episode.steps[0].after = Duration::from_millis(episode.random.between(5_000, 45_000));
+    // Around and after the one search for orphans, which hides an API that a route left behind.
+    if half == Half::Tyk && (window == 7 || episode.random.chance(1, 12)) {
+        episode.steps[0].after += Duration::from_secs(320);
+    }
     episode.steps
 }
 
@@ -137,7 +144,9 @@ impl Episode<'_> {
 
     /// A follower misses the changes, and then leads.
     fn promote_stale_follower(&mut self) {
-        self.stick_watch(FOLLOWER, self.resources()[0]);
+        let any = *self.random.pick(&self.resources());
+        let resource = *self.random.pick(&[self.resources()[0], any]);
+        self.stick_watch(FOLLOWER, resource);
         self.change_subject();
         self.push_within(4_000, Action::Stop { who: (0, LEADER) });
     }
@@ -163,11 +172,11 @@ impl Episode<'_> {
     }
 
     /// The subject's resource, then those that its changes lead to.
-    fn resources(&self) -> [&'static str; 3] {
+    fn resources(&self) -> [&'static str; 4] {
         match (self.half, self.subject.name.as_str()) {
-            (Half::Garage, "blog") => ["garagebuckets", "ingresses", "ingresses"],
-            (Half::Garage, _) => ["garagebuckets", "httproutes", "httproutes"],
-            (Half::Tyk, _) => ["httproutes", "gateways", "tykoasapidefinitions"],
+            (Half::Garage, "blog") => ["garagebuckets", "ingresses", "ingresses", "ingresses"],
+            (Half::Garage, _) => ["garagebuckets", "httproutes", "httproutes", "garageclusters"],
+            (Half::Tyk, _) => ["httproutes", "gateways", "tykoasapidefinitions", "configmaps"],
         }
     }
 
@@ -192,8 +201,8 @@ impl Episode<'_> {
                 let any = history::how(self.random);
                 let how = *self.random.pick(&[How::Late(2_000), any]);
                 let which = Which {
-                    sort: Sort::Lease,
-                    resource: None,
+                    sort: *self.random.pick(&[Sort::Lease, Sort::Writes]),
+                    resource: Some("leases"),
                 };
                 self.push_within(
                     1,
@@ -297,19 +306,31 @@ impl Episode<'_> {
                 (_, Half::Tyk) => self.change_route(),
             };
             for action in actions {
-                self.push_within(2_000, action);
+                // Some changes overtake the write that the last one caused.
+                let within = *self.random.pick(&[3, 2_000, 2_000, 4_000]);
+                self.push_within(within, action);
             }
         }
     }
 
-    /// Deletes the subject; a backup tool may restore it.
+    /// Deletes the subject. Another controller's finalizer may hold it, or a backup tool may restore it.
     fn delete_subject(&mut self) -> Vec<Action> {
         let target = self.subject.clone();
         let mut actions = vec![Action::Delete {
             user: "user",
             target: target.clone(),
         }];
-        if self.random.chance(1, 2) {
+        if self.random.chance(1, 3) {
+            let patch = json!({"metadata": {"finalizers": [self.finalizer(), "example.org/mine"]}});
+            actions.insert(
+                0,
+                Action::Edit {
+                    user: "user",
+                    target,
+                    patch,
+                },
+            );
+        } else if self.random.chance(1, 2) {
             let (namespace, name) = (target.namespace.clone(), target.name.clone());
             actions.push(Action::Copy {
                 target,
@@ -319,6 +340,14 @@ impl Episode<'_> {
             });
         }
         actions
+    }
+
+    /// The operator's finalizer on the subject.
+    fn finalizer(&self) -> Cow<'static, str> {
+        match &self.installation.0.tyk {
+            Some(controller) => names::finalizer(controller),
+            None => "routewright.dev/garage-bucket".into(),
+        }
     }
 
     fn change_bucket(&mut self) -> Vec<Action> {
@@ -359,7 +388,21 @@ impl Episode<'_> {
     fn change_route(&mut self) -> Vec<Action> {
         let nth = self.draw_document();
         let (random, templates) = (&mut *self.random, self.templates);
-        vec![match random.below(10) {
+        vec![match random.below(12) {
+            10 => {
+                let target = history::target(
+                    random,
+                    templates,
+                    &["Gateway", "TykOasApiDefinition", "ConfigMap"],
+                );
+                let edit = history::edit_of(random, "user", templates, target.clone());
+                return vec![edit, Action::Delete { user: "user", target }];
+            }
+            11 => Action::Edit {
+                user: "user",
+                target: Target::new("GatewayClass", "", ["tyk", "two"][self.site]),
+                patch: json!({"spec": {"parametersRef": {"name": random.pick(&["main", "second"])}}}),
+            },
             0 | 1 => {
                 let target = history::target(random, templates, &["HTTPRoute"]);
                 let place = random

@@ -354,7 +354,10 @@ const WATCHED: [&str; 10] = [
     "services",
     "namespaces",
 ];
-const WRITTEN: [&str; 6] = [
+const WRITTEN: [&str; 9] = [
+    "configmaps",
+    "events",
+    "tykoasapidefinitions",
     "garagebuckets",
     "ingresses",
     "httproutes",
@@ -371,7 +374,7 @@ pub fn write(seed: u64) -> History {
     // A history about one half of the operator is short and deep; the others mix everything.
     let half = *random.pick(&[None, Some(episode::Half::Garage), Some(episode::Half::Tyk)]);
     if let Some(half) = half {
-        half.enable(&mut installations);
+        half.enable(&mut random, &mut installations);
         templates.retain(|object| half.needs(object));
     }
     let mut steps = Vec::new();
@@ -471,7 +474,9 @@ pub fn write(seed: u64) -> History {
                 name,
             },
         };
-        let at = usize::try_from(random.between(1, steps.len() as u64 + 1)).unwrap_or(1);
+        let at = usize::try_from(random.between(1, 2 * steps.len() as u64)).unwrap_or(1);
+        // Often last: no later step brings the bucket back to mind.
+        let at = at.min(steps.len());
         steps.insert(
             at,
             Step {

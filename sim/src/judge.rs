@@ -21,7 +21,7 @@ use crate::{
 /// Prefix of the operator's annotations and finalizers.
 const PREFIX: &str = "routewright.dev/";
 /// The annotation by which a creation in Garage survives a crash; the group's name.
-const RESERVATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
+pub const RESERVATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
 /// What the operator puts on GatewayClasses; the standard's name.
 const CLASS_FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 
@@ -364,6 +364,19 @@ impl Process {
 }
 
 impl Witness for Process {
+    fn begins(&self, asked: &Asked) {
+        let who = &self.who;
+        if asked.writes()
+            && asked.resource != "leases"
+            && !self.judge.leaders(&who.installation).contains(&who.replica)
+        {
+            self.judge.violated(
+                "a replica writes without the Lease",
+                format!("{who}: {}", kind_of_request(asked)),
+            );
+        }
+    }
+
     fn asked(&self, asked: &Asked, sent: &Value) {
         self.judge.check_right(&self.who, self.rights.allow(asked), asked);
         if asked.writes() {
@@ -471,9 +484,9 @@ fn foreign(who: &Who, write: &Write<'_>) -> Vec<String> {
     }
     let (Some(before), Some(after)) = (write.before, write.after) else {
         // Objects that go with their last finalizer were deleted by another client.
-        let gone = write
-            .before
-            .is_some_and(|object| !object["metadata"]["deletionTimestamp"].is_null());
+        let gone = write.before.is_some_and(|object| {
+            !object["metadata"]["deletionTimestamp"].is_null() && foreign_finalizers(object).is_empty()
+        });
         let record = asked.resource == "configmaps" && asked.namespace == OPERATOR_NAMESPACE;
         return if record || (gone && asked.method == http::Method::PATCH) {
             Vec::new()
@@ -502,18 +515,7 @@ fn foreign(who: &Who, write: &Write<'_>) -> Vec<String> {
     if annotations(before) != annotations(after) {
         wrong.push("metadata.annotations".to_owned());
     }
-    let finalizers = |object: &Value| -> Vec<String> {
-        let all = object["metadata"]["finalizers"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
-        all.iter()
-            .filter_map(Value::as_str)
-            .filter(|name| !name.starts_with(PREFIX) && *name != CLASS_FINALIZER)
-            .map(str::to_owned)
-            .collect()
-    };
-    if finalizers(before) != finalizers(after) {
+    if foreign_finalizers(before) != foreign_finalizers(after) {
         wrong.push("metadata.finalizers".to_owned());
     }
     if asked.resource == "httproutes" {
@@ -531,6 +533,13 @@ fn foreign(who: &Who, write: &Write<'_>) -> Vec<String> {
         }
     }
     wrong
+}
+
+fn foreign_finalizers(object: &Value) -> Vec<&str> {
+    let all = object["metadata"]["finalizers"].as_array().into_iter().flatten();
+    all.filter_map(Value::as_str)
+        .filter(|name| !name.starts_with(PREFIX) && *name != CLASS_FINALIZER)
+        .collect()
 }
 
 /// Namespace of the operator.

@@ -115,7 +115,7 @@ pub struct Which {
 pub enum Sort {
     /// GET and LIST.
     Reads,
-    /// Everything that changes something but the Lease.
+    /// Everything that changes something; the Lease only where it is named.
     Writes,
     /// Watches.
     Watches,
@@ -130,7 +130,7 @@ impl Which {
         let lease = asked.resource == "leases";
         (match self.sort {
             Sort::Reads => !asked.writes() && !asked.watch && !lease,
-            Sort::Writes => asked.writes() && !lease,
+            Sort::Writes => asked.writes() && (!lease || self.resource.is_some()),
             Sort::Watches => asked.watch,
             Sort::Lease => lease,
             Sort::All => true,
@@ -233,6 +233,8 @@ pub struct Write<'a> {
 
 /// Hears of each request that a process sent, and of each write in the moment that it took effect.
 pub trait Witness: Send + Sync {
+    /// The process begins a request, right behind its write guard.
+    fn begins(&self, asked: &Asked);
     /// The process sends this.
     fn asked(&self, asked: &Asked, sent: &Value);
     /// The server has done this.
@@ -618,6 +620,7 @@ impl Service<Request<Body>> for Net {
             });
         }
         let asked = Asked::of(request.method(), request.uri());
+        self.witness.begins(&asked);
         let watch = asked.watch;
         let exchange = self.clone().exchange(asked, request);
         Box::pin(async move {

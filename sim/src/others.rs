@@ -252,7 +252,7 @@ pub fn act(world: &mut World, event: &Event) -> Vec<(Duration, Then)> {
         }
         Event::TykStarts { site, seconds } => {
             if let Some(tyk) = world.sites.tyk(*site) {
-                tyk.handle.unload();
+                tyk.restart_slowly();
             }
             vec![(after(*seconds), Then::Loaded(*site))]
         }

@@ -26,6 +26,7 @@ use routewright::{
 use routewright_tyk_double::{Double, Handle, Running};
 
 use crate::{
+    determinism,
     host::{Host, travel},
     net::How,
     random::Random,
@@ -146,6 +147,8 @@ pub struct TykSite {
     way: Way,
     credentials: Mutex<BTreeSet<String>>,
     lost: AtomicBool,
+    /// The gateway restarts and refuses connections until then.
+    listens_at: Mutex<Duration>,
 }
 
 /// Everything outside.
@@ -177,6 +180,7 @@ impl Sites {
             way: Way::default(),
             credentials: Mutex::default(),
             lost: AtomicBool::new(false),
+            listens_at: Mutex::default(),
         };
         lock(&self.tyks).insert(url.to_owned(), Arc::new(site));
     }
@@ -305,6 +309,9 @@ impl Sites {
         let sent: serde_json::Value = serde_json::from_slice(onward.body()).unwrap_or_default();
         let id = sent["x-tyk-api-gateway"]["info"]["id"].as_str();
         let id = id.or_else(|| url.path().rsplit('/').next()).unwrap_or_default();
+        if determinism::now() < *lock(&site.listens_at) {
+            return Err(unreachable_error());
+        }
         let answer = site.handle.ask(onward).await;
         if !writes {
             if let Some(askers) = lock(&site.taken).get_mut(id) {
@@ -376,6 +383,12 @@ impl TykSite {
         let ids: Vec<String> = self.handle.files().into_keys().filter(ours).collect();
         let nth = nth % ids.len().max(1);
         ids.into_iter().nth(nth)
+    }
+
+    /// Restarts the gateway: it is away for two seconds, and then answers before it has loaded its files.
+    pub fn restart_slowly(&self) {
+        *lock(&self.listens_at) = determinism::now() + Duration::from_secs(2);
+        self.handle.unload();
     }
 
     /// Replaces the document under `id` by one of another owner.

@@ -89,6 +89,9 @@ fn run(history: &History) -> Verdict {
         at += step.after;
         pass(&mut world, at, &mut later);
         world.judge.tell(format!("* {}", step.action));
+        if cuts_buckets_off(&step.action) {
+            world.abandon_creations();
+        }
         act(&mut world, &step.action, &mut later, &mut old);
     }
     // Everything that is to pass has passed; whatever was broken works again.
@@ -109,6 +112,22 @@ fn run(history: &History) -> Verdict {
         simulated: world.now(),
         writes: judge.writes(),
         coverage: judge.coverage(),
+    }
+}
+
+/// Whether an action may take the cluster, the finalizer or the recorded id from a GarageBucket.
+fn cuts_buckets_off(action: &Action) -> bool {
+    match action {
+        Action::Edit { target, patch, .. } if target.kind == "GarageBucket" => {
+            ["/metadata", "/spec/clusterRef", "/spec/deletionPolicy"]
+                .iter()
+                .any(|part| patch.pointer(part).is_some())
+        }
+        Action::Edit { target, .. } | Action::Delete { target, .. } => target.kind == "GarageCluster",
+        Action::PutOld { target } | Action::Steal { target, .. } => target.kind.starts_with("Garage"),
+        Action::Other(others::Event::GitOps { object, .. }) => object["kind"] == "GarageBucket",
+        Action::Cluster(cluster::Event::NamespaceDeleted { .. }) => true,
+        _ => false,
     }
 }
 

@@ -277,9 +277,8 @@ fn dashboard(mut context: Value) -> Value {
 
 /// The same for gateways that load every API.
 fn untagged(mut context: Value) -> Value {
-    if let Some(plane) = context["spec"]["dataPlane"].as_object_mut() {
-        plane.remove("tags");
-    }
+    // Without the field, the tags of the class would count.
+    context["spec"]["dataPlane"]["tags"] = json!([]);
     context
 }
 

@@ -30,7 +30,7 @@ use tower::Service as _;
 use crate::{
     determinism,
     host::Host,
-    judge::{Judge, OPERATOR_NAMESPACE, Who},
+    judge::{Judge, OPERATOR_NAMESPACE, RESERVATION, Who},
     net::{Hooks, Net},
     oracle,
     outside::{Ear, Outside, Sites},
@@ -105,6 +105,8 @@ pub struct World {
     pub is_resting: bool,
     /// Buckets from whose status another client has taken the record of the child: `namespace/name`.
     pub unrecorded: BTreeSet<String>,
+    /// See [`oracle::Snapshot::abandoned`].
+    abandoned: BTreeSet<String>,
     /// Mutating webhooks of the cluster.
     pub hooks: Hooks,
     /// Namespaces whose Role has gone with them.
@@ -176,6 +178,7 @@ impl World {
             reflexes: true,
             is_resting: false,
             unrecorded: BTreeSet::new(),
+            abandoned: BTreeSet::new(),
             hooks: Hooks::default(),
             roleless: [universe::DELETED_NAMESPACE.to_owned()].into(),
         };
@@ -497,6 +500,27 @@ impl World {
         }
     }
 
+    /// Records that the creations in progress may never end, through no fault of the operator.
+    pub fn abandon_creations(&mut self) {
+        for site in self.sites.garages().values() {
+            self.abandoned.extend(
+                site.garage
+                    .all_buckets()
+                    .into_iter()
+                    .flat_map(|bucket| bucket.global_aliases),
+            );
+        }
+        // The call that creates one may be on its way.
+        for bucket in self.server.list("GarageBucket", "") {
+            self.abandoned.extend(
+                bucket["metadata"]["annotations"][RESERVATION]
+                    .as_str()
+                    .filter(|_| bucket["status"]["bucketId"].is_null())
+                    .map(str::to_owned),
+            );
+        }
+    }
+
     /// Ends every disturbance and thaws every replica.
     pub fn calm(&mut self) {
         self.sites.calm();
@@ -668,6 +692,7 @@ impl World {
             installations: self.installations.iter().map(flags).collect(),
             gone: Vec::new(),
             unrecorded: self.unrecorded.clone(),
+            abandoned: self.abandoned.clone(),
         }
     }
 

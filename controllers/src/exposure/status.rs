@@ -332,6 +332,8 @@ fn blocked_report(
     report.keep_conditions = kept;
     report.conditions.extend(said);
     match effect.status {
+        // No kind is selected, so no child is removed: the record stays for the day when one is.
+        StatusEffect::Kept if matches!(blocked, Blocked::Ambiguous { .. }) => report,
         // What is on record of the other kind is being removed.
         StatusEffect::Kept if !kept && recorded(bucket).is_some_and(|other| other != kind) => {
             report.field(FIELD, set(type_only(kind)))

@@ -342,7 +342,7 @@ fn routes(
     let adjust = move |spec: &mut ControllerSpec<WatchedRoute>| {
         let (world, sync) = (swept.clone(), Arc::clone(&sweeping));
         let begins = async move {
-            world.ready().await;
+            world.catch_up().await;
             // Also a Tyk that no route leads to may have what a route left there.
             world
                 .connections()

@@ -657,3 +657,16 @@ async fn the_advertised_url_is_nobodys_business_here() {
         "{bodies:#?}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_spec_with_both_kinds_keeps_the_record_of_the_route() {
+    let mut story = Story::begin(true, &both(), [cluster(), bucket(by_route())]).await;
+    story.settle().await;
+    let block = story.block();
+    assert_eq!(block["name"], "blog-website");
+    story.edit(json!({"spec": {"websiteExposure": by_ingress()}}));
+    story.settle().await;
+    assert!(story.says().contains("sets both"), "{}", story.says());
+    assert!(story.route().is_some());
+    assert_eq!(story.block(), block);
+}

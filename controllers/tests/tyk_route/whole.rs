@@ -7,7 +7,7 @@ use std::{
 
 use reconcile_kit::{
     runtime::{Metrics, leadership::Leadership},
-    testing::{ApiServer, Call},
+    testing::{ApiServer, Call, Fault, Matcher, Times, Verb},
 };
 use routewright::{
     app::{App, Doors, Options},
@@ -59,6 +59,10 @@ impl Whole {
     }
 
     fn start(&mut self) {
+        self.start_as(Leadership::always());
+    }
+
+    fn start_as(&mut self, leadership: Leadership) {
         let options = Options {
             tyk: controllers::Options {
                 enabled: true,
@@ -80,7 +84,7 @@ impl Whole {
             ..Doors::default()
         };
         let client = self.server.client_as(OPERATOR);
-        let app = App::start_with(client, Leadership::always(), Metrics::default(), &options, doors);
+        let app = App::start_with(client, leadership, Metrics::default(), &options, doors);
         self.app = Some(app.unwrap());
     }
 
@@ -381,4 +385,42 @@ async fn a_class_that_appears_late_and_one_that_is_exchanged_find_their_routes()
         !whole.tyk.ids(bench::OTHER).contains(&id("/a")),
         "another Gateway, another id"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_writes_no_attached_document_that_it_knows_to_be_old() {
+    let data = |rate: u32| {
+        let document = json!({"openapi": "3.0.3", "info": {"title": "base", "version": "1"}, "paths": {},
+            "x-tyk-api-gateway": {"upstream": {"rateLimit": {"enabled": true, "rate": rate, "per": "1s"}}}});
+        json!({"oas.json": document.to_string()})
+    };
+    // given a follower that has read the first version of a document, and cannot read the second
+    let mut whole = Whole::begin([]).await;
+    whole.app.take().unwrap().shutdown().await;
+    let (server, metadata) = (whole.server.clone(), json!({"namespace": "shop", "name": "base"}));
+    server.create(route(&["/a"]));
+    server.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data(1)}));
+    server.create(
+        json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition", "metadata": metadata,
+        "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
+                 "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "r"}]}}),
+    );
+    let leadership = Leadership::fixed(false);
+    whole.start_as(leadership.clone());
+    whole.quiet().await;
+    let failing = server.fault(
+        Matcher::verb(Verb::Get).resource("configmaps"),
+        Fault::Status(503),
+        Times::Always,
+    );
+    server.edit("ConfigMap", "shop", "base", json!({"data": data(2)}));
+    whole.pass(Duration::from_secs(1)).await;
+    // when it begins to lead, then the route waits
+    leadership.set(true);
+    whole.pass(Duration::from_secs(60)).await;
+    assert_eq!(whole.tyk.writes().len(), 0);
+    // until the second version can be read
+    server.unfault(failing);
+    whole.pass(Duration::from_secs(60)).await;
+    assert_eq!(whole.tyk.writes().len(), 1, "{}", whole.accepted("r"));
 }

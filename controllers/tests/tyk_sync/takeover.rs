@@ -15,11 +15,11 @@ use routewright::tyk::{
     translate::{TykApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
-use routewright_tyk_double::Fault;
+use routewright_tyk_double::{Fault, Side};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::stage::{BOTH, Stage, api, id, job, owner, removal, settings, trusted, version};
+use crate::stage::{BOTH, Stage, api, id, job, owner, patient, removal, settings, trusted, version};
 
 /// One with authentication, header filters in another order than Tyk's, equal targets and what Tyk drops.
 fn guarded(n: u32) -> Api {
@@ -140,6 +140,51 @@ async fn a_document_of_somebody_else_is_not_overwritten_while_a_gateway_starts()
         assert_eq!(stage.tyk().loaded(), before, "{done:?} {:#?}", stage.log());
         let foreign = matches!(done.troubled.get(&id(1)), Some(Trouble::Foreign { .. }));
         assert!(foreign, "{done:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_update_spares_another_owners_document_while_a_gateway_starts() {
+    // given an API whose id another cluster has taken since, and a gateway that has not loaded its files
+    let stage = Stage::with(Mode::OpenSource, patient()).await;
+    stage.clean(job("a", vec![api(1, "/a")])).await;
+    let mut other = owner("a");
+    other.cluster = "cluster-2".to_owned();
+    stage.tyk().create(stamp(api(1, "/a"), &other).document);
+    let before = stage.tyk().files();
+    stage.tyk().unload();
+    // when the route changes
+    let done = stage.submit(job("a", vec![version(1, "/a", 2)])).await;
+    // then the other cluster's document stays
+    assert_eq!(stage.tyk().files(), before, "{:#?}", stage.log());
+    assert!(
+        matches!(done.troubled.get(&id(1)), Some(Trouble::Foreign { .. })),
+        "{done:?}"
+    );
+}
+
+#[tokio::test]
+async fn an_edit_between_a_write_and_its_check_does_not_stay() {
+    const ENABLED: &str = "/x-tyk-api-gateway/server/authentication/enabled";
+    for mode in BOTH {
+        let stage = Stage::with(mode, patient()).await;
+        stage.clean(job("a", vec![api(1, "/a")])).await;
+        // when another client switches authentication off right after the operator switched it on
+        let mut pause = stage.tyk().pause_at(stage.tyk().steps() + 1, Side::After);
+        let edit = async {
+            pause.reached().await;
+            stage.tyk().edit(&id(1), |document| {
+                *document.pointer_mut(ENABLED).unwrap() = json!(false)
+            });
+            pause.release();
+        };
+        tokio::join!(stage.clean(job("a", vec![guarded(1)])), edit);
+        // then it is on when the job ends
+        assert_eq!(
+            stage.tyk().loaded()[&id(1)].pointer(ENABLED),
+            Some(&json!(true)),
+            "{mode:?}"
+        );
     }
 }
 

@@ -196,14 +196,18 @@ async fn whatever_happens_to_the_leader_the_other_one_goes_on_and_nobody_writes_
                 let by: Vec<_> = by.iter().filter(writes).map(|r| r.pod.as_str()).collect();
                 if blow != Blow::Killed {
                     assert_eq!(by, [follower.as_str()], "{blow:?}");
-                    // It had nothing to list: it was warm
-                    let lists = stage.everything(&operator, mark)?;
-                    let lists: Vec<_> = lists
-                        .iter()
-                        .filter(|r| r.verb == "list" && r.pod == follower)
-                        .map(|r| &r.resource)
-                        .collect();
-                    assert!(lists.is_empty(), "{blow:?}: the new leader lists {lists:?}");
+                    // It lists its caches once, before it writes (decision 44)
+                    let all = stage.everything(&operator, mark)?;
+                    let all = || all.iter().filter(|r| r.pod == follower);
+                    for resource in ["garagebuckets", "ingresses"] {
+                        let lists = |r: &&Request| r.verb == "list" && r.resource == resource;
+                        let before = all().take_while(|r| !writes(r)).filter(lists).count();
+                        assert_eq!(
+                            (before, all().filter(lists).count()),
+                            (1, 1),
+                            "{blow:?}: lists of {resource}"
+                        );
+                    }
                 }
 
                 // When the old leader is itself again, with an edit that it may see first, then the one that leads undoes it

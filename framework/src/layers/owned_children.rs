@@ -443,7 +443,11 @@ impl Run<'_> {
             Decision::Update { live, outside_edit } => match self.contested(&live, outside_edit).await {
                 Some(contested) => contested,
                 None => {
-                    let intent = self.intent.clone().keeping(self.desired, &live);
+                    let intent = self
+                        .intent
+                        .clone()
+                        .keeping(self.desired, &live)
+                        .only_over(live.version());
                     let answer = self
                         .owned
                         .writer

@@ -68,7 +68,7 @@ pub struct Intent {
     pub labels: BTreeMap<String, String>,
     /// Annotations as they should be, hash included.
     pub annotations: BTreeMap<String, String>,
-    /// The whole body for server-side apply, without uid and resourceVersion.
+    /// The whole body for server-side apply, without uid; with a resourceVersion only after [`Intent::only_over`].
     pub body: Value,
     /// Hash of the body without the hash annotation.
     pub hash: String,
@@ -130,6 +130,13 @@ impl Intent {
             body: kept.body_with("resourceVersion", live.version()),
             ..kept
         }
+    }
+
+    /// Makes the apply fail unless the object still has this resourceVersion: a later one may have another owner.
+    #[must_use]
+    pub fn only_over(mut self, version: &str) -> Self {
+        self.body = self.body_with("resourceVersion", version);
+        self
     }
 
     /// The body with one more metadata field.

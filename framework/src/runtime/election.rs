@@ -70,6 +70,8 @@ pub(super) struct Candidate {
     problem: Option<String>,
     /// The last write failed: a read that works proves nothing.
     refused: bool,
+    /// The first try is over: another process may have led since this one started.
+    has_waited: bool,
     /// The holder that the log named last.
     waits_for: Option<String>,
 }
@@ -110,6 +112,7 @@ impl Candidate {
             conflicts: Backoff::new(CONFLICTS.0, CONFLICTS.1, conflicts),
             problem: None,
             refused: false,
+            has_waited: false,
             waits_for: None,
             config,
         }
@@ -132,6 +135,7 @@ impl Candidate {
                     }
                 },
             };
+            self.has_waited = true;
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = sleep_until(wait) => {}
@@ -145,6 +149,10 @@ impl Candidate {
 
     async fn perform(&mut self, step: &Step, claim: &Claim) -> Result<(), Failure> {
         let sent = Instant::now();
+        if *step == Step::Create {
+            // A Lease that ended before its deletion may have had another holder.
+            self.sent.take_if(|last| sent >= *last + self.terms.duration);
+        }
         let result = match step {
             Step::Wait(_) => return Ok(()),
             Step::Read => self.read().await,
@@ -187,6 +195,9 @@ impl Candidate {
         self.poll = self.jitter.around(self.terms.renew, 0.2);
         if self.view.holder() == Some(&self.terms.identity) {
             if !read {
+                if self.has_waited && self.sent.is_none() {
+                    claim.take_over();
+                }
                 self.sent = Some(sent);
                 self.waits_for = None;
                 claim.renewed(sent);

@@ -19,7 +19,7 @@ use std::{
 };
 
 use arc_swap::ArcSwapOption;
-use futures::{FutureExt, StreamExt, pin_mut};
+use futures::{FutureExt, StreamExt, future::BoxFuture};
 use kube::{
     Api, Client, Resource,
     core::{ObjectMeta, PartialObjectMeta},
@@ -41,6 +41,7 @@ use super::{
     lock,
     metrics::{Metrics, WatchLabel},
     pace::{Pulse, paced},
+    relist::Relist,
 };
 use crate::{
     ApiKind, Child, ErrorClass,
@@ -53,6 +54,9 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 const FORBIDDEN_LIMIT: Duration = Duration::from_secs(30);
 /// A list that brings nothing for so long is started anew.
 const LIST_LIMIT: Duration = Duration::from_secs(60);
+
+/// How often [`Relister::relist`] checks whether the lists are complete.
+const RELIST_POLL: Duration = Duration::from_millis(20);
 
 /// What can be cached.
 pub trait Cached:
@@ -290,6 +294,21 @@ struct WatchKey {
 struct Entry {
     handle: Box<dyn Any + Send + Sync>,
     status: Arc<dyn Fn() -> WatchStatus + Send + Sync>,
+    relist: Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
+}
+
+/// Lists the watches of a hub again. Does not keep the hub alive, whose client may hold the leadership that holds this.
+#[derive(Clone)]
+pub(super) struct Relister(Weak<Mutex<HashMap<WatchKey, Entry>>>);
+
+impl Relister {
+    /// Completes when each cache shows everything that happened before the call. Listeners hear only of the differences.
+    /// A cache that is not synced, is refused or stops does not count; one whose lists keep failing does.
+    pub(super) async fn relist(&self) {
+        let Some(watches) = self.0.upgrade() else { return };
+        let lists: Vec<_> = lock(&watches).values().map(|entry| (entry.relist)()).collect();
+        futures::future::join_all(lists).await;
+    }
 }
 
 impl Debug for WatchHub {
@@ -349,6 +368,10 @@ impl WatchHub {
         all
     }
 
+    pub(super) fn relister(&self) -> Relister {
+        Relister(Arc::downgrade(&self.watches))
+    }
+
     fn handle<K: Cached>(
         &self,
         dyntype: K::DynamicType,
@@ -405,14 +428,16 @@ impl WatchHub {
             control: Mutex::new(Control { users: 0, task: None }),
             cache: ArcSwapOption::empty(),
             ready: watch::Sender::new(false),
+            relists: watch::Sender::new(0),
             problem: ArcSwapOption::empty(),
         }));
-        let reporter = handle.clone();
+        let (reporter, shared) = (handle.clone(), Arc::clone(&handle.0));
         watches.insert(
             key,
             Entry {
                 handle: Box::new(handle.clone()),
                 status: Arc::new(move || reporter.status()),
+                relist: Box::new(move || Arc::clone(&shared).relist().boxed()),
             },
         );
         handle
@@ -452,6 +477,8 @@ struct Shared<K: Cached> {
     control: Mutex<Control>,
     cache: ArcSwapOption<Cache<K>>,
     ready: watch::Sender<bool>,
+    /// Counts the calls of [`Relister::relist`].
+    relists: watch::Sender<u64>,
     problem: ArcSwapOption<Problem>,
 }
 
@@ -502,6 +529,8 @@ struct Source {
     seen: HashSet<Key>,
     /// Refusals in a row. A single one may be an API server that has not read all of its rules yet.
     refusals: u32,
+    /// The count of relists when the last complete list began.
+    relists: u64,
 }
 
 /// After this many consecutive refusals a right is missing.
@@ -882,6 +911,7 @@ impl<K: Cached> Shared<K> {
                     namespace: namespace.clone(),
                     seen: HashSet::new(),
                     refusals: 0,
+                    relists: 0,
                 })
                 .collect(),
         });
@@ -897,6 +927,31 @@ impl<K: Cached> Shared<K> {
                 .map(|(source, namespace)| Arc::clone(&this).supervise(epoch, source, namespace));
             futures::future::join_all(sources).await;
         }))
+    }
+
+    async fn relist(self: Arc<Self>) {
+        self.relists.send_modify(|count| *count += 1);
+        let wanted = *self.relists.borrow();
+        let is_behind = |state: &State<K>| {
+            let statuses = lock(&state.cache.sources);
+            let mut all = state.sources.iter().zip(statuses.iter());
+            all.any(|(source, status)| status.synced && !status.refused && source.relists < wanted)
+        };
+        while lock(&self.gate).state.as_ref().is_some_and(is_behind) {
+            sleep(RELIST_POLL).await;
+        }
+    }
+
+    fn record_relist(&self, epoch: u64, source: usize, relists: u64) {
+        let mut gate = lock(&self.gate);
+        if gate.epoch == epoch
+            && let Some(source) = gate
+                .state
+                .as_mut()
+                .and_then(|state| state.sources.get_mut(source))
+        {
+            source.relists = relists;
+        }
     }
 
     /// One guard less; the last one stops the watch and drops the store.
@@ -952,9 +1007,9 @@ impl<K: Cached> Shared<K> {
             ..watcher::Config::default()
         };
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, Jitter::random());
+        let mut relist = Relist::new(self.relists.subscribe());
         loop {
-            let events = watcher(api.clone(), config.clone());
-            pin_mut!(events);
+            let mut events = watcher(api.clone(), config.clone()).boxed();
             let mut listing = true;
             loop {
                 let next = if listing {
@@ -976,6 +1031,15 @@ impl<K: Cached> Shared<K> {
                                 self.worked(epoch, source);
                                 backoff.reset();
                             }
+                            // The open watch stays until the new list has begun to arrive: it may be a healthy one.
+                            () = relist.due() => match relist.begin(watcher(api.clone(), config.clone()).boxed()).await {
+                                Some((first, rest)) => {
+                                    (events, listing) = (rest, true);
+                                    self.apply(epoch, source, Event::Init);
+                                    break Some(Ok(first));
+                                }
+                                None => self.record_relist(epoch, source, relist.served()),
+                            },
                         }
                     }
                 };
@@ -984,7 +1048,10 @@ impl<K: Cached> Shared<K> {
                     Some(Ok(event)) => {
                         match &event {
                             // `Init` precedes every attempt and a page may be followed by an error: no success yet.
-                            Event::Init => listing = true,
+                            Event::Init => {
+                                listing = true;
+                                relist.serve_all();
+                            }
                             Event::InitApply(_) => {}
                             Event::InitDone => {
                                 listing = false;
@@ -995,7 +1062,11 @@ impl<K: Cached> Shared<K> {
                         if !matches!(event, Event::Init) {
                             self.worked(epoch, source);
                         }
+                        let is_listed = matches!(event, Event::InitDone);
                         self.apply(epoch, source, event);
+                        if is_listed {
+                            self.record_relist(epoch, source, relist.served());
+                        }
                         // Pages come without an await in between.
                         tokio::task::consume_budget().await;
                     }

@@ -4,7 +4,7 @@
 use std::{
     fmt::Debug,
     sync::{
-        Arc, Weak,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -19,11 +19,15 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     election::{Candidate, RELEASE_LIMIT, WallClock, wall_clock},
+    hub::{Relister, WatchHub},
     jitter::Jitter,
     lock,
     metrics::Metrics,
 };
 use crate::layers::leader_gate::Lease;
+
+/// The longest time that a new leader waits for its caches: one kind that cannot be listed must not stop every controller.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 
 /// The Lease, and how it is used.
 #[derive(Clone, Debug)]
@@ -132,6 +136,8 @@ struct Shared {
     always: bool,
     held: AtomicBool,
     refusals: AtomicU64,
+    /// See [`Leadership::relist_on_takeover`].
+    relister: OnceLock<Relister>,
     leads: watch::Sender<bool>,
     stop: CancellationToken,
     task: std::sync::Mutex<Option<AbortOnDropHandle<()>>>,
@@ -224,6 +230,7 @@ impl Leadership {
             always,
             held: AtomicBool::new(always),
             refusals: AtomicU64::new(0),
+            relister: OnceLock::new(),
             leads: watch::Sender::new(always),
             stop: CancellationToken::new(),
             task: std::sync::Mutex::new(None),
@@ -256,6 +263,7 @@ impl Leadership {
             stop: this.0.stop.clone(),
             name: config.name.clone(),
             metrics: metrics.clone(),
+            is_behind: watch::Sender::new(false),
         };
         let candidate = Candidate::new(config, client, jitter, wall_clock);
         let stop = this.0.stop.clone();
@@ -264,10 +272,18 @@ impl Leadership {
             tokio::select! {
                 () = candidate.run(&claim, &stop) => {}
                 () = claim.follow() => {}
+                () = claim.catch_up() => {}
             }
         });
         *lock(&this.0.task) = Some(AbortOnDropHandle::new(task));
         Ok(this)
+    }
+
+    /// Makes this process list the watches of `hub` again when it takes the Lease over, and lead only afterwards, or after
+    /// 30 s. A follower's watch may have died unnoticed, and its old objects would undo the last leader's work in systems
+    /// that know no resourceVersion. A process that gets the Lease at its first try lists nothing twice. The first hub counts.
+    pub fn relist_on_takeover(&self, hub: &WatchHub) {
+        let _ = self.0.relister.set(hub.relister());
     }
 
     /// This process leads now, by its own clock too.
@@ -326,13 +342,52 @@ pub(super) struct Claim {
     stop: CancellationToken,
     name: String,
     metrics: Metrics,
+    /// The caches may lack what happened in another holder's term.
+    is_behind: watch::Sender<bool>,
 }
 
 impl Claim {
     /// The API server confirmed a renewal that was sent at this moment.
     pub(super) fn renewed(&self, sent: Instant) {
+        let is_behind = *self.is_behind.borrow();
         self.clock.renewed_at(sent);
-        self.set_held(true);
+        self.set_held(!is_behind);
+    }
+
+    /// This process holds the Lease after another one may have acted.
+    pub(super) fn take_over(&self) {
+        self.set_held(false);
+        self.is_behind.send_replace(self.relister().is_some());
+    }
+
+    fn relister(&self) -> Option<Relister> {
+        self.shared.upgrade()?.relister.get().cloned()
+    }
+
+    /// Lists the caches again after each takeover, and lets the process lead then. Never completes.
+    async fn catch_up(&self) {
+        let mut is_behind = self.is_behind.subscribe();
+        loop {
+            // The sender lives as long as this.
+            let _ = is_behind.wait_for(|is_behind| *is_behind).await;
+            if let Some(relister) = self.relister() {
+                let listed = tokio::select! {
+                    biased;
+                    // A later takeover needs later lists.
+                    _ = is_behind.changed() => continue,
+                    listed = timeout(CATCH_UP_LIMIT, relister.relist()) => listed,
+                };
+                if listed.is_err() {
+                    tracing::warn!(
+                        lease = %self.name,
+                        "the new leader could not list every watched kind again within {} s, and starts with the caches that it has",
+                        CATCH_UP_LIMIT.as_secs()
+                    );
+                }
+            }
+            self.is_behind.send_replace(false);
+            self.set_held(self.clock.fresh());
+        }
     }
 
     /// Another process holds the Lease, or none.

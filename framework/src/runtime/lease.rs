@@ -29,7 +29,7 @@ pub(super) struct View {
     record: Record,
     /// The last record, also while the present one is unknown.
     last: Option<(Option<String>, LeaseSpec)>,
-    /// When this process first saw that record.
+    /// When this process first saw that record; `None` once it saw the Lease deleted.
     since: Option<Instant>,
     /// Another holder may act until then, also after the deletion of its Lease.
     taken_until: Option<Instant>,
@@ -93,9 +93,10 @@ impl View {
     pub(super) fn observe(&mut self, lease: Option<Lease>, terms: &Terms, now: Instant) {
         self.read = Some(now);
         let Some(lease) = lease else {
-            if self.record != Record::Absent {
-                // Once the Lease is gone, its holder keeps it no longer than the own duration, whatever the record said.
-                self.taken_until = self.taken_until.map(|until| until.min(now + terms.duration));
+            // Another process may have taken the Lease just before its deletion, unseen. That holder acts no longer than
+            // the own duration, whatever the record said.
+            if self.since.take().is_some() {
+                self.taken_until = Some(now + terms.duration);
             }
             self.record = Record::Absent;
             return;
@@ -103,7 +104,7 @@ impl View {
         let spec = lease.spec.unwrap_or_default();
         let was_own = self.claimed && self.holder() == Some(&terms.identity);
         let known = (lease.metadata.uid, spec);
-        if self.last.as_ref() != Some(&known) {
+        if self.since.is_none() || self.last.as_ref() != Some(&known) {
             self.since = Some(now);
             self.last = Some(known.clone());
         }
@@ -184,6 +185,8 @@ impl View {
                     transitions: spec.lease_transitions.unwrap_or(0).saturating_add(1),
                 },
             },
+            // No other process can have taken the Lease since the own renewal.
+            Record::Absent if sent.is_some_and(|sent| now < sent + terms.duration) => return Step::Create,
             Record::Absent => Step::Create,
         };
         match self.taken_until {
@@ -399,13 +402,18 @@ mod tests {
         let mut story = Story::new();
         story.reads(0, Some(lease("7", Some("them"), 100)));
         assert_eq!(story.reads(5, None), Step::Wait(story.at(10)));
-        assert_eq!(story.reads(14, None), Step::Wait(story.at(15)));
-        assert_eq!(story.reads(15, None), Step::Create);
+        story.0.invalidate();
+        assert_eq!(story.reads(19, None), Step::Wait(story.at(20)));
+        assert_eq!(story.reads(20, None), Step::Create);
         // its own one is made anew at once
         let mut story = Story::new();
         story.0.claim();
         story.reads(0, Some(lease("7", Some("us"), 100)));
-        assert_eq!(story.reads(5, None), Step::Create);
+        story.reads(5, None);
+        assert_eq!(
+            story.0.next_step(&terms(), Some(story.at(0)), POLL, story.at(5)),
+            Step::Create
+        );
         // a record that names days does not outlast its Lease
         let mut long = lease("7", Some("them"), 100);
         if let Some(spec) = &mut long.spec {
@@ -416,6 +424,23 @@ mod tests {
         assert_eq!(story.reads(5, None), Step::Wait(story.at(10)));
         assert_eq!(story.reads(19, None), Step::Wait(story.at(20)));
         assert_eq!(story.reads(20, None), Step::Create);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_that_ended_and_is_deleted_may_have_had_another_holder() {
+        for holder in ["them", "us"] {
+            let mut story = Story::new();
+            story.0.claim();
+            story.reads(0, Some(lease("7", Some(holder), 100)));
+            story.reads(16, None);
+            let sent = (holder == "us").then(|| story.at(0));
+            assert_eq!(
+                story.0.next_step(&terms(), sent, POLL, story.at(16)),
+                Step::Wait(story.at(21)),
+                "{holder}"
+            );
+            assert_eq!(story.reads(31, None), Step::Create);
+        }
     }
 
     #[tokio::test(start_paused = true)]

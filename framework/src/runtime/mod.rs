@@ -18,6 +18,7 @@ pub(crate) mod pace;
 pub mod presence;
 pub mod probes;
 mod queue;
+mod relist;
 #[cfg(test)]
 mod script;
 pub mod supervisor;

@@ -754,6 +754,19 @@ fn check_http_route(route: &Value, out: &mut Vec<Cause>) {
     }
 }
 
+/// The rule of the Ingress strategy that only a creation has to pass.
+pub(super) fn check_new_ingress(ingress: &Value, out: &mut Vec<Cause>) {
+    let class = &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"];
+    if let (Some(old), Some(new)) = (class.as_str(), ingress["spec"]["ingressClassName"].as_str())
+        && old != new
+    {
+        out.push(Cause::invalid(
+            "metadata.annotations[kubernetes.io/ingress.class]",
+            format!("Invalid value: {old:?}: must match `ingressClassName` when both are specified"),
+        ));
+    }
+}
+
 /// The rules of the Ingress strategy that a planner may break.
 fn check_ingress(ingress: &Value, out: &mut Vec<Cause>) {
     let spec = &ingress["spec"];
@@ -762,15 +775,6 @@ fn check_ingress(ingress: &Value, out: &mut Vec<Cause>) {
         out.push(Cause::invalid(
             "spec.ingressClassName",
             "Invalid value: \"\": a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character".into(),
-        ));
-    }
-    let class = &ingress["metadata"]["annotations"]["kubernetes.io/ingress.class"];
-    if let (Some(old), Some(new)) = (class.as_str(), spec["ingressClassName"].as_str())
-        && old != new
-    {
-        out.push(Cause::invalid(
-            "metadata.annotations[kubernetes.io/ingress.class]",
-            format!("Invalid value: {old:?}: must match `ingressClassName` when both are specified"),
         ));
     }
     let rules = spec["rules"].as_array().map_or(&[][..], Vec::as_slice);

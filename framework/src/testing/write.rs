@@ -727,6 +727,9 @@ impl Store {
                 cause.message = cause.message.replace(": status.", ": ");
             }
         }
+        if def.builtin && def.kind == "Ingress" && self.get(&target.id()).is_none() {
+            super::kinds::check_new_ingress(object, &mut causes);
+        }
         if let Some(check) = def.check {
             let blocked = causes.iter().any(|c| {
                 matches!(

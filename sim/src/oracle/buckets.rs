@@ -423,6 +423,8 @@ fn claim(world: &World<'_>, flags: &Flags, bucket: Object<'_>, place: &str, id: 
         let recorded = text(bucket.status(), "/bucketId") == Some(id);
         match theirs {
             Some((theirs, _)) if theirs != place => {}
+            // Lenient: the address of a cluster that is not Running may be refuted, or only not verified yet.
+            Some(_) if usable_cluster(world, namespace, name).is_none() => claim = Claim::Open,
             Some(_) if !flags.watches(rival.namespace()) => claim = Claim::Open,
             Some(_) if rival.is_deleting() || !records => claim = Claim::Open,
             Some(_) if !recorded || rival.seniority() < bucket.seniority() => return Claim::Another,
@@ -635,7 +637,7 @@ fn judge_deleted(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement
     }
 }
 
-/// No reservation alias is left in a Garage, but for a creation that goes on.
+/// No reservation alias is left in a Garage, but for a creation that goes on or that a user cut off.
 fn judge_reservations(world: &World<'_>, judgement: &mut Judgement) {
     let objects = world.all(GARAGE, "GarageBucket");
     let is_going_on = |alias: &str| {
@@ -646,7 +648,11 @@ fn judge_reservations(world: &World<'_>, judgement: &mut Judgement) {
     };
     for (place, held) in &world.snapshot.garage {
         for bucket in held {
-            let leaked = |alias: &&String| alias.starts_with(RESERVATION) && !is_going_on(alias);
+            let leaked = |alias: &&String| {
+                alias.starts_with(RESERVATION)
+                    && !is_going_on(alias)
+                    && !world.snapshot.abandoned.contains(*alias)
+            };
             let leaked = bucket.aliases.iter().find(leaked);
             judgement.check(
                 "garage.reservation",

@@ -393,7 +393,10 @@ fn is_exposed(world: &World<'_>, child: Object<'_>) -> bool {
     owners.iter().any(|owner| {
         let name = text(owner, "/name").unwrap_or_default();
         let bucket = world.get(GARAGE, "GarageBucket", child.namespace(), name);
-        let bucket = bucket.filter(|bucket| is_running(world, *bucket));
+        let bucket = bucket.filter(|bucket| {
+            let is_paused = bucket.annotation("routewright.dev/reconcile") == Some("paused");
+            is_running(world, *bucket) && !is_paused && !bucket.is_deleting()
+        });
         let condition = bucket.and_then(|bucket| bucket.condition("WebsiteExposed"));
         condition.is_some_and(|condition| text(condition, "/status") == Some("True"))
     })

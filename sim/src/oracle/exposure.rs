@@ -9,7 +9,9 @@ use super::{
     Judgement,
     children::{self, Readiness},
     hosts,
-    snapshot::{Flags, GARAGE, GATEWAY, NETWORKING, Object, World, at, either, list, selects, text, texts},
+    snapshot::{
+        Flags, GARAGE, GATEWAY, NETWORKING, Object, World, at, either, list, selects, text, text_map, texts,
+    },
 };
 
 /// Field manager of the exposure status.
@@ -429,6 +431,9 @@ fn resolve<'a>(
     rows.extend(website_off(bucket));
     rows.extend(bad_hostnames(bucket));
     rows.extend(bad_names(bucket, kind));
+    rows.extend(two_classes(bucket));
+    rows.extend(bad_parents(bucket));
+    rows.extend(bad_metadata(bucket, kind));
     rows.extend(bad_backend(bucket, kind));
     if child_name(bucket).len() > 253 {
         rows.push(Refusal::kept(Said::failed(&["name", "253"])));
@@ -495,6 +500,52 @@ fn bad_names(bucket: Object<'_>, kind: Kind) -> Vec<Refusal> {
     let fields = ["tlsSecretName", "ingressClassName"];
     let wrong = fields.into_iter().filter(wrong);
     wrong.map(|field| Refusal::kept(Said::failed(&[field]))).collect()
+}
+
+/// Keys and label values that the API server would refuse on the child.
+fn bad_metadata(bucket: Object<'_>, kind: Kind) -> Option<Refusal> {
+    let is_name = |text: &str| {
+        let is_edge = |c: char| c.is_ascii_alphanumeric();
+        text.len() <= 63
+            && text.starts_with(is_edge)
+            && text.ends_with(is_edge)
+            && text.chars().all(|c| is_edge(c) || "-_.".contains(c))
+    };
+    let is_key = |key: &String| match key.split_once('/') {
+        Some((prefix, name)) => hosts::is_dns_name(prefix) && is_name(name),
+        None => is_name(key),
+    };
+    let settings = at(bucket.spec(), kind.settings());
+    let (labels, annotations) = (text_map(settings, "/labels"), text_map(settings, "/annotations"));
+    let is_good = labels.keys().chain(annotations.keys()).all(is_key)
+        && labels.values().all(|value| value.is_empty() || is_name(value));
+    (!is_good).then(|| Refusal::kept(Said::failed(&["labels", "annotations"])))
+}
+
+/// Gateway API refuses a parent that is named twice, unless each entry names another part of it.
+fn bad_parents(bucket: Object<'_>) -> Option<Refusal> {
+    let parents = list(bucket.spec(), "/websiteExposure/gateway/parentRefs");
+    let defaults = [
+        ("/group", GATEWAY),
+        ("/kind", "Gateway"),
+        ("/namespace", bucket.namespace()),
+        ("/name", ""),
+    ];
+    let identity = |parent| defaults.map(|(field, default)| at(parent, field).as_str().unwrap_or(default));
+    let part = |parent| (text(parent, "/sectionName"), at(parent, "/port").as_i64());
+    let clash = |a, b| {
+        identity(a) == identity(b) && (part(a) == part(b) || [part(a), part(b)].contains(&(None, None)))
+    };
+    let is_bad = (0..parents.len()).any(|n| parents[..n].iter().any(|before| clash(before, &parents[n])));
+    is_bad.then(|| Refusal::kept(Said::failed(&["parentRefs"])))
+}
+
+/// The annotation and the field name different classes.
+fn two_classes(bucket: Object<'_>) -> Option<Refusal> {
+    let settings = at(bucket.spec(), Kind::Ingress.settings());
+    let differ =
+        text(settings, "/ingressClassName")? != text(settings, "/annotations/kubernetes.io~1ingress.class")?;
+    differ.then(|| Refusal::kept(Said::failed(&["ingressClassName"])))
 }
 
 /// Row "bad hostname": lower-case DNS names, no wildcard, no IP address, no duplicates.

@@ -23,6 +23,8 @@ pub struct Snapshot {
     pub gone: Vec<Gone>,
     /// GarageBuckets (`namespace/name`) from whose status another client has taken the record of the child.
     pub unrecorded: BTreeSet<String>,
+    /// Aliases in Garage at a moment when a user cut a GarageBucket off from its cluster or from its record.
+    pub abandoned: BTreeSet<String>,
 }
 
 /// A bucket in Garage.

@@ -42,6 +42,8 @@ pub(super) struct Batch<'a> {
     /// It was reloaded in this batch: what is not shown since is not there.
     loaded: bool,
     count: usize,
+    /// Writes whose documents came back without a part of what was sent. `None` during their second try.
+    altered: Option<Vec<Write>>,
 }
 
 /// What a look before a write said.
@@ -71,6 +73,7 @@ impl<'a> Batch<'a> {
             wrote: false,
             loaded: false,
             count: 0,
+            altered: Some(Vec::new()),
         }
     }
 
@@ -200,6 +203,7 @@ impl<'a> Batch<'a> {
             removals = self.confirm(removals).await;
             if round == 0 {
                 self.verify(std::mem::take(&mut writes)).await;
+                self.rewrite_altered(&going).await;
             }
             if removals.is_empty() {
                 break;
@@ -419,14 +423,24 @@ impl<'a> Batch<'a> {
     /// Asks whose documents stand under the ids of writes. A gateway that is starting answers before it has loaded its files:
     /// unless it is known to have loaded them, what it does not show is asked for again after a reload.
     async fn ask_for_writes(&mut self, writes: Vec<Write>) -> Vec<(Write, Result<Option<Value>, TykError>)> {
-        let loaded = self.has_loaded(&writes).await;
+        let loaded = self.loaded || self.mode() == Mode::Dashboard;
+        let seemed_loaded = loaded || self.has_loaded(&writes).await;
         let answers = self.ask(writes, |write| &write.id).await;
         if loaded {
             return answers;
         }
+        let is_missing = |answer: &Result<Option<Value>, TykError>| matches!(answer, Ok(None));
+        // A document that stood and is missing is the very sign of a start.
+        if seemed_loaded
+            && !answers
+                .iter()
+                .any(|(write, answer)| write.known && is_missing(answer))
+        {
+            return answers;
+        }
         let (unseen, mut sure): (Vec<_>, Vec<_>) = answers
             .into_iter()
-            .partition(|(write, answer)| matches!(answer, Ok(None)) && !write.lacking);
+            .partition(|(write, answer)| is_missing(answer) && !write.lacking);
         if unseen.is_empty() {
             return sure;
         }
@@ -438,10 +452,10 @@ impl<'a> Batch<'a> {
         sure
     }
 
-    /// Whether the gateway is known to have loaded its files: it was reloaded in this batch, or shows a document that stands.
+    /// Whether the gateway has loaded its files, as far as new ids among `writes` need to know: it shows another document.
     async fn has_loaded(&self, writes: &[Write]) -> bool {
         let unsure = |write: &Write| !write.known && !write.lacking;
-        if self.loaded || self.mode() == Mode::Dashboard || !writes.iter().any(unsure) {
+        if !writes.iter().any(unsure) {
             return true;
         }
         let neighbour = {
@@ -710,6 +724,24 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Writes altered documents once more. Later checks compare with the first read after a write, so an edit by another client
+    /// right before that read would stay. A difference that comes back is Tyk's own spelling.
+    async fn rewrite_altered(&mut self, going: &BTreeSet<Arc<str>>) {
+        let altered = self.altered.take().unwrap_or_default();
+        let written = self.write(altered, going).await;
+        if written.is_empty() {
+            return;
+        }
+        match self.reload().await {
+            Ok(()) => self.verify(written).await,
+            Err(error) => {
+                for write in &written {
+                    self.trouble(write, Trouble::Failed(error.clone()));
+                }
+            }
+        }
+    }
+
     /// One answer; the write is given back when it is worth asking again.
     fn verified(
         &mut self,
@@ -739,6 +771,17 @@ impl<'a> Batch<'a> {
             Ok(Found::Own(document)) => {
                 let path = marks::path(&document).unwrap_or_default();
                 if self.mode() == Mode::Dashboard || path == write.wanted.path {
+                    if self
+                        .sent(&write)
+                        .is_some_and(|sent| !shown::holds(&document, &sent))
+                        && let Some(altered) = &mut self.altered
+                    {
+                        altered.push(Write {
+                            exists: true,
+                            ..write
+                        });
+                        return None;
+                    }
                     // It was lost or edited, and was written again.
                     if write.lost
                         && let Some(done) = self.done.get_mut(write.job)

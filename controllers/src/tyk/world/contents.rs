@@ -35,6 +35,8 @@ struct Entry {
     version: Option<String>,
     /// The model knows its content, or why it has none.
     known: bool,
+    /// Another process may have acted on a later version: the known one must not be used.
+    is_withdrawn: bool,
     /// It was tried at least once.
     tried: bool,
     running: bool,
@@ -142,9 +144,23 @@ impl Contents {
             Some(version) => {
                 let news = entry.version.as_ref().is_none_or(|known| older(known, &version));
                 if news {
-                    steps.unknown.push((kind, key.clone(), !entry.known));
+                    steps
+                        .unknown
+                        .push((kind, key.clone(), !entry.known || entry.is_withdrawn));
                     entry.due = Some(entry.due.map_or(now, |due| due.min(now)));
                 }
+            }
+        }
+        steps
+    }
+
+    /// Makes answers wait for every content whose latest version has not been read yet.
+    pub(super) fn withdraw_outdated(&mut self) -> Steps {
+        let mut steps = Steps::default();
+        for ((kind, key), entry) in &mut self.entries {
+            if entry.version.is_some() && (entry.running || entry.due.is_some()) {
+                entry.is_withdrawn = true;
+                steps.unknown.push((*kind, key.clone(), true));
             }
         }
         steps
@@ -200,6 +216,7 @@ impl Contents {
         let name = kind.as_str();
         match read {
             Read::Found(object, version) => {
+                entry.is_withdrawn &= older(&version, &announced);
                 if older(&version, &announced) {
                     // Changed again since it was read: what is newer is on its way.
                     entry.due = Some(now);
@@ -209,7 +226,7 @@ impl Contents {
                 }
                 (entry.version, entry.known, entry.failures) = (Some(version), true, 0);
                 steps.events.push(Event::Seen(object));
-                steps.unknown.push((kind, key.clone(), false));
+                steps.unknown.push((kind, key.clone(), entry.is_withdrawn));
             }
             Read::Forbidden(said) => {
                 let (namespace, plural) = (
@@ -223,7 +240,7 @@ impl Contents {
                 if !std::mem::replace(&mut entry.forbidden, true) {
                     tracing::warn!(kind = name, object = %key, "may not be read and counts as missing: {said}");
                 }
-                (entry.version, entry.known) = (None, true);
+                (entry.version, entry.known, entry.is_withdrawn) = (None, true, false);
                 entry.failures = entry.failures.saturating_add(1);
                 entry.due = Some(now + self.jitter.around(FORBIDDEN, 0.2));
                 let why = format!(

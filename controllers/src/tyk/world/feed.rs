@@ -24,7 +24,7 @@ use reconcile_kit::{
 };
 use serde_json::Value;
 use tokio::{
-    sync::{Notify, Semaphore},
+    sync::{Notify, Semaphore, oneshot},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -74,16 +74,26 @@ enum Message {
     CrdReady(usize),
     Stopped(usize),
     CrdStopped(usize),
+    /// See [`Inbox::flush`].
+    Flush(oneshot::Sender<()>),
 }
 
 /// The queue. Listeners hold a lock of their watch: nothing here takes long.
 #[derive(Clone, Default)]
-struct Inbox(Arc<(Mutex<Vec<Message>>, Notify)>);
+pub(super) struct Inbox(Arc<(Mutex<Vec<Message>>, Notify)>);
 
 impl Inbox {
     fn push(&self, message: Message) {
         lock(&self.0.0).push(message);
         self.0.1.notify_one();
+    }
+
+    /// Completes when every answer follows from the messages so far, or waits for a content that they announced.
+    pub(super) async fn flush(&self) {
+        let (flushed, done) = oneshot::channel();
+        self.push(Message::Flush(flushed));
+        // The feed answers by dropping the sender.
+        let _ = done.await;
     }
 
     fn drain(&self) -> Vec<Message> {
@@ -130,6 +140,8 @@ pub(super) struct Feed {
     /// Since when news are held back.
     held: Option<Instant>,
     open: bool,
+    /// Callers of [`Inbox::flush`] that wait for the next answers.
+    flushes: Vec<oneshot::Sender<()>>,
     reads: FuturesUnordered<BoxFuture<'static, (Kind, Key, Read)>>,
     permits: Arc<Semaphore>,
     _listening: Vec<ListenGuard>,
@@ -143,7 +155,7 @@ fn names_contents(kind: Kind) -> bool {
 impl Feed {
     /// Listens to the watches, before they are started.
     pub(super) fn new(world: World, client: Client, watches: Watches) -> Self {
-        let inbox = Inbox::default();
+        let inbox = world.0.inbox.clone();
         let mut feed = Self {
             crds: Vec::new(),
             sources: Vec::new(),
@@ -154,6 +166,7 @@ impl Feed {
             contents: Contents::new(Jitter::random()),
             held: None,
             open: false,
+            flushes: Vec::new(),
             reads: FuturesUnordered::new(),
             permits: Arc::new(Semaphore::new(READS)),
             _listening: Vec::new(),
@@ -346,6 +359,11 @@ impl Feed {
                     self.take_steps(steps);
                 }
             }
+            Message::Flush(flushed) => {
+                let steps = self.contents.withdraw_outdated();
+                self.take_steps(steps);
+                self.flushes.push(flushed);
+            }
             Message::Ready(source) => self.completed(source),
             Message::Stopped(source) => {
                 if let Some(source) = self.sources.get_mut(source) {
@@ -521,6 +539,7 @@ impl Feed {
         let looks = std::mem::take(&mut self.looks);
         lock(&self.world.0.state).look(looks);
         self.world.publish();
+        self.flushes.clear();
     }
 
     fn take_routes(&mut self) -> IndexMap<(Kind, Key), Event> {

@@ -27,7 +27,7 @@ mod state;
 pub mod watched;
 pub mod watches;
 
-use feed::Feed;
+use feed::{Feed, Inbox};
 use state::State;
 pub use watched::{Watched, WatchedClass, WatchedDefinition, WatchedGateway, WatchedRoute};
 use watches::Watches;
@@ -55,6 +55,7 @@ struct Inner {
     state: Mutex<State>,
     told: Mutex<Vec<Arc<Told>>>,
     ready: watch::Sender<bool>,
+    inbox: Inbox,
     /// The caches of those kinds that answers are about; `None` without watches.
     caches: Option<Caches>,
     cluster: Mutex<Option<String>>,
@@ -127,6 +128,7 @@ impl World {
             state: Mutex::new(State::new(Model::new(settings))),
             told: Mutex::default(),
             ready: watch::Sender::new(false),
+            inbox: Inbox::default(),
             caches,
             cluster: Mutex::new(cluster),
         }))
@@ -248,6 +250,14 @@ impl World {
             if ready.wait_for(|ready| *ready).await.is_err() {
                 std::future::pending::<()>().await;
             }
+        }
+    }
+
+    /// Completes when answers can be given and none is older than the caches were at the call. A new leader waits for this:
+    /// an older answer would undo the last leader's writes to Tyk (decision 44).
+    pub async fn catch_up(&self) {
+        if self.0.caches.is_some() {
+            self.0.inbox.flush().await;
         }
     }
 

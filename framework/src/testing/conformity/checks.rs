@@ -2348,6 +2348,19 @@ async fn ingress_validation(n: &mut Notes, k: Kind) {
     let twice = json!({ "rules": [{ "host": "a.example.org" }, { "host": "a.example.org" }] });
     n.step("host twice", n.apply(k, "rw", body(k, "b", 1).merge_spec(twice)))
         .await;
+    let classed = meta(
+        body(k, "b", 1),
+        json!({ "annotations": { "kubernetes.io/ingress.class": "x" } }),
+    );
+    n.step_brief(
+        "class annotation and other class name, in an update",
+        n.apply(
+            k,
+            "rw",
+            with(classed, json!({ "spec": { "ingressClassName": "y" } })),
+        ),
+    )
+    .await;
     n.step(
         "tls null",
         n.apply(k, "rw", with(body(k, "c", 1), json!({ "spec": { "tls": null } }))),

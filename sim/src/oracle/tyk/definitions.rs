@@ -173,6 +173,9 @@ fn judge_definition(
     if text(target, "/group") != Some(GATEWAY) || !["HTTPRoute", "Gateway"].contains(&kind) {
         reasons.push("UnsupportedTarget");
     }
+    if is_shared(world, platform, definition.namespace(), (kind, name)) {
+        return judgement.skip("tyk: a definition whose target is another installation's");
+    }
     let attaches = attaches(world, platform, routes, definition.namespace(), (kind, name));
     if reasons.is_empty() {
         match attaches {
@@ -202,6 +205,40 @@ fn judge_definition(
         &reasons,
         judgement,
     );
+}
+
+/// Decision 22: whether the target has a Gateway of another controllerName whose class names an OperatorContext.
+fn is_shared(
+    world: &World<'_>,
+    platform: &Platform<'_>,
+    namespace: &str,
+    (kind, name): (&str, &str),
+) -> bool {
+    let is_theirs = |namespace: &str, name: &str| {
+        let class = world
+            .get(GATEWAY, "Gateway", namespace, name)
+            .and_then(|gateway| {
+                world.get(
+                    GATEWAY,
+                    "GatewayClass",
+                    "",
+                    text(gateway.spec(), "/gatewayClassName")?,
+                )
+            });
+        platform.find(namespace, name).is_none()
+            && class.is_some_and(|class| text(class.spec(), "/parametersRef/kind") == Some("OperatorContext"))
+    };
+    if kind == "Gateway" {
+        return is_theirs(namespace, name);
+    }
+    world.get(GATEWAY, kind, namespace, name).is_some_and(|route| {
+        list(route.spec(), "/parentRefs").iter().any(|parent| {
+            is_theirs(
+                text(parent, "/namespace").unwrap_or(namespace),
+                text(parent, "/name").unwrap_or_default(),
+            )
+        })
+    })
 }
 
 /// Whether the target is served by this operator.

@@ -295,7 +295,7 @@ struct Process {
     judge: Judge,
     who: Who,
     rights: Rights,
-    /// When the first request of this process met a fault.
+    /// When the first request of this process met a fault, or the server refused one about a child.
     first_fault: OnceLock<Duration>,
 }
 
@@ -386,6 +386,9 @@ impl Witness for Process {
     }
 
     fn refused(&self, asked: &Asked, status: u16, message: &str) {
+        if matches!(asked.resource.as_str(), "ingresses" | "httproutes") {
+            self.first_fault.get_or_init(determinism::now);
+        }
         let place = format!(
             "{} {}/{} -> {status}",
             asked.method, asked.resource, asked.subresource

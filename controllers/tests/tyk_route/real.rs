@@ -50,7 +50,7 @@ struct Process {
 
 impl Process {
     /// Starts in a thread of its own: a runtime must not start in another.
-    fn start(server: &ApiServer, kind: &Kind) -> Self {
+    fn start(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> Self {
         let (server, kind) = (server.clone(), kind.clone());
         let start = move || {
             let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -58,7 +58,7 @@ impl Process {
                 .enable_all()
                 .build()
                 .unwrap();
-            let app = runtime.block_on(async { operator(&server, &kind) });
+            let app = runtime.block_on(async { operator(&server, &kind, sweep_after) });
             let turns = support::turns(&runtime);
             Self { app, runtime, turns }
         };
@@ -77,7 +77,7 @@ impl Process {
     }
 }
 
-fn operator(server: &ApiServer, kind: &Kind) -> App {
+fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
     let options = Options {
         tyk: controllers::Options {
             enabled: true,
@@ -97,7 +97,7 @@ fn operator(server: &ApiServer, kind: &Kind) -> App {
             Kind::Tyk(_) => Settings::default().settle,
             Kind::Gateway | Kind::Dashboard => vec![Duration::from_millis(20); 3],
         },
-        sweep_after: Duration::from_millis(500),
+        sweep_after,
         ..Settings::default()
     };
     let reach = move |ground: &Ground, drifted| {
@@ -129,6 +129,7 @@ pub(crate) struct Real {
     pub(crate) server: ApiServer,
     pub(crate) tyk: Place,
     process: Option<Process>,
+    sweep_after: Duration,
     mark: Mark,
 }
 
@@ -141,6 +142,15 @@ fn context(kind: &Kind, url: &str) -> Value {
 
 impl Real {
     pub(crate) async fn begin(kind: &Kind, routes: impl IntoIterator<Item = Value>) -> Self {
+        Self::begin_with(kind, routes, Duration::from_millis(500)).await
+    }
+
+    /// For stories that count reloads: the search for orphans, which reloads once, comes minutes later, as in a cluster.
+    async fn begin_counted(kind: &Kind, routes: impl IntoIterator<Item = Value>) -> Self {
+        Self::begin_with(kind, routes, Settings::default().sweep_after).await
+    }
+
+    async fn begin_with(kind: &Kind, routes: impl IntoIterator<Item = Value>, sweep_after: Duration) -> Self {
         let tyk = kind.start().await;
         let server = installed();
         server.delete("OperatorContext", "tyk", "main");
@@ -149,12 +159,13 @@ impl Real {
             server.create(route);
         }
         let mark = server.mark();
-        let process = Some(Process::start(&server, kind));
+        let process = Some(Process::start(&server, kind, sweep_after));
         let mut real = Self {
             kind: kind.clone(),
             server,
             tyk,
             process,
+            sweep_after,
             mark,
         };
         real.until("what there is was looked at", Self::has_looked).await;
@@ -178,7 +189,7 @@ impl Real {
     }
 
     pub(crate) fn start(&mut self) {
-        self.process = Some(Process::start(&self.server, &self.kind));
+        self.process = Some(Process::start(&self.server, &self.kind, self.sweep_after));
     }
 
     fn steps(&self) -> usize {
@@ -276,7 +287,7 @@ impl Real {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_route_lives_in_both_kinds_of_tyk() {
     for kind in Kind::all() {
-        let mut real = Real::begin(&kind, [route(&["/a", "/b"])]).await;
+        let mut real = Real::begin_counted(&kind, [route(&["/a", "/b"])]).await;
         real.until("both APIs", |r| r.stands(&["/a", "/b"])).await;
         let document = &real.tyk.files()[&id("/a")];
         let owner = Owner::of(document).unwrap();
@@ -534,7 +545,7 @@ async fn sweep(kind: &Kind, then: Then, least: usize) -> String {
             continue;
         }
         // the points of an undisturbed run
-        let mut real = Real::begin(kind, tale.before.clone()).await;
+        let mut real = Real::begin_counted(kind, tale.before.clone()).await;
         let steps = real.steps();
         (tale.act)(&real);
         real.until(tale.name, |r| tale.is_told(r)).await;
@@ -555,7 +566,7 @@ async fn sweep(kind: &Kind, then: Then, least: usize) -> String {
         let all = api.filter(|p| !matches!(p, Point::Api(0, false))).chain(tyk);
         for point in all {
             let case = format!("{kind:?}, {}, {point:?}", tale.name);
-            let mut real = Real::begin(kind, tale.before.clone()).await;
+            let mut real = Real::begin_counted(kind, tale.before.clone()).await;
             let mine = Matcher::writes().user(OPERATOR);
             match point {
                 Point::Api(n, answered) => {

@@ -360,3 +360,25 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
     sleep(Duration::from_secs(60)).await;
     assert_eq!(told.lock().unwrap().len(), 30);
 }
+
+#[tokio::test]
+async fn an_api_whose_deletion_is_refused_keeps_its_path_from_its_successor() {
+    for mode in BOTH {
+        let stage = Stage::new(mode).await;
+        stage.clean(job("a", vec![api(1, "/a")])).await;
+        let moved = || Job {
+            remove: vec![id(1)],
+            ..job("a", vec![api(2, "/a")])
+        };
+        let ids = || stage.tyk().files().into_keys().collect::<Vec<_>>();
+        // when the path moves to another id and Tyk refuses the deletion, then no second API gets the path
+        stage
+            .tyk()
+            .inject(Fault::on("DELETE", "/").always().status(400, "no"));
+        assert!(!stage.submit(moved()).await.is_clean());
+        assert_eq!(ids(), [id(1)], "{mode:?}");
+        stage.tyk().clear_faults();
+        stage.clean(moved()).await;
+        assert_eq!(ids(), [id(2)], "{mode:?}");
+    }
+}

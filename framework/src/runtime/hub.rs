@@ -7,7 +7,7 @@
 
 use std::{
     any::{Any, TypeId},
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     fmt::Debug,
     hash::Hash,
     panic::AssertUnwindSafe,
@@ -292,6 +292,8 @@ struct WatchKey {
 }
 
 struct Entry {
+    /// Its place in the order of creation.
+    number: usize,
     handle: Box<dyn Any + Send + Sync>,
     status: Arc<dyn Fn() -> WatchStatus + Send + Sync>,
     relist: Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>,
@@ -306,8 +308,12 @@ impl Relister {
     /// A cache that is not synced, is refused or stops does not count; one whose lists keep failing does.
     pub(super) async fn relist(&self) {
         let Some(watches) = self.0.upgrade() else { return };
-        let lists: Vec<_> = lock(&watches).values().map(|entry| (entry.relist)()).collect();
-        futures::future::join_all(lists).await;
+        // The order of the map follows from type ids, which differ between builds; the simulator needs one order.
+        let lists: BTreeMap<_, _> = lock(&watches)
+            .values()
+            .map(|entry| (entry.number, (entry.relist)()))
+            .collect();
+        futures::future::join_all(lists.into_values()).await;
     }
 }
 
@@ -432,9 +438,11 @@ impl WatchHub {
             problem: ArcSwapOption::empty(),
         }));
         let (reporter, shared) = (handle.clone(), Arc::clone(&handle.0));
+        let number = watches.len();
         watches.insert(
             key,
             Entry {
+                number,
                 handle: Box::new(handle.clone()),
                 status: Arc::new(move || reporter.status()),
                 relist: Box::new(move || Arc::clone(&shared).relist().boxed()),

@@ -126,7 +126,7 @@ impl<'a> Batch<'a> {
         if foreign {
             book.not_ours(removal, owner);
         } else if book.belongs(&removal.id, &owner.route) {
-            book.put(&removal.id, State::Unsure { lost: false });
+            book.put(&removal.id, State::NotRemoved);
         }
     }
 

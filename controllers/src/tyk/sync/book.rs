@@ -44,6 +44,8 @@ pub(super) enum State {
         attempts: u32,
         again: Instant,
     },
+    /// Its removal failed, so it may still hold its host and path.
+    NotRemoved,
     /// Known to be gone.
     Gone,
     /// A list showed it as its route's; nobody has spoken of it.
@@ -94,7 +96,12 @@ impl Entry {
     pub(super) fn holds(&self) -> bool {
         matches!(
             self.state,
-            State::Stands(_) | State::Trusted | State::Touched { .. } | State::NotLoaded | State::Leaving
+            State::Stands(_)
+                | State::Trusted
+                | State::Touched { .. }
+                | State::NotLoaded
+                | State::NotRemoved
+                | State::Leaving
         )
     }
 }

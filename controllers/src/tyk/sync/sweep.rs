@@ -18,6 +18,8 @@ pub(super) async fn sweep(
 ) -> Result<Vec<(String, Owner)>, TykError> {
     let mut found = Vec::new();
     let pause = Duration::from_secs(1) / per_second.max(1);
+    // A gateway lists only what it has loaded: it may be starting, or an earlier process died between a write and its reload.
+    api.reload().await?;
     for listed in api.list().await? {
         // Ours begin like this, whoever else signs like us.
         if !listed.id.starts_with(ID) || !unknown(&listed.id) {

@@ -66,7 +66,9 @@ fn by_ingress() -> Snapshot {
     });
     let live = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
     let ingress = child("Ingress", "networking.k8s.io", "ingress-exposure", spec, live);
-    world(vec![cluster(), bucket(exposure, status), ingress])
+    let class =
+        json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "public"}});
+    world(vec![class, cluster(), bucket(exposure, status), ingress])
 }
 
 fn by_route() -> Snapshot {

@@ -152,8 +152,9 @@ fn play_many(arguments: &Arguments) -> ExitCode {
         }
         let until = Instant::now() + Duration::from_secs(arguments.shorten);
         let whole = history::write(*seed);
-        let is_bad =
-            |steps: &[usize]| Instant::now() < until && play_apart(*seed, Some(steps))["rule"] == **rule;
+        let is_bad = |steps: &[usize]| {
+            Instant::now() < until && play_apart(*seed, Some(steps)).get("rule") == Some(&json!(rule))
+        };
         let steps = play::shorten(whole.steps.len(), is_bad);
         println!("\nshortened: {rule}\n{}", play::tell(&whole.select_steps(&steps)));
         println!(

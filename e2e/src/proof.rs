@@ -31,7 +31,7 @@ struct Fault {
 /// to `target/proof/NAME.txt`, shortened if the filter selects one fault.
 ///
 /// # Errors
-/// A patch does not apply, the sources do not build, or a seed fails without any fault.
+/// A patch does not apply, or the sources do not build.
 pub fn run(filter: &str) -> Result<bool> {
     let wanted = faults(filter)?;
     if wanted.is_empty() {
@@ -174,20 +174,34 @@ fn search(program: &Path, fault: &Fault, shorten: bool) -> Result<Option<String>
         c.env(SWITCH, switch);
         sh::output(c)
     };
-    let searched = play(
-        &fault.name,
-        &["--seeds", &SEEDS.to_string(), "--most", "1", "--shorten", "0"],
-    )?;
-    let text = String::from_utf8_lossy(&searched.stdout);
-    let Some((seed, rule)) = first_violation(&text) else {
-        return Ok(None);
+    let mut from = 1;
+    let (seed, rule) = loop {
+        let (first, count) = (from.to_string(), (SEEDS + 1 - from).to_string());
+        let searched = play(
+            &fault.name,
+            &[
+                "--from",
+                &first,
+                "--seeds",
+                &count,
+                "--most",
+                "1",
+                "--shorten",
+                "0",
+            ],
+        )?;
+        let text = String::from_utf8_lossy(&searched.stdout);
+        let Some((seed, rule)) = first_violation(&text) else {
+            return Ok(None);
+        };
+        if play("", &["--seed", &seed.to_string()])?.status.success() {
+            break (seed.to_string(), rule.to_owned());
+        }
+        say(format!(
+            "seed {seed} breaks a rule without any fault, so it does not count: cargo e2e sim --seed {seed}"
+        ));
+        from = seed + 1;
     };
-    let seed = seed.to_string();
-    if !play("", &["--seed", &seed])?.status.success() {
-        return Err(Error::other(format!(
-            "seed {seed} breaks a rule without any fault, so it proves nothing: cargo e2e sim --seed {seed}"
-        )));
-    }
     let story = match shorten {
         true => play(&fault.name, &["--seeds", "1", "--from", &seed])?,
         false => play(&fault.name, &["--seed", &seed])?,

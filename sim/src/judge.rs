@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::{
     coverage::{Coverage, DONE},
     determinism,
-    net::{Asked, NEAR_END, Witness, Write},
+    net::{Asked, VOLATILE, Witness, Write},
     outside::Outside,
     rights::Rights,
 };
@@ -345,7 +345,7 @@ impl Process {
             ),
             (
                 "a status holds text that changes with each try",
-                status.contains(NEAR_END),
+                VOLATILE.iter().any(|part| status.contains(part)),
             ),
             ("a status is too long", status.len() > STATUS_BYTES),
             (

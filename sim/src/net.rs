@@ -26,8 +26,10 @@ use crate::{host::travel, random::Random, register::Register};
 /// A client gives a request up after this time, as the operator's client does.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// The part of an error's text that a real server changes with each try.
-pub const NEAR_END: &str = "10.0.0.1:48211";
+/// The parts of errors' texts that a real server changes with each try.
+pub const VOLATILE: [&str; 2] = [NEAR_END, REQUEST_ID];
+const NEAR_END: &str = "10.0.0.1:48211";
+const REQUEST_ID: &str = "req-7f3a9c";
 
 /// What a request is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -555,7 +557,13 @@ fn reset() -> BoxError {
 
 fn refusal(status: u16, asked: &Asked) -> Response<AnswerBody> {
     let (reason, message) = match status {
-        403 => ("Forbidden", format!("{} is forbidden: simulated", asked.resource)),
+        403 => (
+            "Forbidden",
+            format!(
+                "{} is forbidden: simulated, request id {REQUEST_ID}",
+                asked.resource
+            ),
+        ),
         409 => (
             "Conflict",
             format!(

@@ -348,6 +348,18 @@ mod tests {
             .spawn()
             .unwrap();
         let process = Process::of(i32::try_from(child.id()).unwrap()).unwrap();
+        let counts = || {
+            std::fs::metadata(&file)
+                .map(drop)
+                .map_err(|error| error.to_string())
+        };
+        wait_for(
+            "the first count",
+            Duration::from_secs(60),
+            Duration::from_millis(1),
+            counts,
+        )
+        .unwrap();
         for _ in 0..20 {
             // When it is frozen, then the file stays as it is
             process.freeze().unwrap();

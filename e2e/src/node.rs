@@ -207,7 +207,9 @@ impl Node {
             )));
         }
         for folder in ["log", "bin", "pid", "containerd", "etcd", "kubelet"] {
-            fs::create_dir_all(state.join(folder)).at("create", state.join(folder))?;
+            // The keeper of another node removes the common parent when it is empty, perhaps between two levels.
+            let create = || fs::create_dir_all(state.join(folder));
+            create().or_else(|_| create()).at("create", state.join(folder))?;
         }
         for bin in &bins {
             for entry in fs::read_dir(bin)
@@ -259,9 +261,7 @@ impl Node {
     }
 
     fn hold(state: &Path, options: &Options) -> Result<Self> {
-        for (file, text) in [("init.sh", INIT), ("keeper.sh", KEEPER)] {
-            fs::write(state.join(file), text).at("write", state.join(file))?;
-        }
+        fs::write(state.join("init.sh"), INIT).at("write", state.join("init.sh"))?;
         let log = state.join("log/keeper.log");
         let out = File::create(&log).at("create", &log)?;
         let err = out.try_clone().at("open", &log)?;
@@ -275,7 +275,7 @@ impl Node {
         })
         .stdout(out)
         .stderr(err);
-        let mut child = c.spawn().at("start", state.join("keeper.sh"))?;
+        let mut child = c.spawn().at("start the keeper of", state)?;
         let pid = i32::try_from(child.id()).unwrap_or(0);
         let keeper = Process::of(pid).ok_or_else(|| Error::other("the keeper has ended at once"))?;
         let owner = Process::me().unwrap_or(keeper);
@@ -756,8 +756,10 @@ fn kubelet(line: &str) -> Vec<String> {
 
 fn keeper(state: &Path, name: &str, what: &str) -> Command {
     use std::os::unix::process::CommandExt as _;
-    let mut c = sh::command("bash", [&state.join("keeper.sh")]);
+    // No script file: another process may remove the node's folder at any moment.
+    let mut c = sh::command("bash", ["-c", r#"eval "$KEEPER""#, "keeper.sh"]);
     c.arg(what)
+        .env("KEEPER", KEEPER)
         .env("STATE", state)
         .env("NAME", name)
         .env("BIN", state.join("bin"))
@@ -799,39 +801,34 @@ pub fn clean_stale() -> Result<()> {
     let Ok(entries) = fs::read_dir(state_root()) else {
         return Ok(());
     };
-    for state in entries.flatten().map(|e| e.path()) {
-        let name = state
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        let (keeper_alive, wanted) = match record(&state) {
-            Some(r) => (r.keeper.alive().then_some(r.keeper), r.keep || r.owner.alive()),
-            // Just being made, or a rest from before the keeper; only an old one is a rest.
-            None => (None, recent(&state)),
-        };
-        let init_alive = init_of(&state).is_some_and(|i| i.alive());
-        match (keeper_alive, wanted) {
-            (Some(_), true) => {}
-            (Some(keeper), false) => keeper.wait_gone(PATIENCE)?,
-            (None, true) if init_alive || record(&state).is_none() => {}
-            (None, _) => {
-                say(format!("removing what is left of node {name}"));
-                fs::write(state.join("keeper.sh"), KEEPER).at("write", &state)?;
-                sh::run(keeper(&state, &name, "clean"))?;
-            }
-        }
+    entries
+        .flatten()
+        .try_for_each(|entry| clean_if_stale(&entry.path()))
+}
+
+/// Removes one node unless it is in use. Other processes create and remove nodes meanwhile, so the record is read once.
+fn clean_if_stale(state: &Path) -> Result<()> {
+    let is_stale = match record(state) {
+        // A young folder without a record belongs to a node that starts or ends.
+        None => is_old(state),
+        Some(record) => match (record.keeper.alive(), record.keep || record.owner.alive()) {
+            (true, true) => false,
+            (true, false) => return record.keeper.wait_gone(PATIENCE),
+            (false, is_wanted) => !(is_wanted && init_of(state).is_some_and(|init| init.alive())),
+        },
+    };
+    if is_stale {
+        let name = state.file_name().unwrap_or_default().to_string_lossy();
+        say(format!("removing what is left of node {name}"));
+        sh::run(keeper(state, &name, "clean"))?;
     }
     Ok(())
 }
 
-fn recent(path: &Path) -> bool {
-    let age = path
-        .metadata()
-        .and_then(|m| m.modified())
-        .ok()
-        .and_then(|t| t.elapsed().ok());
-    age.is_some_and(|a| a < Duration::from_secs(60))
+/// Whether a folder exists and has not changed for a minute.
+fn is_old(path: &Path) -> bool {
+    let modified = path.metadata().and_then(|metadata| metadata.modified());
+    modified.is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= Duration::from_secs(60)))
 }
 
 /// The end of every log.
@@ -911,4 +908,31 @@ fn configs(state: &Path, name: &str) -> Result<()> {
             pods = addr::PODS,
         ),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn cleaning_tolerates_nodes_that_other_processes_start_and_remove() {
+        let root = std::env::temp_dir().join(format!("routewright-stale-{}", std::process::id()));
+        let [starting, abandoned, removed] = ["starting", "abandoned", "removed"].map(|name| root.join(name));
+        fs::create_dir_all(&starting).unwrap();
+        fs::create_dir_all(&abandoned).unwrap();
+        File::open(&abandoned)
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH)
+            .unwrap();
+        std::thread::scope(|scope| {
+            for state in [&starting, &removed, &abandoned, &abandoned, &abandoned] {
+                scope.spawn(|| clean_if_stale(state).unwrap());
+            }
+        });
+        sh::run(keeper(&removed, "removed", "clean")).unwrap();
+        assert_eq!((starting.exists(), abandoned.exists()), (true, false));
+        fs::remove_dir_all(root).unwrap();
+    }
 }

@@ -5,6 +5,7 @@
 #   clean  removes what a node left whose keeper is gone.
 # Environment: STATE NAME BIN TTL KEEP CGROUP INIT, and what init.sh wants
 set -u
+unset KEEPER # the text of this script
 
 clean() {
   # Only ever the process that was recorded: same pid and same start time.

@@ -383,10 +383,10 @@ impl ChildWriter for World {
         object["metadata"]["resourceVersion"] = json!("6");
         Ok(Child::from_value(object).unwrap())
     }
-    async fn update(&self, _: Target<'_>, _: &Intent, _: &str) -> Result<Child, WriteError> {
+    async fn update(&self, _: Target<'_>, _: &Intent, _: &str, _: &str) -> Result<Child, WriteError> {
         unreachable!()
     }
-    async fn take_over(&self, _: Target<'_>, _: &ObjectMeta) -> Result<(), WriteError> {
+    async fn take_over(&self, _: Target<'_>, _: &ObjectMeta) -> Result<String, WriteError> {
         unreachable!()
     }
     async fn patch(&self, _: Target<'_>, _: &str, _: Vec<Value>) -> Result<Child, WriteError> {

@@ -275,7 +275,7 @@ impl Owned {
         settled(key, state, live)
     }
 
-    async fn gone(&self, stamp: &Stamp, key: ChildKey, verify: bool) -> SettledChild {
+    async fn gone(&self, stamp: &Stamp, key: ChildKey, mut verify: bool) -> SettledChild {
         if let Some(squatters) = &self.squatters {
             squatters.release(&key);
         }
@@ -293,21 +293,26 @@ impl Owned {
                 if known.removed.is_some() {
                     return settled(key, ChildState::Absent, None);
                 }
+                // A child also leaves the cache when another client strips its labels.
+                verify |= known.vanished.is_some() || known.is_unremoved;
                 known.written.map(|w| w.live)
             }
-            // Nobody may look at this kind: nothing is removed blindly.
+            // Without a cache of this kind, nothing is removed blindly.
             unseen => {
                 let (class, text) = self.unseen(&unseen, &key.kind);
+                if verify {
+                    self.memory.record_unremoved(&key);
+                }
                 return settled(key, ChildState::Failed(class, text), None);
             }
         };
         let live = match live {
             None if verify => match self.writer.metadata(target(&key)).await {
-                Ok(found) => found.map(|metadata| Arc::new(Child::of_metadata(metadata))),
-                Err(error) => {
-                    let (class, text) = error_of(error, target(&key));
-                    return settled(key, ChildState::Failed(class, text), None);
+                Ok(found) => {
+                    self.memory.forget(&key);
+                    found.map(|metadata| Arc::new(Child::of_metadata(metadata)))
                 }
+                Err(error) => return self.fail_removal(&key, error_of(error, target(&key)), None),
             },
             live => live,
         };
@@ -324,7 +329,7 @@ impl Owned {
         }
         if self.is_behind(stamp, &key, &live).await {
             let text = behind(target(&key));
-            return settled(key, ChildState::Failed(ErrorClass::NotReady, text), Some(live));
+            return self.fail_removal(&key, (ErrorClass::NotReady, text), Some(live));
         }
         match self.writer.delete(target(&key), live.uid(), live.version()).await {
             Ok(()) => {
@@ -338,11 +343,19 @@ impl Owned {
                 settled(key, ChildState::Removed, None)
             }
             // Replaced meanwhile: what stands there now is looked at when the cache shows it.
-            Err(error) => {
-                let (class, text) = error_of(error, target(&key));
-                settled(key, ChildState::Failed(class, text), Some(live))
-            }
+            Err(error) => self.fail_removal(&key, error_of(error, target(&key)), Some(live)),
         }
+    }
+
+    /// Reports a failed removal and remembers it: the next plan may no longer ask to verify.
+    fn fail_removal(
+        &self,
+        key: &ChildKey,
+        (class, text): (ErrorClass, String),
+        live: Option<Arc<Child>>,
+    ) -> SettledChild {
+        self.memory.record_unremoved(key);
+        settled(key.clone(), ChildState::Failed(class, text), live)
     }
 
     /// Whether a child was written for a later generation of its owner than the one that was planned from. The child only claims
@@ -443,15 +456,11 @@ impl Run<'_> {
             Decision::Update { live, outside_edit } => match self.contested(&live, outside_edit).await {
                 Some(contested) => contested,
                 None => {
-                    let intent = self
-                        .intent
-                        .clone()
-                        .keeping(self.desired, &live)
-                        .only_over(live.version());
+                    let intent = self.intent.clone().keeping(self.desired, &live);
                     let answer = self
                         .owned
                         .writer
-                        .update(target(self.key), &intent, live.uid())
+                        .update(target(self.key), &intent, live.uid(), live.version())
                         .await;
                     let reverts = outside_edit || self.has_applied(&live);
                     let before = reverts.then_some(&live);
@@ -529,12 +538,12 @@ impl Run<'_> {
             _ => {
                 // After our apply, no field tells that another manager wrote it for our owner.
                 let taken = if applied_by(&live.metadata, &self.owned.manager) {
-                    Ok(())
+                    Ok(live.version().to_owned())
                 } else {
                     writer.take_over(target, &live.metadata).await
                 };
                 let answer = match taken {
-                    Ok(()) => writer.update(target, self.intent, live.uid()).await,
+                    Ok(version) => writer.update(target, self.intent, live.uid(), &version).await,
                     Err(error) => Err(error),
                 };
                 self.finish(answer.map(Arc::new), ChildState::Updated, None).await
@@ -549,13 +558,15 @@ impl Run<'_> {
             None => writer.metadata(target).await,
         };
         let taken = match known {
-            // What they say must be of the object that was decided about.
-            Ok(Some(meta)) if meta.uid == live.metadata.uid => writer.take_over(target, &meta).await,
+            // A later version may have another owner.
+            Ok(Some(meta)) if meta.resource_version == live.metadata.resource_version => {
+                writer.take_over(target, &meta).await
+            }
             Ok(_) => Err(WriteError::Stale),
             Err(error) => Err(error),
         };
         let answer = match taken {
-            Ok(()) => writer.update(target, self.intent, live.uid()).await,
+            Ok(version) => writer.update(target, self.intent, live.uid(), &version).await,
             Err(error) => Err(error),
         };
         let before = self.has_applied(&live).then_some(&live);
@@ -712,6 +723,30 @@ mod tests {
         fn breaks(&self, broken: bool) {
             self.broken.store(broken, std::sync::atomic::Ordering::SeqCst);
         }
+        fn check_health(&self) -> Result<(), WriteError> {
+            match self.broken.load(std::sync::atomic::Ordering::SeqCst) {
+                true => Err(WriteError::Failed(ReconcileError::new(
+                    ErrorClass::Transient,
+                    "down",
+                ))),
+                false => Ok(()),
+            }
+        }
+        fn version(&self) -> String {
+            let object = self.stands.lock().unwrap().clone().unwrap();
+            object["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
+        }
+        fn owned(&self) -> Arc<Owned> {
+            Arc::new(Owned {
+                manager: "kit-toy".into(),
+                prefix: "kit".into(),
+                cache: Arc::new(self.clone()),
+                writer: Arc::new(self.clone()),
+                memory: WriteMemory::default(),
+                metrics: Metrics::default(),
+                squatters: None,
+            })
+        }
         fn log(&self, call: impl Into<String>) {
             self.calls.lock().unwrap().push(call.into());
         }
@@ -763,19 +798,24 @@ mod tests {
                 Ok(self.store(intent))
             }
         }
-        async fn update(&self, _: Target<'_>, intent: &Intent, uid: &str) -> Result<Child, WriteError> {
+        async fn update(
+            &self,
+            _: Target<'_>,
+            intent: &Intent,
+            uid: &str,
+            version: &str,
+        ) -> Result<Child, WriteError> {
             self.log(format!("update {uid}"));
-            if self.broken.load(std::sync::atomic::Ordering::SeqCst) {
-                return Err(WriteError::Failed(ReconcileError::new(
-                    ErrorClass::Transient,
-                    "down",
-                )));
+            self.check_health()?;
+            if version != self.version() {
+                return Err(WriteError::Stale);
             }
             Ok(self.store(intent))
         }
-        async fn take_over(&self, _: Target<'_>, _: &ObjectMeta) -> Result<(), WriteError> {
+        async fn take_over(&self, _: Target<'_>, _: &ObjectMeta) -> Result<String, WriteError> {
             self.log("take over");
-            Ok(())
+            self.edit(|_| {});
+            Ok(self.version())
         }
         async fn patch(
             &self,
@@ -794,6 +834,7 @@ mod tests {
         }
         async fn delete(&self, _: Target<'_>, uid: &str, _: &str) -> Result<(), WriteError> {
             self.log(format!("delete {uid}"));
+            self.check_health()?;
             *self.stands.lock().unwrap() = None;
             Ok(())
         }
@@ -814,16 +855,7 @@ mod tests {
 
     /// The layer alone around a planner that always wants this.
     fn stack(world: &World, children: Vec<ChildPlan>) -> Stack {
-        let owned = Owned {
-            manager: "kit-toy".into(),
-            prefix: "kit".into(),
-            cache: Arc::new(world.clone()),
-            writer: Arc::new(world.clone()),
-            memory: WriteMemory::default(),
-            metrics: Metrics::default(),
-            squatters: None,
-        };
-        stack_on(Arc::new(owned), children)
+        stack_on(world.owned(), children)
     }
     fn stack_on(owned: Arc<Owned>, children: Vec<ChildPlan>) -> Stack {
         Stack::new(
@@ -1008,15 +1040,7 @@ mod tests {
     #[tokio::test]
     async fn what_was_removed_is_neither_removed_again_nor_changed_while_the_cache_lags() {
         let world = World::default();
-        let owned = Arc::new(Owned {
-            manager: "kit-toy".into(),
-            prefix: "kit".into(),
-            cache: Arc::new(world.clone()),
-            writer: Arc::new(world.clone()),
-            memory: WriteMemory::default(),
-            metrics: Metrics::default(),
-            squatters: None,
-        });
+        let owned = world.owned();
         let wanting = stack_on(Arc::clone(&owned), wanted());
         let unwanting = stack_on(owned, unwanted(false));
         run(&wanting).await;
@@ -1028,6 +1052,45 @@ mod tests {
         assert_eq!(world.calls(), ["delete child-uid"]);
         world.sync();
         assert_eq!(run(&wanting).await, ChildState::Created);
+    }
+
+    #[tokio::test]
+    async fn a_failed_removal_is_retried_when_neither_cache_nor_plan_knows_the_child() {
+        for is_cached in [true, false] {
+            // given a child whose deletion failed
+            let world = World::default();
+            run(&stack(&world, wanted())).await;
+            if is_cached {
+                world.sync();
+            }
+            let owned = world.owned();
+            world.breaks(true);
+            run(&stack_on(Arc::clone(&owned), unwanted(!is_cached))).await;
+            // when it has lost its labels, and the status names its successor
+            *world.cached.lock().unwrap() = None;
+            world.breaks(false);
+            world.calls();
+            let stack = stack_on(owned, unwanted(false));
+            assert_eq!(run(&stack).await, ChildState::Removed);
+            assert_eq!(run(&stack).await, ChildState::Absent);
+            assert_eq!(world.calls(), ["metadata", "delete child-uid"]);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_take_over_from_a_stale_cache_leaves_a_released_child_alone() {
+        let world = World::default();
+        run(&stack(&world, wanted())).await;
+        world.edit(|o| o["metadata"]["managedFields"] = json!([{"manager": "old", "operation": "Update"}]));
+        world.sync();
+        world.edit(|o| o["metadata"]["ownerReferences"] = json!([]));
+        world.calls();
+        let state = run(&stack(&world, wanted())).await;
+        assert!(
+            matches!(state, ChildState::Failed(ErrorClass::Conflict, _)),
+            "{state:?}"
+        );
+        assert_eq!(world.calls(), ["metadata"]);
     }
 
     #[tokio::test]
@@ -1196,17 +1259,8 @@ mod tests {
         run(&stack(&world, wanted())).await;
         world.sync();
         world.calls();
-        let owned = Owned {
-            manager: "kit-toy".into(),
-            prefix: "kit".into(),
-            cache: Arc::new(world.clone()),
-            writer: Arc::new(world.clone()),
-            memory: WriteMemory::default(),
-            metrics: Metrics::default(),
-            squatters: None,
-        };
         let held = ServiceBuilder::new()
-            .layer(OwnedChildrenLayer(Arc::new(owned)))
+            .layer(OwnedChildrenLayer(world.owned()))
             .service(service_fn(|_: Request<ConfigMap>| async {
                 Ok(Labelled(Plan::<u32>::hold(HoldReason::FeatureOff("f"))))
             }))

@@ -68,7 +68,7 @@ pub struct Intent {
     pub labels: BTreeMap<String, String>,
     /// Annotations as they should be, hash included.
     pub annotations: BTreeMap<String, String>,
-    /// The whole body for server-side apply, without uid; with a resourceVersion only after [`Intent::only_over`].
+    /// The whole body for server-side apply, without uid and resourceVersion.
     pub body: Value,
     /// Hash of the body without the hash annotation.
     pub hash: String,
@@ -113,37 +113,22 @@ impl Intent {
         }
     }
 
-    /// The intent with what of the live object is to be kept. Then it holds for that version of the object alone: what is
-    /// kept may be taken away meanwhile, and must not come back by us.
+    /// Adds the parts of the live object that the options keep. The result is valid for that version of the object only.
     #[must_use]
-    pub fn keeping(self, desired: &Desired, live: &Child) -> Self {
-        let Some(keep) = desired.options.keep else {
-            return self;
-        };
-        let mut body = self.body.clone();
-        keep(&mut body, &live.rest());
-        if body == self.body {
-            return self;
+    pub fn keeping(mut self, desired: &Desired, live: &Child) -> Self {
+        if let Some(keep) = desired.options.keep {
+            keep(&mut self.body, &live.rest());
         }
-        let kept = Self { body, ..self };
-        Self {
-            body: kept.body_with("resourceVersion", live.version()),
-            ..kept
-        }
-    }
-
-    /// Makes the apply fail unless the object still has this resourceVersion: a later one may have another owner.
-    #[must_use]
-    pub fn only_over(mut self, version: &str) -> Self {
-        self.body = self.body_with("resourceVersion", version);
         self
     }
 
-    /// The body with one more metadata field.
-    pub fn body_with(&self, field: &str, value: &str) -> Value {
+    /// The body to send, with these metadata fields as preconditions.
+    pub fn body_with(&self, preconditions: &[(&str, &str)]) -> Value {
         let mut body = self.body.clone();
         if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.insert(field.to_owned(), value.into());
+            for &(field, value) in preconditions {
+                metadata.insert(field.to_owned(), value.into());
+            }
             if let (Some((prefix, generation)), Some(Value::Object(annotations))) =
                 (&self.generation, metadata.get_mut("annotations"))
             {
@@ -599,7 +584,7 @@ mod tests {
             );
         }
         assert!(!stamp().is_behind(&applied("4", "another-owner")));
-        let body = Intent::new(&desired(), &stamp()).body_with("uid", "u");
+        let body = Intent::new(&desired(), &stamp()).body_with(&[("uid", "u")]);
         assert_eq!(body["metadata"]["annotations"]["kit/applied-generation"], "3");
         let standing = live(|o| o["metadata"]["annotations"]["kit/applied-generation"] = json!("9"));
         let decision = decide(Some(&standing), &Remembered::default());
@@ -738,10 +723,9 @@ mod tests {
         // When nothing was added, then the intent is what it was
         let same = intent().keeping(&desired, &live(|_| {}));
         assert_eq!((&same.body, &same.hash), (&intent().body, &intent().hash));
-        // When something was, then it is in the body, with the version, and the intent is still the same one
+        // When something was, then it is in the body, and the intent is still the same one
         let kept = intent().keeping(&desired, &live(|o| o["spec"]["a"] = json!([9, 1, 2])));
         assert_eq!(kept.body["spec"]["a"], json!([1, 2, 9]));
-        assert_eq!(kept.body["metadata"]["resourceVersion"], "5");
         assert_eq!(kept.hash, intent().hash);
         assert_eq!(kept.annotations, intent().annotations);
     }

@@ -55,6 +55,8 @@ pub struct Remembered {
     pub equal: Option<Arc<Equal>>,
     /// It went without our doing, and was not made again since: the uid of the owner that it had.
     pub vanished: Option<String>,
+    /// A removal failed, so the child may exist although no cache shows it.
+    pub is_unremoved: bool,
     /// The owner that lost one before.
     bereft: Option<String>,
     /// Times of reverts within the window: of edits, and of deletions.
@@ -213,6 +215,11 @@ impl WriteMemory {
             removed: Some(removed),
             ..Remembered::default()
         };
+    }
+
+    /// Records a failed removal: the next one asks the API server if the cache shows no child.
+    pub fn record_unremoved(&self, key: &ChildKey) {
+        entry(&mut self.lock(), key).is_unremoved = true;
     }
 
     /// An outside edit, or deletion, should be reverted. `Some(wait)`: it is a contest, wait this long first. A contest

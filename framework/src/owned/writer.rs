@@ -23,10 +23,17 @@ pub enum WriteError {
 pub trait ChildWriter: Send + Sync + 'static {
     /// Creates, and never touches what is there.
     async fn create(&self, target: Target<'_>, intent: &Intent) -> Result<Child, WriteError>;
-    /// Changes the object with this uid, and never creates.
-    async fn update(&self, target: Target<'_>, intent: &Intent, uid: &str) -> Result<Child, WriteError>;
+    /// Changes the object with this uid while it has this version: a later one may belong to another owner. Never creates.
+    async fn update(
+        &self,
+        target: Target<'_>,
+        intent: &Intent,
+        uid: &str,
+        version: &str,
+    ) -> Result<Child, WriteError>;
     /// Turns the fields of whoever wrote our ownerReference into ours, so that dropped keys are pruned from now on.
-    async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<(), WriteError>;
+    /// Returns the resourceVersion that the object has then.
+    async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<String, WriteError>;
     /// Changes exactly this version of the object by JSON patch operations.
     async fn patch(
         &self,
@@ -90,26 +97,33 @@ const NEVER: &str = "1";
 #[async_trait]
 impl ChildWriter for KubeChildWriter {
     async fn create(&self, target: Target<'_>, intent: &Intent) -> Result<Child, WriteError> {
-        self.apply("create", target, &intent.body_with("resourceVersion", NEVER))
+        self.apply("create", target, &intent.body_with(&[("resourceVersion", NEVER)]))
             .await
     }
 
-    async fn update(&self, target: Target<'_>, intent: &Intent, uid: &str) -> Result<Child, WriteError> {
-        self.apply("update", target, &intent.body_with("uid", uid)).await
+    async fn update(
+        &self,
+        target: Target<'_>,
+        intent: &Intent,
+        uid: &str,
+        version: &str,
+    ) -> Result<Child, WriteError> {
+        let body = intent.body_with(&[("uid", uid), ("resourceVersion", version)]);
+        self.apply("update", target, &body).await
     }
 
-    async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<(), WriteError> {
+    async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<String, WriteError> {
         let Some(fields) = rewritten(meta, &self.manager) else {
-            return Ok(());
+            return Ok(meta.resource_version.clone().unwrap_or_default());
         };
         let operations = json!([
             {"op": "replace", "path": "/metadata/resourceVersion", "value": meta.resource_version},
             {"op": "replace", "path": "/metadata/managedFields", "value": fields},
         ]);
-        api::json_patch(&self.client, target, None, &self.manager, &operations)
+        let live = api::json_patch(&self.client, target, None, &self.manager, &operations)
             .await
-            .map(drop)
-            .map_err(|error| failed("take over", target, &error))
+            .map_err(|error| failed("take over", target, &error))?;
+        Ok(decode("take over", target, live)?.version().to_owned())
     }
 
     async fn patch(

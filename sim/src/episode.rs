@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     cluster,
     history::{self, Action, Step, Target},
-    net::{How, Sort, Which},
+    net::{How, Kill, Sort, Which},
     others,
     outside::Mood,
     random::Random,
@@ -89,6 +89,15 @@ pub fn draw(
         episode.steps[0].after += Duration::from_secs(320);
     }
     episode.steps
+}
+
+/// Points the GatewayClass of a site at another OperatorContext.
+fn move_class(site: usize, context: &str) -> Action {
+    Action::Edit {
+        user: "user",
+        target: Target::new("GatewayClass", "", ["tyk", "two"][site]),
+        patch: json!({"spec": {"parametersRef": {"name": context}}}),
+    }
 }
 
 struct Episode<'a> {
@@ -219,7 +228,31 @@ impl Episode<'_> {
         let action = match self.random.below(8) {
             0 | 1 => Action::Stop { who: (0, LEADER) },
             2 => Action::Stop { who: (0, FOLLOWER) },
-            3 => Action::Cluster(cluster::Event::LeaseDeleted { installation: 0 }),
+            3 => {
+                // A follower writes nothing, so its next write creates the Lease.
+                if self.random.chance(1, 3) {
+                    let kill = Kill {
+                        writes: 1,
+                        lose_answer: true,
+                        any: true,
+                    };
+                    self.push_within(
+                        1,
+                        Action::Kill {
+                            who: (0, FOLLOWER),
+                            kill,
+                        },
+                    );
+                    self.push_within(
+                        1,
+                        Action::Freeze {
+                            who: (0, LEADER),
+                            seconds: 60,
+                        },
+                    );
+                }
+                Action::Cluster(cluster::Event::LeaseDeleted { installation: 0 })
+            }
             _ => {
                 let patch = cluster::lease_edit(self.random, self.installation);
                 Action::Cluster(cluster::Event::LeaseEdited {
@@ -290,7 +323,13 @@ impl Episode<'_> {
                 }
             }
         };
+        let is_of_places =
+            matches!(&action, Action::Disturb { which, .. } if which.resource == Some("configmaps"));
         self.push_within(1, action);
+        if is_of_places {
+            // Only a class that names another Tyk makes the operator write its ConfigMap.
+            self.push_within(1_000, move_class(self.site, "second"));
+        }
         self.change_subject();
     }
 
@@ -398,11 +437,7 @@ impl Episode<'_> {
                 let edit = history::edit_of(random, "user", templates, target.clone());
                 return vec![edit, Action::Delete { user: "user", target }];
             }
-            11 => Action::Edit {
-                user: "user",
-                target: Target::new("GatewayClass", "", ["tyk", "two"][self.site]),
-                patch: json!({"spec": {"parametersRef": {"name": random.pick(&["main", "second"])}}}),
-            },
+            11 => move_class(self.site, random.pick::<&str>(&["main", "second"])),
             0 | 1 => {
                 let target = history::target(random, templates, &["HTTPRoute"]);
                 let place = random

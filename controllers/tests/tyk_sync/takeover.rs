@@ -229,6 +229,26 @@ async fn what_is_not_shown_for_a_moment_is_neither_told_nor_written() {
 }
 
 #[tokio::test]
+async fn an_update_of_a_document_that_was_missed_and_is_back_is_no_drift() {
+    let settings = Settings {
+        check_every: Duration::from_millis(50),
+        recheck: Duration::ZERO,
+        ..settings()
+    };
+    let stage = Stage::with(Mode::OpenSource, settings).await;
+    stage.clean(job("a", vec![api(1, "/a")])).await;
+    let gone = Fault::on("GET", &format!("/tyk/apis/oas/{}", id(1)));
+    stage.tyk().inject(gone.status(404, "API not found"));
+    stage.eventually("told", || !stage.told().is_empty()).await;
+    let writes = stage.tyk().counts().writes;
+    let done = stage.clean(job("a", vec![api(1, "/b")])).await;
+    assert_eq!(
+        (done.mended, stage.tyk().counts().writes),
+        (BTreeSet::new(), writes + 1)
+    );
+}
+
+#[tokio::test]
 async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_mended() {
     let settings = Settings {
         check_every: Duration::from_millis(50),

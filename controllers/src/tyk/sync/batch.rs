@@ -515,7 +515,17 @@ impl<'a> Batch<'a> {
         {
             write.wanted = marks::Wanted::of(api, &job.owner, &here, nonce);
         }
-        if marks::mark(document) != Some(write.wanted.hash) {
+        let mark = marks::mark(document);
+        let stood = write.stood.filter(|stood| Some(stood.hash) == mark);
+        if mark != Some(write.wanted.hash) {
+            // The last version is back, as after the start of a gateway: this write is an update, not a repair.
+            if stood.is_some_and(|stood| {
+                stood
+                    .digest
+                    .is_none_or(|digest| digest == marks::loaded(document))
+            }) {
+                write.lost = false;
+            }
             return Some(write);
         }
         if self.mode() == Mode::OpenSource && marks::path(document) != Some(&write.wanted.path) {
@@ -524,7 +534,7 @@ impl<'a> Batch<'a> {
             write.wanted = marks::Wanted::of(api, &job.owner, &here, nonce.wrapping_add(1));
             return Some(write);
         }
-        let same = match write.stood {
+        let same = match stood.and_then(|stood| stood.digest) {
             // Found edited since it was written: it is written again, unless it is what it was before.
             Some(stood) => marks::loaded(document) == stood,
             // An edit in Tyk leaves the mark as it is.

@@ -54,6 +54,15 @@ pub(super) enum State {
     Leaving,
 }
 
+/// The version of a document that Tyk served before a check missed it or found it changed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastServed {
+    /// The mark of that version.
+    pub(super) hash: u128,
+    /// The digest of Tyk's answer; `None` if this process never read the document.
+    pub(super) digest: Option<u128>,
+}
+
 /// What is known of one id.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
@@ -62,8 +71,8 @@ pub(super) struct Entry {
     pub(super) place: Place,
     /// Of one that is trusted: [`shown::normal`] of what was sent.
     pub(super) normal: u64,
-    /// The digest of what Tyk showed while it stood, of one that was found otherwise since.
-    pub(super) stood: Option<u128>,
+    /// Set while drift is suspected.
+    pub(super) stood: Option<LastServed>,
     /// Since when looks find nothing, of one that stands.
     pub(super) missed: Option<Instant>,
     pub(super) nonce: u32,
@@ -143,7 +152,7 @@ pub(super) struct Write {
     pub(super) attempts: u32,
     pub(super) lost: bool,
     /// What Tyk showed of it before it was found otherwise.
-    pub(super) stood: Option<u128>,
+    pub(super) stood: Option<LastServed>,
     /// Tyk is known to have none under this id.
     pub(super) lacking: bool,
     pub(super) exists: bool,
@@ -332,11 +341,7 @@ impl Book {
         let old = self.entries.get(id);
         let (due, edits, stood) = old.map_or((None, 0, None), |old| {
             let same = old.hash == wanted.hash;
-            (
-                old.due,
-                if same { old.edits } else { 0 },
-                old.stood.filter(|_| same),
-            )
+            (old.due, if same { old.edits } else { 0 }, old.stood)
         });
         let slot = old.map(|old| old.place.slot);
         if slot != Some(wanted.place.slot) {
@@ -429,7 +434,7 @@ impl Book {
                 known: false,
                 attempts: 0,
                 lost: false,
-                stood: old.and_then(|old| old.stood.filter(|_| old.hash == hash)),
+                stood: old.and_then(|old| old.stood),
                 lacking: false,
                 exists: false,
             };
@@ -694,9 +699,15 @@ impl Book {
         };
         entry.edits = entry.edits.saturating_add(1);
         entry.missed = None;
-        if let State::Stands(digest) = entry.state {
-            entry.stood = Some(digest);
-        }
+        let hash = entry.hash;
+        entry.stood = match entry.state {
+            State::Stands(digest) => Some(LastServed {
+                hash,
+                digest: Some(digest),
+            }),
+            State::Trusted => Some(LastServed { hash, digest: None }),
+            _ => entry.stood,
+        };
         let route = entry.owner.route.clone();
         self.put(id, State::Unsure { lost: true });
         self.tell(&route);

@@ -45,15 +45,29 @@ pub struct SecretKeyReference {
 }
 
 /// A JSON object that is carried, not interpreted: its presence may matter, its content does not.
+///
+/// It is kept as text, because a tree takes up to a hundred times as much memory.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct Open(pub Value);
+#[serde(from = "Value", into = "Value")]
+pub struct Open(Box<str>);
+
+impl From<Value> for Open {
+    fn from(value: Value) -> Self {
+        Self(value.to_string().into())
+    }
+}
+
+impl From<Open> for Value {
+    fn from(open: Open) -> Self {
+        serde_json::from_str(&open.0).unwrap_or_default()
+    }
+}
 
 /// Reads a part whose presence matters. `false` counts as absent: an older version of the kind, kept by a CRD that
 /// preserves unknown fields, switches such a part by a boolean.
 pub(crate) fn unless_false<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Open>, D::Error> {
     let value = Option::<Value>::deserialize(deserializer)?;
-    Ok(value.filter(|value| *value != Value::Bool(false)).map(Open))
+    Ok(value.filter(|value| *value != Value::Bool(false)).map(Open::from))
 }
 
 impl JsonSchema for Open {

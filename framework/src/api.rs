@@ -9,7 +9,7 @@ use kube::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::ApiKind;
+use crate::{ApiKind, pruned::Pruned};
 
 /// Where an object lives.
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +68,7 @@ async fn send<T: serde::de::DeserializeOwned>(
     operation: &'static str,
 ) -> Result<T, kube::Error> {
     request.extensions_mut().insert(operation);
-    client.request(request).await
+    client.request(request).await.map(|Pruned(answer)| answer)
 }
 
 /// Server-side apply of the main resource. The body decides by its `metadata` whether it may create or only change.

@@ -37,6 +37,7 @@ pub mod owned;
 pub mod owner;
 pub mod plan;
 pub mod prelude;
+pub mod pruned;
 pub mod report;
 pub mod request;
 pub mod runtime;

@@ -11,9 +11,11 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use clap::Args;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Api, ListParams, Patch, PatchParams};
+use kube::core::{DynamicObject, ObjectList, Request};
 use kube::{Client, ResourceExt};
 use reconcile_kit::ErrorClass;
 use reconcile_kit::error::classify;
+use reconcile_kit::pruned::Pruned;
 use routewright_crds::GarageBucket;
 use serde_json::json;
 
@@ -218,8 +220,10 @@ async fn pass(client: &Client, scope: &Api<GarageBucket>, freed: &mut usize) -> 
     let mut again = None;
     loop {
         // Metadata only: a bucket that does not decode holds its finalizer too.
-        let buckets = scope.list_metadata(&page).await?;
-        for bucket in &buckets.items {
+        let list = Request::new(scope.resource_url()).list_metadata(&page);
+        let buckets: ObjectList<Pruned<DynamicObject>> =
+            client.request(list.map_err(kube::Error::BuildRequest)?).await?;
+        for Pruned(bucket) in &buckets.items {
             if !bucket.finalizers().iter().any(|f| f == FINALIZER) {
                 continue;
             }
@@ -233,8 +237,13 @@ async fn pass(client: &Client, scope: &Api<GarageBucket>, freed: &mut usize) -> 
                 field_manager: Some("routewright-cleanup".to_owned()),
                 ..PatchParams::default()
             };
-            match api
-                .patch_metadata(&bucket.name_any(), &params, &Patch::Merge(&patch))
+            let request = Request::new(api.resource_url()).patch_metadata(
+                &bucket.name_any(),
+                &params,
+                &Patch::Merge(&patch),
+            );
+            match client
+                .request_text(request.map_err(kube::Error::BuildRequest)?)
                 .await
             {
                 Ok(_) => *freed += 1,

@@ -70,6 +70,8 @@ impl Level {
 
 /// kube says at level ERROR, once more, what each caller of a failed request says with the object's name.
 const TWICE: &str = "kube_client::client::builder=off";
+/// kube logs the whole body of an answer that it cannot decode at level WARN, and that may be a Secret.
+const BODIES: &str = "kube_client::client=error";
 
 fn filter(level: &str) -> Result<EnvFilter, String> {
     let wrong = |why: String| {
@@ -88,7 +90,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     let text = if level.contains("kube_client") {
         level.to_owned()
     } else {
-        format!("{level},{TWICE}")
+        format!("{level},{TWICE},{BODIES}")
     };
     EnvFilter::try_new(text).map_err(|_| wrong("is no filter".to_owned()))
 }

@@ -178,7 +178,7 @@ mod tests {
 
     #[test]
     fn the_service_follows_the_tiers_that_are_present() {
-        let open = || Some(Open(json!({ "replicas": 0 })));
+        let open = || Some(Open::from(json!({ "replicas": 0 })));
         let spec = |storage, gateway, connect: bool| GarageClusterSpec {
             storage,
             gateway,

@@ -150,7 +150,8 @@ impl Traces {
         let wanted = Targets::new()
             .with_target("reconcile_kit", LevelFilter::INFO)
             .with_target("routewright", LevelFilter::INFO)
-            .with_target("kube_client", LevelFilter::DEBUG);
+            // The rest of kube_client logs bodies of answers, and those may be Secrets.
+            .with_target("kube_client::client::builder", LevelFilter::DEBUG);
         tracing_opentelemetry::layer()
             .with_tracer(self.tracer.clone())
             .with_location(false)

@@ -10,6 +10,7 @@
 mod foreign;
 mod garage;
 mod ha;
+mod hostile;
 mod leader;
 mod requests;
 mod rights;

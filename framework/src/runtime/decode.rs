@@ -10,7 +10,7 @@ use kube::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::Child;
+use crate::{Child, pruned::read_tree};
 
 /// A decoded object, or what is known of one that cannot be decoded.
 #[derive(Clone, Debug)]
@@ -28,17 +28,15 @@ pub(crate) struct Bad {
 
 impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Guarded<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut value = Value::deserialize(deserializer)?;
-        if TypeId::of::<K>() == TypeId::of::<Child>() {
+        let is_child = TypeId::of::<K>() == TypeId::of::<Child>();
+        let value = read_tree(deserializer, is_child)?;
+        if is_child {
             // Takes the tree apart by value, and reads managedFields itself.
             let identity = identity(&value);
             return Ok(match serde_json::from_value::<K>(value) {
                 Ok(object) => Self::Good(object),
                 Err(error) => Self::bad(identity, error.to_string()),
             });
-        }
-        if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.remove("managedFields");
         }
         Ok(match K::deserialize(&value) {
             Ok(object) => Self::Good(object),

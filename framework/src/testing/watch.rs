@@ -94,7 +94,11 @@ pub(crate) fn present(object: &Value, api_version: &str, metadata_only: bool) ->
 }
 
 pub(crate) fn line(kind: &str, object: &Value) -> Bytes {
-    let mut text = json!({ "type": kind, "object": object }).to_string();
+    // The type comes first, as from the real server: a client then reads the object without buffering it.
+    let mut text = format!(
+        r#"{{"type":"{kind}","object":{}}}"#,
+        serde_json::to_string(&object).unwrap_or_default()
+    );
     text.push('\n');
     Bytes::from(text)
 }

@@ -18,7 +18,7 @@ use kube::{
     api::{Api, DynamicObject, ListParams, ObjectList, Patch, PatchParams},
     core::{ApiResource, GroupVersionKind},
 };
-use reconcile_kit::{ErrorClass, error::classify};
+use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
@@ -223,12 +223,18 @@ impl Cleaner<'_> {
         let api = self.api(resource, "");
         let mut page = ListParams::default().limit(PAGE);
         loop {
-            let list: ObjectList<DynamicObject> = match persistently(|| api.list(&page)).await {
+            let read_page = || async {
+                let request = kube::core::Request::new(api.resource_url()).list(&page);
+                self.client
+                    .request(request.map_err(kube::Error::BuildRequest)?)
+                    .await
+            };
+            let list: ObjectList<Pruned<DynamicObject>> = match persistently(read_page).await {
                 Ok(list) => list,
                 Err(error) if classify(&error).0 == ErrorClass::NotServed => return Ok(()),
                 Err(error) => return Err(error),
             };
-            each(list.items).await;
+            each(list.items.into_iter().map(|item| item.0).collect()).await;
             match list.metadata.continue_ {
                 Some(token) if !token.is_empty() => page = page.continue_token(&token),
                 _ => return Ok(()),

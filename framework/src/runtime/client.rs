@@ -81,6 +81,26 @@ mod tests {
     use crate::runtime::{Leadership, probes};
 
     #[tokio::test]
+    async fn a_write_into_a_silent_connection_ends() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let config = Config::new(
+            format!("http://{}", listener.local_addr().unwrap())
+                .parse()
+                .unwrap(),
+        );
+        let guard = WriteGuard::new(Leadership::fixed(true));
+        let clients = Clients::new(&config, &Metrics::new("op"), &guard).unwrap();
+        let api: Api<ConfigMap> = Api::namespaced(clients.api, "ns");
+        let write =
+            tokio::spawn(async move { api.create(&PostParams::default(), &ConfigMap::default()).await });
+        let (connection, _) = listener.accept().await.unwrap();
+        connection.readable().await.unwrap();
+        tokio::time::pause();
+        let ended = tokio::time::timeout(2 * READ_LIMIT, write).await;
+        assert!(matches!(ended, Ok(Ok(Err(_)))), "{ended:?}");
+    }
+
+    #[tokio::test]
     async fn a_failing_request_is_asked_once_counted_once_and_a_refused_write_not_at_all() {
         let asked = Arc::new(AtomicUsize::new(0));
         let count = Arc::clone(&asked);

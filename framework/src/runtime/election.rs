@@ -29,6 +29,8 @@ use crate::{ErrorClass, error::classify};
 
 /// No answer to a request within this time counts as a failure, or earlier if the fence leaves less room for another try.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+/// After this many renewals in a row that took effect without an answer, a candidate lets its Lease expire.
+const BLIND_RENEWALS: u32 = 3;
 /// How long giving the Lease back may take.
 pub(super) const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 /// First pause after a request that failed.
@@ -58,7 +60,12 @@ pub(super) struct Candidate {
     api: Api<Lease>,
     manager: String,
     terms: Terms,
+    /// The limit for an answer while the API server is fast.
+    shortest_limit: Duration,
+    /// The present limit: it follows a slow API server, up to the fence.
     answer_limit: Duration,
+    /// See [`BLIND_RENEWALS`].
+    blind_renewals: u32,
     jitter: Jitter,
     wall_clock: WallClock,
     view: View,
@@ -102,7 +109,9 @@ impl Candidate {
                 duration,
                 renew,
             },
+            shortest_limit: ANSWER_LIMIT.min(room),
             answer_limit: ANSWER_LIMIT.min(room),
+            blind_renewals: 0,
             jitter,
             wall_clock,
             view: View::new(),
@@ -126,6 +135,7 @@ impl Candidate {
                 .next_step(&self.terms, self.sent, self.poll, Instant::now());
             let wait = match step {
                 Step::Wait(until) => until,
+                Step::Renew { .. } if self.blind_renewals >= BLIND_RENEWALS => self.step_aside(),
                 // A request is never cancelled half-way: its answer says what has to be given back.
                 step => match self.perform(&step, claim).await {
                     Ok(()) => continue,
@@ -145,6 +155,14 @@ impl Candidate {
         if timeout(RELEASE_LIMIT, self.release()).await.is_err() {
             tracing::warn!(lease = %self.name(), "the Lease could not be given back in time; it ends by itself");
         }
+    }
+
+    /// Pauses until a follower can have taken the Lease. Renewals without answers let no process lead.
+    fn step_aside(&mut self) -> Instant {
+        tracing::warn!(lease = %self.name(), "renewals of the Lease get no answers; this replica lets it expire");
+        self.blind_renewals = 0;
+        self.view.invalidate();
+        Instant::now() + self.terms.duration + 2 * self.terms.renew
     }
 
     async fn perform(&mut self, step: &Step, claim: &Claim) -> Result<(), Failure> {
@@ -187,8 +205,17 @@ impl Candidate {
                 return Err(failure);
             }
         };
+        if !read || !self.refused {
+            self.answer_limit = (2 * sent.elapsed()).clamp(self.shortest_limit, self.config.fence);
+        }
+        let renewed_before = self.view.renew_time().cloned();
         self.view.observe(lease, &self.terms, Instant::now());
         let lost = self.view.lost(&self.terms);
+        if !read || lost {
+            self.blind_renewals = 0;
+        } else if self.refused && !claim.is_fresh() && self.view.renew_time() != renewed_before.as_ref() {
+            self.blind_renewals += 1;
+        }
         if !read || !self.refused || lost {
             self.works();
         }
@@ -299,6 +326,10 @@ impl Candidate {
             Failure::Gone => return PAUSE,
             Failure::Other(class, text) => (class, text),
         };
+        // A quick second try no longer saves the term, and a slow answer still opens the next one.
+        if class == ErrorClass::Timeout && !claim.is_fresh() {
+            self.answer_limit = self.config.fence;
+        }
         if self.problem.as_ref() != Some(&text) {
             tracing::warn!(
                 lease = %self.name(),

@@ -114,7 +114,7 @@ impl LeaseConfig {
     }
 }
 
-/// A client for the Lease alone: no retries of its own, short time-outs.
+/// A client for the Lease alone: no retries of its own. The election limits the wait for each answer.
 ///
 /// # Errors
 /// A configuration that gives no client.
@@ -122,7 +122,7 @@ pub fn lease_client(config: &Config) -> Result<Client, kube::Error> {
     let mut config = config.clone();
     config.default_retry = false;
     config.connect_timeout = Some(Duration::from_secs(2));
-    config.read_timeout = Some(Duration::from_secs(2));
+    config.read_timeout = None;
     config.write_timeout = Some(Duration::from_secs(2));
     Ok(ClientBuilder::try_from(config)?.build())
 }

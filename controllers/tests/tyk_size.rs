@@ -105,12 +105,12 @@ impl TykApi for Made {
     }
 }
 
-struct Ready;
+struct Ready(Arc<dyn TykApi>);
 
 #[async_trait]
 impl Connector for Ready {
     async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
-        Ok(Arc::new(Made))
+        Ok(Arc::clone(&self.0))
     }
     async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
         panic!("there are no certificates")
@@ -121,7 +121,12 @@ impl Connector for Ready {
 async fn memory_of_five_thousand_documents_is_printed() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
-    let actors = Actors::new(Arc::new(Ready), Arc::new(|_| ()), Arc::new(|| true), settings());
+    let actors = Actors::new(
+        Arc::new(Ready(Arc::new(Made))),
+        Arc::new(|_| ()),
+        Arc::new(|| true),
+        settings(),
+    );
     let before = TAKEN.load(Ordering::SeqCst);
     for number in 0..ROUTES {
         let apis = (0..EACH).map(|n| number * EACH + n);
@@ -142,6 +147,70 @@ async fn memory_of_five_thousand_documents_is_printed() {
         let known = actors.known(&routewright::tyk::objects::Key::new("shop", format!("r{number}")));
         assert_eq!(known[0].1.len(), 10);
     }
+}
+
+/// A Tyk that keeps its documents as text and loads them at once.
+#[derive(Clone, Default)]
+struct Files(Arc<std::sync::Mutex<std::collections::HashMap<String, String>>>);
+
+#[async_trait]
+impl TykApi for Files {
+    fn mode(&self) -> Mode {
+        Mode::OpenSource
+    }
+    async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
+        Ok(self.0.lock().unwrap().get(id).map(|text| text.parse().unwrap()))
+    }
+    async fn list(&self) -> Result<Vec<Listed>, TykError> {
+        Ok(Vec::new())
+    }
+    async fn put(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
+        // Writes overlap, as on a network.
+        tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        self.0.lock().unwrap().insert(id.to_owned(), document.to_string());
+        Ok(())
+    }
+    async fn delete(&self, id: &str) -> Result<bool, TykError> {
+        Ok(self.0.lock().unwrap().remove(id).is_some())
+    }
+    async fn reload(&self) -> Result<(), TykError> {
+        Ok(())
+    }
+    async fn certificate(&self, _: &str) -> Result<Option<StoredCertificate>, TykError> {
+        Ok(None)
+    }
+    async fn upload(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
+        panic!("nothing is to be uploaded")
+    }
+    async fn replace(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
+        panic!("nothing is to be uploaded")
+    }
+}
+
+#[tokio::test]
+async fn a_batch_holds_no_tree_per_document() {
+    let _alone = COUNTS.lock().await;
+    let stage = Stage::new(Mode::OpenSource).await;
+    let tyk = Arc::new(Ready(Arc::new(Files::default())));
+    let actors = Actors::new(tyk, Arc::new(|_| ()), Arc::new(|| true), settings());
+    let before = TAKEN.load(Ordering::SeqCst);
+    MOST.store(before, Ordering::SeqCst);
+    // given the largest route that passes, in the shape with the largest tree: 5 MiB for each of 32 documents
+    let ids: Vec<u32> = (0..32).collect();
+    let mut job = stage::job("r", Vec::new());
+    for &n in &ids {
+        let mut api = api(n, &format!("/p{n}"));
+        api.document["x-pad"] = json!(vec![json!({"": 1}); 8_500]);
+        job.apis.push(Arc::new(api.into()));
+    }
+    // when it is written, checked and removed
+    for job in [job, stage::removal("r", &ids)] {
+        let done = actors.submit(&stage.connection, job).await;
+        assert!(done.is_clean(), "{done:?}");
+    }
+    let most = (MOST.load(Ordering::SeqCst) - before) >> 20;
+    println!("the worst route in one batch: {most} MiB");
+    assert!(most < 64, "{most} MiB");
 }
 
 /// Manifests of a route with `hosts` hostnames and `paths` paths, and of a document with a list of `zeros` zeros: short as

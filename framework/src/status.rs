@@ -41,14 +41,16 @@ pub struct StatusContract {
 /// how simple it looks: it follows from who else writes the same status and from the list types of its schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StatusMode {
-    /// Server-side apply without force: what another field manager owns is theirs and is left alone.
+    /// Server-side apply without force: a value that another field manager owns is never overwritten. A condition or field
+    /// that the contract lists and the report drops is removed, whichever manager wrote it.
     #[default]
     Apply,
     /// Server-side apply with force: the API says that these fields are ours, whoever wrote them before (defaults, an
     /// older controller). Not for lists that the schema calls atomic and that others write too.
     Force,
     /// Merge patch of the contract's fields: for atomic lists that others write too, where apply would take the whole
-    /// list over. If the contract has conditions at the top of status, the whole list of conditions is sent.
+    /// list over. If the contract has conditions at the top of status, the whole list of conditions is sent: use
+    /// that only if the schema of a condition is the standard one, because other keys are lost.
     Patch,
 }
 

@@ -17,8 +17,11 @@ use tracing::Instrument as _;
 
 /// The longest that one call may take, from connecting to the last byte of the answer.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// The largest answer that is read, in bytes. A longer one is refused, not cut.
-pub const BODY_CAP: usize = 10 * 1024 * 1024;
+/// The largest answer that is read, in bytes. A longer one is refused, not cut. A tenant chooses the endpoint, and dozens of
+/// calls run at once; a bucket with 2 000 keys fits.
+pub const BODY_CAP: usize = 1024 * 1024;
+/// The most global aliases of one bucket: as a list they take eight times the memory of their text.
+const ALIASES_CAP: usize = 4096;
 /// The longest text of an error that is kept, in bytes.
 pub const ERROR_TEXT_CAP: usize = 500;
 /// The longest message of Garage that is quoted, in bytes.
@@ -343,6 +346,7 @@ pub struct BucketInfo {
     /// Its id.
     pub id: BucketId,
     /// Its global aliases, sorted.
+    #[serde(deserialize_with = "read_aliases")]
     pub global_aliases: Vec<String>,
     /// Whether it is served as a website.
     #[serde(default)]
@@ -362,6 +366,14 @@ pub struct BucketInfo {
     /// When it was created, RFC 3339.
     #[serde(default)]
     pub created: Option<String>,
+}
+
+fn read_aliases<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
+    let aliases = Vec::deserialize(deserializer)?;
+    match aliases.len() {
+        ..=ALIASES_CAP => Ok(aliases),
+        _ => Err(serde::de::Error::custom("too many aliases")),
+    }
 }
 
 impl BucketInfo {

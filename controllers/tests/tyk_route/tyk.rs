@@ -195,10 +195,10 @@ impl Actors {
         &self,
         connection: &Connection,
         job: &Job,
-        api: &routewright::tyk::translate::TykApi,
+        api: &routewright::tyk::sync::PackedApi,
         done: &mut Done,
     ) -> Result<(), Trouble> {
-        let api = stamp(api.clone(), &job.owner);
+        let api = stamp(api.unpack(), &job.owner);
         let hash = api.document[HASH].as_str().unwrap().to_owned();
         let at = (connection.url.clone(), api.id.clone());
         let seen = self.seen.lock().unwrap().get(&at).cloned();

@@ -231,6 +231,44 @@ async fn many_routes_at_once_are_one_status_write_each_and_few_of_their_gateway(
 }
 
 #[tokio::test(start_paused = true)]
+async fn large_routes_share_eight_mebibytes_and_small_ones_pass_them() {
+    // given ten routes with almost 1 MiB of documents each, and a small one
+    let mut whole = Whole::begin([]).await;
+    whole.tyk.reloads_in(Duration::from_secs(1));
+    let document =
+        json!({"openapi": "3.0.3", "paths": {}, "x-pad": "x".repeat(60_000), "x-tyk-api-gateway": {}});
+    let names: Vec<String> = (0..10).map(|n| format!("large{n}")).collect();
+    let target = |name| json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name});
+    let metadata = json!({"namespace": "shop", "name": "base"});
+    whole.server.create(
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
+        "data": {"oas.json": document.to_string()}}),
+    );
+    whole.server.create(
+        json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition", "metadata": metadata,
+        "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
+                 "targetRefs": names.iter().map(target).collect::<Vec<_>>()}}),
+    );
+    whole.quiet().await;
+    // when all are created at once
+    let paths: Vec<String> = (0..16).map(|n| format!("/{n}")).collect();
+    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+    for name in &names {
+        whole
+            .server
+            .create(route_named(name, &format!("{name}.example.com"), &paths));
+    }
+    whole
+        .server
+        .create(route_named("small", "small.example.com", &["/"]));
+    whole.quiet().await;
+    assert_eq!(
+        (whole.tyk.most_waiting(), whole.tyk.writes().len()),
+        (8 + 1, 10 * 16 + 1)
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_way_to_tyk_that_comes_back_wakes_whoever_waits_for_it() {
     for (kind, name, back) in [
         ("OperatorContext", "main", context("main", URL)),

@@ -314,7 +314,7 @@ pub(crate) fn version(n: u32, path: &str, version: u32) -> Api {
 pub(crate) fn job(route: &str, apis: Vec<Api>) -> Job {
     Job {
         owner: owner(route),
-        apis: apis.into_iter().map(Arc::new).collect(),
+        apis: apis.into_iter().map(|api| Arc::new(api.into())).collect(),
         remove: Vec::new(),
         wanted_elsewhere: Vec::new(),
         certificates: Vec::new(),

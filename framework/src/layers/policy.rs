@@ -4,7 +4,6 @@
 
 use std::{
     collections::HashMap,
-    hash::{DefaultHasher, Hash, Hasher},
     pin::Pin,
     sync::{
         Arc, Mutex, PoisonError,
@@ -20,7 +19,7 @@ use pin_project_lite::pin_project;
 use tokio::time::Instant;
 use tower::{Layer, Service};
 
-use crate::{ErrorClass, Outcome, ReconcileError, Request, runtime::jitter::LONGEST_WAIT};
+use crate::{ErrorClass, Outcome, ReconcileError, Request};
 
 /// Back-off of one controller, shared by all of its reconciles.
 #[derive(Clone, Debug, Default)]
@@ -96,14 +95,6 @@ fn hold_off(class: ErrorClass, failures: u32, triggered: u32) -> Option<Duration
     };
     let noisy = HOLD_OFF.saturating_mul(1 << triggered.saturating_sub(PATIENCE).min(16));
     Some(grown.min(noisy).min(LONGEST_HOLD_OFF).min(whole))
-}
-
-/// `delay` ± 10 %, the same for the same object and attempt, so that tests repeat and objects spread.
-pub fn jittered(delay: Duration, seed: impl Hash) -> Duration {
-    let mut hasher = DefaultHasher::new();
-    seed.hash(&mut hasher);
-    let permille = 900 + u32::try_from(hasher.finish() % 201).unwrap_or(100);
-    delay.min(LONGEST_WAIT) * permille / 1000
 }
 
 impl Backoff {

@@ -362,6 +362,15 @@ async fn too_large_an_answer_is_refused_announced_or_not() {
     assert_eq!(error.class(), AdminErrorClass::TooLarge);
 }
 
+#[test]
+fn a_bucket_with_endless_aliases_is_refused() {
+    let decode = |aliases: usize| {
+        let answer = serde_json::json!({"id": "a".repeat(64), "globalAliases": vec!["a"; aliases]});
+        serde_json::from_value::<BucketInfo>(answer).is_ok()
+    };
+    assert_eq!((decode(4096), decode(4097)), (true, false));
+}
+
 #[tokio::test]
 async fn a_server_that_is_slow_or_half_dead_times_out() {
     let short = Duration::from_millis(100);

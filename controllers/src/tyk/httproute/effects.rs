@@ -12,10 +12,7 @@ use kube::ResourceExt;
 use reconcile_kit::{
     ErrorClass, Note, Outcome, ReconcileError, Request, Settled, Verdict,
     events::{EventSink, reference},
-    layers::{
-        effects::Effects,
-        policy::{delay, jittered},
-    },
+    layers::{effects::Effects, policy::delay},
     owner::{OwnerPatch, OwnerWrite},
 };
 use tokio::time::Instant;
@@ -155,7 +152,7 @@ impl Drive {
         let failures = *failures;
         Outcome::Failed {
             class,
-            retry: delay(class, failures).map(|wait| jittered(wait, (route, failures))),
+            retry: delay(class, failures),
         }
     }
 

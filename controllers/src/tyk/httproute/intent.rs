@@ -15,7 +15,8 @@ use super::memory::{MOST, Memory, Place};
 use crate::tyk::{
     Settings,
     objects::{Key, hex},
-    translate::{self, Owner, TykApi, attach, identity, stamp},
+    sync::PackedApi,
+    translate::{self, Owner, attach, identity},
     verdict::{ApiPlan, CertificateUse, Connection, RouteVerdict},
 };
 
@@ -31,7 +32,7 @@ pub struct Made {
     /// Where it is written to.
     pub connection: Arc<Connection>,
     /// Its document, or why there is none.
-    pub document: Result<Arc<TykApi>, Refused>,
+    pub document: Result<Arc<PackedApi>, Refused>,
     /// Certificates that it names.
     pub certificates: Vec<CertificateUse>,
 }
@@ -74,18 +75,27 @@ impl Wanted {
         }
     }
 
+    /// The size of all documents in bytes.
+    pub fn bytes(&self) -> usize {
+        self.made
+            .iter()
+            .flat_map(|made| &made.document)
+            .map(|api| api.bytes())
+            .sum()
+    }
+
     /// A digest of the documents, with the owner that they are written for and the Tyk of each: eight hexadecimal digits,
     /// equal in every process.
     pub fn digest(&self, owner: &Owner) -> String {
-        let mut parts: Vec<(&str, String, String)> = self
+        let mut parts: Vec<(&str, String, &str)> = self
             .made
             .iter()
             .filter_map(|made| {
-                let document = &made.document.as_ref().ok()?.document;
+                let document = made.document.as_ref().ok()?;
                 Some((
                     made.id.as_str(),
                     made.connection.digest(),
-                    stamp::digest(document),
+                    document.digest.as_str(),
                 ))
             })
             .collect();
@@ -99,9 +109,7 @@ impl Wanted {
             part(text);
         }
         for (id, tyk, document) in &parts {
-            [*id, tyk.as_str(), document.as_str()]
-                .into_iter()
-                .for_each(&mut part);
+            [*id, tyk.as_str(), *document].into_iter().for_each(&mut part);
         }
         hex(digest.finalize().iter().take(4))
     }
@@ -115,7 +123,7 @@ fn make(plan: &ApiPlan, settings: &Settings) -> Made {
             message,
         }),
         Ok(None) | Err(_) => translate::translate(plan, settings)
-            .map(Arc::new)
+            .map(|api| Arc::new(api.into()))
             .map_err(|refusal| Refused {
                 reason: "TranslationFailed",
                 message: refusal.to_string(),
@@ -165,7 +173,7 @@ pub struct Standing {
     /// Host and path.
     pub label: String,
     /// Id and document.
-    pub api: Arc<TykApi>,
+    pub api: Arc<PackedApi>,
 }
 
 impl fmt::Debug for Standing {
@@ -310,6 +318,7 @@ pub fn intent(wanted: &Wanted, memory: Memory) -> Intent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tyk::translate::TykApi;
     use crate::tyk::{objects::Fingerprint, verdict::Mode};
     use serde_json::json;
 
@@ -333,10 +342,13 @@ mod tests {
             gateway: Key::new("infra", "edge"),
             label: format!("any host, path /{n}"),
             connection: Arc::clone(connection),
-            document: Ok(Arc::new(TykApi {
-                id: id(n),
-                document: json!({ "n": n }),
-            })),
+            document: Ok(Arc::new(
+                TykApi {
+                    id: id(n),
+                    document: json!({ "n": n }),
+                }
+                .into(),
+            )),
             certificates: Vec::new(),
         }
     }
@@ -415,10 +427,13 @@ mod tests {
         assert_eq!(of(vec![made(2, &tyk), named]), digest);
         // another document, one less, another Tyk, another owner are
         let mut other = made(1, &tyk);
-        other.document = Ok(Arc::new(TykApi {
-            id: id(1),
-            document: json!({"n": 7}),
-        }));
+        other.document = Ok(Arc::new(
+            TykApi {
+                id: id(1),
+                document: json!({"n": 7}),
+            }
+            .into(),
+        ));
         assert_ne!(of(vec![other, made(2, &tyk)]), digest);
         assert_ne!(of(vec![made(1, &tyk)]), digest);
         let far = connection("main", "http://far");
@@ -565,10 +580,13 @@ mod tests {
     fn nothing_of_a_document_is_shown() {
         let tyk = connection("main", "http://tyk");
         let mut api = made(1, &tyk);
-        api.document = Ok(Arc::new(TykApi {
-            id: id(1),
-            document: json!({"header": "Authorization: s3cret"}),
-        }));
+        api.document = Ok(Arc::new(
+            TykApi {
+                id: id(1),
+                document: json!({"header": "Authorization: s3cret"}),
+            }
+            .into(),
+        ));
         let wanted = wanted(vec![api], &[]);
         let intent = intent(&wanted, Memory::default());
         let shown = format!("{wanted:?} {intent:?}");

@@ -410,10 +410,13 @@ mod tests {
             gateway: Key::new("infra", gateway),
             label: format!("any host, path /{n}"),
             connection: Arc::clone(connection),
-            document: Ok(Arc::new(TykApi {
-                id: id(n),
-                document: serde_json::json!({}),
-            })),
+            document: Ok(Arc::new(
+                TykApi {
+                    id: id(n),
+                    document: serde_json::json!({}),
+                }
+                .into(),
+            )),
             certificates: vec![CertificateUse {
                 certificate: Certificate {
                     leaf: Fingerprint("ab".into()),

@@ -7,6 +7,7 @@
 //! an annotation may lead to. What a route
 //! *means* is decided in `model`, how Tyk is spoken to in `sync`.
 
+mod budget;
 pub mod contexts;
 pub mod effects;
 pub mod entries;

@@ -13,6 +13,7 @@ use reconcile_kit::{
 use serde_json::Value;
 
 use super::{
+    budget::{Budget, Reservation},
     entries::{self, FIELD},
     intent::Wanted,
     memory::Memory,
@@ -117,6 +118,8 @@ pub struct Work {
     pub notices: Vec<Notice>,
     /// Status says that everything stands as it is wanted now.
     pub confirmed: bool,
+    /// Held for as long as the documents of `wanted`.
+    reservation: Reservation,
 }
 
 // Without the documents.
@@ -148,12 +151,17 @@ pub struct Said {
 pub struct RoutePlanner {
     world: Arc<dyn Known>,
     settings: Settings,
+    budget: Budget,
 }
 
 impl RoutePlanner {
     /// Asks this world.
     pub fn new(world: Arc<dyn Known>, settings: Settings) -> Self {
-        Self { world, settings }
+        Self {
+            world,
+            settings,
+            budget: Budget::new(),
+        }
     }
 
     fn look(&self, route: &WatchedRoute, deleting: bool) -> Result<Work, ReconcileError> {
@@ -193,6 +201,7 @@ impl RoutePlanner {
                 parents: Vec::new(),
                 notices: Vec::new(),
                 confirmed: false,
+                reservation: Reservation::default(),
             });
         };
         Ok(Work {
@@ -208,6 +217,7 @@ impl RoutePlanner {
             ),
             parents: verdict.parents,
             notices: verdict.notices,
+            reservation: Reservation::default(),
         })
     }
 }
@@ -224,7 +234,20 @@ impl Planner for RoutePlanner {
 
     async fn plan(&self, request: &Request<WatchedRoute>) -> Result<Plan<Finding>, ReconcileError> {
         let deleting = request.deleting || request.object.meta().deletion_timestamp.is_some();
-        let work = self.look(&request.object, deleting)?;
+        let mut work = self.look(&request.object, deleting)?;
+        while !work.reservation.covers(work.wanted.bytes()) {
+            // The route waits without its documents, and may change meanwhile.
+            let bytes = work.wanted.bytes();
+            drop(work);
+            let reservation = self
+                .budget
+                .reserve_bytes(&request.object.key().namespace, bytes)
+                .await;
+            work = Work {
+                reservation,
+                ..self.look(&request.object, deleting)?
+            };
+        }
         Ok(Plan::report(Finding::Work(Box::new(work))))
     }
 

@@ -264,6 +264,9 @@ impl Secret {
 /// Type of a Secret with a certificate.
 pub const TLS_TYPE: &str = "kubernetes.io/tls";
 
+/// The most bytes of JSON that the documents of one ConfigMap may expand to: twice the most that it can hold.
+const MOST_BYTES_PER_MAP: usize = 2 << 20;
+
 impl ConfigMap {
     /// Reads a ConfigMap. Only values that look like a Tyk OAS document are parsed; of any other, and of one that holds
     /// what no document may hold, the reason is kept.
@@ -279,11 +282,16 @@ impl ConfigMap {
                 Err("is binary, not a JSON or YAML document".to_owned()),
             );
         }
+        let mut bytes = 0;
         for (name, text) in values("data") {
-            let parsed = text
-                .as_str()
-                .ok_or_else(|| "is no text".to_owned())
-                .and_then(document::parse);
+            let parsed = match text.as_str() {
+                None => Err("is no text".to_owned()),
+                Some(_) if bytes > MOST_BYTES_PER_MAP => Err(format!(
+                    "follows over {MOST_BYTES_PER_MAP} bytes of documents: move it to another ConfigMap"
+                )),
+                Some(text) => document::parse(text),
+            };
+            bytes += parsed.as_ref().map_or(0, document::Document::bytes);
             map.documents.insert(name.clone(), parsed);
         }
         Ok(map)

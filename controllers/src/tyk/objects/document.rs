@@ -1,7 +1,7 @@
 //! Documents of attached definitions, out of the values of a ConfigMap: JSON or YAML, parsed only where it looks like a
 //! Tyk OAS document. Errors give a place and never quote content.
 //!
-//! Every document is bounded in bytes and in depth. As a parsed value it takes up to some thirty times the memory of its
+//! Every document is bounded in bytes and in depth. As a parsed value it takes up to a hundred times the memory of its
 //! text, and each API of a route is made from it: so the text is what is kept, and it is parsed where an API is made.
 
 use std::{fmt, sync::Arc};
@@ -14,6 +14,8 @@ use super::text::token;
 pub const MOST_BYTES: usize = 64 * 1024;
 /// The most bytes of a text that is parsed: white space, comments and the like may be three times the document.
 const MOST_TEXT: usize = 4 * MOST_BYTES;
+/// How many times larger than its text a YAML document may become through aliases.
+const MOST_GROWTH: usize = 8;
 /// How deep objects and lists may be nested.
 const MOST_DEPTH: usize = 64;
 
@@ -113,14 +115,8 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
             )
         })?
     } else {
-        serde_saphyr::from_str_with_options(text, yaml()).map_err(|error| match error.location() {
-            Some(place) => format!(
-                "is no valid YAML (line {}, column {})",
-                place.line(),
-                place.column()
-            ),
-            None => "is no valid YAML".to_owned(),
-        })?
+        serde_saphyr::from_str_with_options(text, limit_aliases(text.len()))
+            .map_err(|error| explain_yaml(&error))?
     };
     if !value.is_object() {
         return Err("is no object".to_owned());
@@ -144,12 +140,30 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
     Ok(document)
 }
 
-/// Bounds what aliases may come to.
-fn yaml() -> serde_saphyr::Options {
+/// Bounds the expansion of aliases in a text of this length.
+fn limit_aliases(length: usize) -> serde_saphyr::Options {
+    let most = MOST_GROWTH * length;
     serde_saphyr::options! {
-        budget: serde_saphyr::budget! { max_events: MOST_TEXT, max_depth: MOST_DEPTH },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MOST_BYTES },
+        budget: serde_saphyr::budget! {
+            max_events: MOST_TEXT, max_depth: MOST_DEPTH, max_total_scalar_bytes: most.min(MOST_TEXT)
+        },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: most.min(MOST_BYTES) },
     }
+}
+
+/// Names the place of a YAML error without quoting the text.
+fn explain_yaml(error: &serde_saphyr::Error) -> String {
+    use serde_saphyr::Error::{AliasError, AliasReplayLimitExceeded, Budget};
+    let place = error
+        .location()
+        .map(|place| format!(" (line {}, column {})", place.line(), place.column()));
+    let hint = match error.without_snippet() {
+        AliasError { .. } | AliasReplayLimitExceeded { .. } | Budget { .. } => format!(
+            ": aliases may make a document {MOST_GROWTH} times as large and {MOST_DEPTH} levels deep at most"
+        ),
+        _ => String::new(),
+    };
+    format!("is no valid YAML{}{hint}", place.unwrap_or_default())
 }
 
 /// The first substitution token in a document, keys included, and its field path.
@@ -262,6 +276,24 @@ mod tests {
             "]".repeat(10_000)
         );
         assert!(parse(&deep).unwrap_err().starts_with("is no valid YAML"));
+    }
+
+    #[test]
+    fn aliases_of_long_texts_are_refused_before_they_expand() {
+        let document = |length: usize, times: usize| {
+            let (text, a, b) = ("x".repeat(length), "*a,".repeat(times), "*b,".repeat(times));
+            parse(&format!(
+                "x-tyk-api-gateway: {{}}\na: &a {text}\nb: &b [{a}]\nc: [{b}]\n"
+            ))
+        };
+        assert!(document(1_000, 2).is_ok());
+        for length in [100, 100_000] {
+            let reason = document(length, 24).unwrap_err();
+            assert!(
+                reason.contains("aliases may make a document 8 times as large"),
+                "{reason}"
+            );
+        }
     }
 
     #[test]

@@ -400,12 +400,11 @@ impl Actor {
         let book = self.shared.book();
         let now = Instant::now();
         queued.job.apis.iter().any(|api| {
-            let place = marks::Place::of(&api.document);
             let going = |other: &str| {
                 let mut removals = self.queue.iter().flat_map(|queued| &queued.job.remove);
                 removals.any(|id| id == other) || book.leaves(other, now)
             };
-            book.holder(&api.id, &place, &going).is_some()
+            book.holder(&api.id, &api.place, &going).is_some()
         })
     }
 

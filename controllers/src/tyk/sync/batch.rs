@@ -14,7 +14,7 @@ use super::{
     actor::Shared,
     book::{Removal, State, Write, all_failed, breaks, next_look},
     line::Line,
-    marks,
+    marks::{self, Summary},
     orphans::Found as Orphaned,
     shown,
 };
@@ -46,10 +46,13 @@ pub(super) struct Batch<'a> {
     altered: Option<Vec<Write>>,
 }
 
+/// Tyk's answer about one id.
+type Answer = Result<Option<Summary>, TykError>;
+
 /// What a look before a write said.
 enum Found {
     Nothing,
-    Own(Box<Value>),
+    Own(Box<Summary>),
     Foreign(String),
 }
 
@@ -154,12 +157,12 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// The document that a write sends.
-    fn sent(&self, write: &Write) -> Option<Value> {
+    /// The document that a write sends with this nonce.
+    fn sent(&self, write: &Write, nonce: u32) -> Option<Value> {
         let job = self.jobs.get(write.job)?;
         let api = job.apis.iter().find(|api| *api.id == *write.id)?;
         let here = self.shared.book().here.clone();
-        Some(marks::sent(api, &job.owner, &here, write.wanted.nonce))
+        Some(marks::sent(api, &job.owner, &here, nonce))
     }
 
     /// Runs it. One answer per job, in their order.
@@ -324,12 +327,27 @@ impl<'a> Batch<'a> {
         Ok(true)
     }
 
-    /// Asks for many ids, a few at a time.
-    async fn ask<T>(
+    /// Reads the documents under many ids.
+    async fn ask<T>(&self, items: Vec<T>, id: fn(&T) -> &Arc<str>) -> Vec<(T, Answer)> {
+        self.read_summaries(items, id, |_, _| false).await
+    }
+
+    /// Reads the documents under the ids of writes, and compares each with its write.
+    async fn ask_and_compare(&self, writes: Vec<Write>) -> Vec<(Write, Answer)> {
+        let is_as_sent = |write: &Write, document: &Value| {
+            self.sent(write, marks::nonce(document))
+                .is_some_and(|sent| shown::holds(document, &sent))
+        };
+        self.read_summaries(writes, |write| &write.id, is_as_sent).await
+    }
+
+    /// Reads a few documents at a time and drops each at once: together they may not fit in memory.
+    async fn read_summaries<T>(
         &self,
         items: Vec<T>,
         id: fn(&T) -> &Arc<str>,
-    ) -> Vec<(T, Result<Option<Value>, TykError>)> {
+        is_as_sent: impl Fn(&T, &Value) -> bool + Copy,
+    ) -> Vec<(T, Answer)> {
         stream::iter(items)
             .map(|item| async move {
                 let id = &**id(&item);
@@ -337,6 +355,8 @@ impl<'a> Batch<'a> {
                 if let Ok(Some(_)) = &answer {
                     self.shared.book().record_shown(Instant::now());
                 }
+                let summarise = |document| Summary::of(&document, is_as_sent(&item, &document));
+                let answer = answer.map(|document| document.map(summarise));
                 (item, answer)
             })
             .buffer_unordered(self.settings.parallel)
@@ -404,8 +424,8 @@ impl<'a> Batch<'a> {
     }
 
     /// Whether a document that is to go from this Tyk was written by another name of it, and is wanted by that name.
-    fn is_wanted_elsewhere(&self, removal: &Removal, document: &Value) -> bool {
-        let Some(there) = marks::elsewhere(document, &self.shared.book().here) else {
+    fn is_wanted_elsewhere(&self, removal: &Removal, document: &Summary) -> bool {
+        let Some(there) = document.other_name(&self.shared.book().here) else {
             return false;
         };
         match self.orphaned(removal.job) {
@@ -422,14 +442,14 @@ impl<'a> Batch<'a> {
 
     /// Asks whose documents stand under the ids of writes. A gateway that is starting answers before it has loaded its files:
     /// unless it is known to have loaded them, what it does not show is asked for again after a reload.
-    async fn ask_for_writes(&mut self, writes: Vec<Write>) -> Vec<(Write, Result<Option<Value>, TykError>)> {
+    async fn ask_for_writes(&mut self, writes: Vec<Write>) -> Vec<(Write, Answer)> {
         let loaded = self.loaded || self.mode() == Mode::Dashboard;
         let seemed_loaded = loaded || self.has_loaded(&writes).await;
-        let answers = self.ask(writes, |write| &write.id).await;
+        let answers = self.ask_and_compare(writes).await;
         if loaded {
             return answers;
         }
-        let is_missing = |answer: &Result<Option<Value>, TykError>| matches!(answer, Ok(None));
+        let is_missing = |answer: &Answer| matches!(answer, Ok(None));
         // A document that stood and is missing is the very sign of a start.
         if seemed_loaded
             && !answers
@@ -446,7 +466,7 @@ impl<'a> Batch<'a> {
         }
         let unseen = unseen.into_iter().map(|(write, _)| write);
         match self.reload().await {
-            Ok(()) => sure.extend(self.ask(unseen.collect(), |write| &write.id).await),
+            Ok(()) => sure.extend(self.ask_and_compare(unseen.collect()).await),
             Err(error) => sure.extend(unseen.map(|write| (write, Err(error.clone())))),
         }
         sure
@@ -475,10 +495,7 @@ impl<'a> Batch<'a> {
 
     /// A gateway that is starting answers before it has loaded its files: what it does not show need not be gone before it was
     /// reloaded.
-    async fn ask_again(
-        &mut self,
-        answers: Vec<(Removal, Result<Option<Value>, TykError>)>,
-    ) -> Vec<(Removal, Result<Option<Value>, TykError>)> {
+    async fn ask_again(&mut self, answers: Vec<(Removal, Answer)>) -> Vec<(Removal, Answer)> {
         if self.loaded || self.mode() == Mode::Dashboard {
             return answers;
         }
@@ -496,18 +513,18 @@ impl<'a> Batch<'a> {
         sure
     }
 
-    fn found(&self, job: usize, answer: Result<Option<Value>, TykError>) -> Result<Found, TykError> {
+    fn found(&self, job: usize, answer: Answer) -> Result<Found, TykError> {
         Ok(match (answer?, self.owner(job)) {
-            (Some(document), Some(owner)) if marks::owned(&document, owner) => Found::Own(Box::new(document)),
-            (Some(document), _) => Found::Foreign(marks::owner_text(&document)),
+            (Some(document), Some(owner)) if document.belongs_to(owner) => Found::Own(Box::new(document)),
+            (Some(document), _) => Found::Foreign(document.owner_text()),
             (None, _) => Found::Nothing,
         })
     }
 
     /// An own document that was there before this process knew it: nothing to write when it is the same.
-    fn compare(&mut self, mut write: Write, document: &Value) -> Option<Write> {
+    fn compare(&mut self, mut write: Write, document: &Summary) -> Option<Write> {
         write.exists = true;
-        let nonce = marks::nonce(document);
+        let nonce = document.nonce;
         let here = self.shared.book().here.clone();
         let job = self.jobs.get(write.job)?;
         if nonce != write.wanted.nonce
@@ -515,20 +532,16 @@ impl<'a> Batch<'a> {
         {
             write.wanted = marks::Wanted::of(api, &job.owner, &here, nonce);
         }
-        let mark = marks::mark(document);
+        let mark = document.mark;
         let stood = write.stood.filter(|stood| Some(stood.hash) == mark);
         if mark != Some(write.wanted.hash) {
             // The last version is back, as after the start of a gateway: this write is an update, not a repair.
-            if stood.is_some_and(|stood| {
-                stood
-                    .digest
-                    .is_none_or(|digest| digest == marks::loaded(document))
-            }) {
+            if stood.is_some_and(|stood| stood.digest.is_none_or(|digest| digest == document.digest)) {
                 write.lost = false;
             }
             return Some(write);
         }
-        if self.mode() == Mode::OpenSource && marks::path(document) != Some(&write.wanted.path) {
+        if self.mode() == Mode::OpenSource && document.path != write.wanted.path {
             // Renamed once: the path comes back with a changed document only.
             let api = job.apis.iter().find(|api| *api.id == *write.id)?;
             write.wanted = marks::Wanted::of(api, &job.owner, &here, nonce.wrapping_add(1));
@@ -536,9 +549,9 @@ impl<'a> Batch<'a> {
         }
         let same = match stood.and_then(|stood| stood.digest) {
             // Found edited since it was written: it is written again, unless it is what it was before.
-            Some(stood) => marks::loaded(document) == stood,
+            Some(stood) => document.digest == stood,
             // An edit in Tyk leaves the mark as it is.
-            None => shown::holds(document, &self.sent(&write)?),
+            None => document.is_as_sent,
         };
         if !same {
             write.lost = true;
@@ -548,9 +561,9 @@ impl<'a> Batch<'a> {
         None
     }
 
-    fn stands(&mut self, write: &Write, document: &Value) {
+    fn stands(&mut self, write: &Write, document: &Summary) {
         let next = next_look(self.settings);
-        self.shared.book().stands(write, marks::loaded(document), next);
+        self.shared.book().stands(write, document.digest, next);
     }
 
     /// Deletes; which ids are on their way out.
@@ -655,7 +668,7 @@ impl<'a> Batch<'a> {
             .map(|write| async {
                 let (id, exists) = (&*write.id, write.exists);
                 // Made here and dropped here: what waits for the reload should not hold it.
-                let answer = match self.sent(&write) {
+                let answer = match self.sent(&write, write.wanted.nonce) {
                     Some(document) => {
                         let document = &document;
                         let put = self
@@ -722,7 +735,7 @@ impl<'a> Batch<'a> {
         // Another node of several may answer, which reloads within its own tick.
         let waits = self.settings.settle.iter().copied().map(Some).chain([None]);
         for wait in waits.collect::<Vec<_>>() {
-            let answers = self.ask(left, |write| &write.id).await;
+            let answers = self.ask_and_compare(left).await;
             left = Vec::new();
             for (write, answer) in answers {
                 left.extend(self.verified(write, answer, wait.is_none()));
@@ -753,12 +766,7 @@ impl<'a> Batch<'a> {
     }
 
     /// One answer; the write is given back when it is worth asking again.
-    fn verified(
-        &mut self,
-        write: Write,
-        answer: Result<Option<Value>, TykError>,
-        last: bool,
-    ) -> Option<Write> {
+    fn verified(&mut self, write: Write, answer: Answer, last: bool) -> Option<Write> {
         match self.found(write.job, answer) {
             Err(error) => self.failed_write(&write, error),
             Ok(Found::Foreign(owner)) => self.trouble(&write, Trouble::Foreign { owner }),
@@ -767,7 +775,7 @@ impl<'a> Batch<'a> {
                 self.trouble(&write, Trouble::NotLoaded);
                 self.shared.book().put(&write.id, State::NotLoaded);
             }
-            Ok(Found::Own(document)) if marks::mark(&document) != Some(write.wanted.hash) => {
+            Ok(Found::Own(document)) if document.mark != Some(write.wanted.hash) => {
                 if !last {
                     return Some(write);
                 }
@@ -779,11 +787,8 @@ impl<'a> Batch<'a> {
                 self.trouble(&write, Trouble::Failed(error));
             }
             Ok(Found::Own(document)) => {
-                let path = marks::path(&document).unwrap_or_default();
-                if self.mode() == Mode::Dashboard || path == write.wanted.path {
-                    if self
-                        .sent(&write)
-                        .is_some_and(|sent| !shown::holds(&document, &sent))
+                if self.mode() == Mode::Dashboard || document.path == write.wanted.path {
+                    if !document.is_as_sent
                         && let Some(altered) = &mut self.altered
                     {
                         altered.push(Write {
@@ -800,8 +805,7 @@ impl<'a> Batch<'a> {
                     }
                     self.stands(&write, &document);
                 } else {
-                    let path = path.to_owned();
-                    self.renamed(&write, path);
+                    self.renamed(&write, document.path);
                 }
             }
         }

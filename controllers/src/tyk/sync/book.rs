@@ -295,8 +295,8 @@ impl Book {
     }
 
     /// Notes by which name of this Tyk the operator wrote a document.
-    pub(super) fn named(&mut self, document: &serde_json::Value) {
-        if let Some(there) = marks::elsewhere(document, &self.here)
+    pub(super) fn named(&mut self, document: &marks::Summary) {
+        if let Some(there) = document.other_name(&self.here)
             && self.names.len() < NAMES
             && self.names.insert(there.to_owned())
         {

@@ -36,6 +36,98 @@ impl Place {
     }
 }
 
+/// An API that waits for Tyk. Its document is text: a tree takes up to a hundred times as much memory.
+#[derive(Clone, PartialEq)]
+pub struct PackedApi {
+    /// The id of the API.
+    pub id: String,
+    /// See [`digest`].
+    pub digest: String,
+    pub(super) place: Place,
+    text: Box<str>,
+}
+
+impl PackedApi {
+    /// Parses the document again.
+    pub fn unpack(&self) -> TykApi {
+        TykApi {
+            id: self.id.clone(),
+            document: serde_json::from_str(&self.text).unwrap_or_default(),
+        }
+    }
+
+    /// The size of the document in bytes.
+    pub fn bytes(&self) -> usize {
+        self.text.len()
+    }
+}
+
+impl From<TykApi> for PackedApi {
+    fn from(TykApi { id, document }: TykApi) -> Self {
+        Self {
+            id,
+            digest: digest(&document),
+            place: Place::of(&document),
+            text: document.to_string().into(),
+        }
+    }
+}
+
+// A document may hold secrets of an attached definition.
+impl std::fmt::Debug for PackedApi {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "PackedApi({}, {} bytes)", self.id, self.bytes())
+    }
+}
+
+/// The facts that a batch keeps of a document in Tyk, in place of the document.
+pub(super) struct Summary {
+    owner: Option<Owner>,
+    pub(super) mark: Option<u128>,
+    /// See [`loaded`].
+    pub(super) digest: u128,
+    pub(super) nonce: u32,
+    /// The listen path; empty if there is none.
+    pub(super) path: String,
+    /// See [`HERE`].
+    written_to: Option<String>,
+    /// Whether the document holds everything that its job would send.
+    pub(super) is_as_sent: bool,
+}
+
+impl Summary {
+    pub(super) fn of(document: &Value, is_as_sent: bool) -> Self {
+        Self {
+            owner: Owner::of(document),
+            mark: mark(document),
+            digest: loaded(document),
+            nonce: nonce(document),
+            path: path(document).unwrap_or_default().to_owned(),
+            written_to: document.get(HERE).and_then(Value::as_str).map(str::to_owned),
+            is_as_sent,
+        }
+    }
+
+    /// The other name of this Tyk that the document was written by, if any.
+    pub(super) fn other_name(&self, here: &str) -> Option<&str> {
+        self.written_to.as_deref().filter(|there| *there != here)
+    }
+
+    pub(super) fn belongs_to(&self, owner: &Owner) -> bool {
+        self.owner
+            .as_ref()
+            .is_some_and(|found| is_same_owner(found, owner))
+    }
+
+    /// The owner, for messages.
+    pub(super) fn owner_text(&self) -> String {
+        match &self.owner {
+            Some(owner) => owner_name(owner),
+            None => "nobody (it has no x-routewright-owner)".to_owned(),
+        }
+    }
+}
+
 /// What is known of an API that is to be sent. The document itself is made when it is needed ([`sent`]): a batch would hold
 /// those of all its routes until the reload.
 #[derive(Clone, Debug)]
@@ -51,7 +143,7 @@ pub(super) struct Wanted {
 
 impl Wanted {
     /// Of what is sent for `api` to the Tyk `here`.
-    pub(super) fn of(api: &TykApi, owner: &Owner, here: &str, nonce: u32) -> Self {
+    pub(super) fn of(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Self {
         Self::read(&sent(api, owner, here, nonce), nonce)
     }
 
@@ -67,8 +159,8 @@ impl Wanted {
 }
 
 /// The document that is sent for `api` to the Tyk `here`.
-pub(super) fn sent(api: &TykApi, owner: &Owner, here: &str, nonce: u32) -> Value {
-    let mut api = api.clone();
+pub(super) fn sent(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Value {
+    let mut api = api.unpack();
     if let Some(root) = api.document.as_object_mut() {
         root.insert(HERE.to_owned(), Value::from(here));
         if nonce > 0 {
@@ -138,17 +230,14 @@ fn planes(document: &Value) -> Box<[u64]> {
     tags.into_iter().flatten().map(tag).collect()
 }
 
-/// The other name of this Tyk that a document was written by, if it was.
-pub(super) fn elsewhere<'v>(document: &'v Value, here: &str) -> Option<&'v str> {
-    let there = document.get(HERE).and_then(Value::as_str);
-    there.filter(|there| *there != here)
+/// Whether a document belongs to this owner.
+pub(super) fn owned(document: &Value, owner: &Owner) -> bool {
+    Owner::of(document).is_some_and(|found| is_same_owner(&found, owner))
 }
 
-/// Whether a document belongs to this owner. The uid is for people: names are unique in a cluster.
-pub(super) fn owned(document: &Value, owner: &Owner) -> bool {
-    Owner::of(document).is_some_and(|found| {
-        (&found.cluster, &found.controller, &found.route) == (&owner.cluster, &owner.controller, &owner.route)
-    })
+/// The uid does not count: names are unique in a cluster.
+fn is_same_owner(a: &Owner, b: &Owner) -> bool {
+    (&a.cluster, &a.controller, &a.route) == (&b.cluster, &b.controller, &b.route)
 }
 
 /// An owner for people.
@@ -159,25 +248,17 @@ pub(super) fn owner_name(owner: &Owner) -> String {
     )
 }
 
-/// The owner of a document for people.
-pub(super) fn owner_text(document: &Value) -> String {
-    match Owner::of(document) {
-        Some(owner) => owner_name(&owner),
-        None => "nobody (it has no x-routewright-owner)".to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tyk::objects::Key;
     use serde_json::json;
 
-    fn api() -> TykApi {
+    fn api() -> PackedApi {
         TykApi {
             id: "gwapi-1".to_owned(),
             document: json!({EXTENSION: {"server": {"listenPath": {"value": "/a"}}, "upstream": {"url": "http://b"}}}),
-        }
+        }.into()
     }
 
     fn owner(uid: &str) -> Owner {

@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use super::{
     client::{Bundle, TykApi, TykError},
     objects::Key,
-    translate::{Owner, TykApi as Api},
+    translate::Owner,
     verdict::{CertificateUse, Connection},
 };
 
@@ -29,6 +29,7 @@ mod shown;
 mod sweep;
 
 pub use actors::{Actors, Settings};
+pub use marks::PackedApi;
 
 /// What one route wants of one connection.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,7 +37,7 @@ pub struct Job {
     /// The route, its uid and the cluster: stamped on every document, asked of every document that is touched.
     pub owner: Owner,
     /// These should stand like this (not stamped yet).
-    pub apis: Vec<Arc<Api>>,
+    pub apis: Vec<Arc<PackedApi>>,
     /// These should not stand. Ids that are in `apis` too are not removed.
     pub remove: Vec<String>,
     /// Tyk ([`Connection::digest`]) and id of those of `remove` that the route wants in another Tyk. They stay where both names

@@ -124,8 +124,15 @@ impl Count {
 /// When Cargo cannot be started.
 pub fn run(wanted: &Wanted) -> Result<bool> {
     let (mut lines, mut good) = (Vec::new(), true);
+    // The earlier tiers leave cores idle, and the tools are built at a low priority.
+    let has_head_start = wanted.tiers.iter().skip(1).any(|tier| *tier == Tier::Cluster);
+    let mut preparing = has_head_start.then(|| std::thread::spawn(prepare));
     for tier in &wanted.tiers {
         let begun = Instant::now();
+        if let Some(preparing) = preparing.take_if(|_| *tier == Tier::Cluster) {
+            // The tier prepares once more, and reports a failure itself.
+            drop(preparing.join());
+        }
         let line = match tests(*tier, &wanted.filter) {
             Ok(count) => {
                 good &= count.passed > 0 && count.failed == 0;

@@ -714,10 +714,20 @@ impl Tools {
     fn build(&self, part: Part, step: &Step, work: &Path, log: &Path) -> Result<()> {
         let go = |cgo: bool| {
             let mut c = nice("go");
+            // Inlining is most of the time that client-go takes to compile, and no benchmark measures these parts.
+            let inlining = match part {
+                Part::CoreDns | Part::Helm | Part::GatewayApi => " -l",
+                _ => "",
+            };
             // The linker drops the debug information, so the compiler need not write it.
-            c.env("GOFLAGS", "-buildvcs=false -gcflags=all=-dwarf=false")
-                .env("GOWORK", "off")
-                .env_remove("GOBIN");
+            c.env(
+                "GOFLAGS",
+                format!("-buildvcs=false '-gcflags=all=-dwarf=false{inlining}'"),
+            )
+            // The compiler collects garbage less often, up to this much memory.
+            .envs([("GOGC", "400"), ("GOMEMLIMIT", "3GiB")])
+            .env("GOWORK", "off")
+            .env_remove("GOBIN");
             if !cgo {
                 c.env("CGO_ENABLED", "0");
             }

@@ -380,7 +380,10 @@ async fn a_change_that_is_not_written_yet_is_not_noted_as_written() {
         .breaks(Some(routewright::tyk::client::TykErrorClass::Unreachable));
     close(&bench);
     bench.settle().await;
-    assert_eq!(bench.whole_annotation(), before);
+    assert!(
+        !bench.whole_annotation().unwrap().contains('#'),
+        "no digest vouches for either version"
+    );
     // when a new process comes, then it is written
     bench.tyk.breaks(None);
     bench.restart();
@@ -388,4 +391,22 @@ async fn a_change_that_is_not_written_yet_is_not_noted_as_written() {
     assert_eq!(authentication(&bench), json!(true));
     assert_ne!(bench.whole_annotation(), before);
     assert_eq!(bench.event("DriftMended"), NOTHING);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_is_undone_after_a_crash_is_undone_in_tyk_at_once() {
+    let mut bench = open().await;
+    let original = bench.server.get("ConfigMap", "shop", "doc").unwrap()["data"].clone();
+    // given a process that dies right after it wrote a change of the ConfigMap to Tyk
+    bench.tyk.die_at(0, super::tyk::Death::After);
+    close(&bench);
+    bench.until_dead().await;
+    assert_eq!(authentication(&bench), json!(true));
+    // when the change is undone before the next process starts
+    bench
+        .server
+        .edit("ConfigMap", "shop", "doc", json!({"data": original}));
+    bench.restart();
+    bench.settle().await;
+    assert_eq!(authentication(&bench), json!(false));
 }

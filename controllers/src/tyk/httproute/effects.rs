@@ -480,12 +480,15 @@ impl Effects<RoutePlanner> for Drive {
                 self.record.add(&task.connection).await;
             }
         }
-        if !request.deleting && !intent.before.is_empty() && new {
-            // The new digest goes with the ids if nothing makes the next process believe it before it is true: the status
-            // does not say yet that what is wanted stands. Else it comes when it does.
-            let old = work.digest.clone().filter(|_| work.confirmed);
+        // Another object's change can be undone. Status and digest would then vouch for documents that this run replaces.
+        let is_misleading = work.is_observed
+            && work.digest.as_ref().is_some_and(|old| *old != wanted)
+            && !(intent.tasks.is_empty() && intent.leftovers.is_empty());
+        if !request.deleting && !intent.before.is_empty() && (new || is_misleading) {
+            // A changed digest waits for Tyk if the status would confirm it at once.
+            let is_safe = !work.confirmed || work.digest.as_ref().is_none_or(|old| *old == wanted);
             noted
-                .note(&intent.before, old.or_else(|| Some(wanted.clone())))
+                .note(&intent.before, is_safe.then(|| wanted.clone()))
                 .await?;
         }
         let mut ledger = Ledger::new(&intent);

@@ -80,6 +80,16 @@ pub fn confirmed(
         })
 }
 
+/// Whether an entry of this controller reports on this generation, whatever it says. `live`: `status.parents`.
+pub fn is_observed(live: Option<&Value>, controller: &str, generation: Option<i64>) -> bool {
+    let entries = live.and_then(Value::as_array).into_iter().flatten();
+    entries
+        .filter(|entry| entry.get(CONTROLLER).and_then(Value::as_str) == Some(controller))
+        .filter_map(|entry| entry.get("conditions")?.as_array())
+        .flatten()
+        .any(|condition| condition.get("observedGeneration").and_then(Value::as_i64) == generation)
+}
+
 fn stands(entry: &Value, wanted: &Condition, generation: Option<i64>) -> bool {
     let conditions = entry.get("conditions").and_then(Value::as_array);
     let is = |condition: &&Value| {

@@ -118,6 +118,8 @@ pub struct Work {
     pub notices: Vec<Notice>,
     /// Status says that everything stands as it is wanted now.
     pub confirmed: bool,
+    /// Status reports on the present generation, so any change of the documents comes from another object.
+    pub is_observed: bool,
     /// Held for as long as the documents of `wanted`.
     reservation: Reservation,
 }
@@ -192,6 +194,8 @@ impl RoutePlanner {
         let annotation = route.annotation(&names::annotation(&controller));
         let memory = annotation.map(Memory::parse).unwrap_or_default();
         let digest = annotation.and_then(Memory::digest);
+        let (status, generation) = (route.status_field(FIELD), route.meta().generation);
+        let is_observed = entries::is_observed(status.as_ref(), &controller, generation);
         let Some(verdict) = verdict else {
             return Ok(Work {
                 owner,
@@ -201,6 +205,7 @@ impl RoutePlanner {
                 parents: Vec::new(),
                 notices: Vec::new(),
                 confirmed: false,
+                is_observed,
                 reservation: Reservation::default(),
             });
         };
@@ -209,12 +214,8 @@ impl RoutePlanner {
             wanted: Wanted::of(&verdict, &self.settings),
             memory,
             digest,
-            confirmed: entries::confirmed(
-                route.status_field(FIELD).as_ref(),
-                &controller,
-                &verdict.parents,
-                route.meta().generation,
-            ),
+            confirmed: entries::confirmed(status.as_ref(), &controller, &verdict.parents, generation),
+            is_observed,
             parents: verdict.parents,
             notices: verdict.notices,
             reservation: Reservation::default(),

@@ -294,7 +294,7 @@ pub struct StatusMemory(Arc<Inner>);
 struct Inner {
     // 0 means the map need not be locked: the common case.
     pending: AtomicUsize,
-    entries: Mutex<HashMap<(String, String), Pending>>,
+    entries: Mutex<HashMap<(String, String), PackedWrite>>,
     contests: Contests,
 }
 
@@ -302,13 +302,37 @@ struct Inner {
 /// objects stay older.
 const BELIEVED: Duration = Duration::from_secs(30);
 
-/// A write that was answered.
-#[derive(Clone, Debug)]
-pub struct Pending {
+/// A [`Pending`] write with its fields as text. After a burst, every object has one until its next reconcile.
+#[derive(Debug)]
+struct PackedWrite {
     uid: String,
     at: Instant,
     /// The resourceVersion that the write found.
     from: String,
+    version: String,
+    conditions: Box<[MetaCondition]>,
+    fields: Box<[(&'static str, Box<str>)]>,
+}
+
+impl PackedWrite {
+    fn unpack(&self) -> Pending {
+        let fields = self
+            .fields
+            .iter()
+            .map(|(name, text)| (*name, text.parse().unwrap_or_default()));
+        Pending {
+            version: self.version.clone(),
+            live: LiveStatus {
+                conditions: self.conditions.to_vec(),
+                fields: fields.collect(),
+            },
+        }
+    }
+}
+
+/// A write that was answered.
+#[derive(Clone, Debug)]
+pub struct Pending {
     /// The resourceVersion that the write gave the object.
     pub version: String,
     /// The contract's part of status after the write.
@@ -325,14 +349,19 @@ impl StatusMemory {
         (from, version): (&str, &str),
         live: LiveStatus,
     ) {
-        let mut entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let pending = Pending {
+        let pending = PackedWrite {
             uid: uid.to_owned(),
             at: Instant::now(),
             from: from.to_owned(),
             version: version.to_owned(),
-            live,
+            conditions: live.conditions.into(),
+            fields: live
+                .fields
+                .iter()
+                .map(|(name, value)| (*name, value.to_string().into()))
+                .collect(),
         };
+        let mut entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
         entries.insert((namespace.to_owned(), name.to_owned()), pending);
         self.0.pending.store(entries.len(), Ordering::Release);
     }
@@ -350,7 +379,7 @@ impl StatusMemory {
             _ => version != pending.version,
         };
         if pending.uid == uid && behind && pending.at.elapsed() <= BELIEVED {
-            return Some(pending.clone());
+            return Some(pending.unpack());
         }
         entries.remove(&key);
         self.0.pending.store(entries.len(), Ordering::Release);

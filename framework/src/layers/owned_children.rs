@@ -601,6 +601,11 @@ impl Run<'_> {
             Ok(live) => {
                 let rendering = rendering(self.desired, &live);
                 memory.wrote(key, Arc::clone(&live), self.intent.hash.clone(), Some(rendering));
+                // The watch event may have overtaken the answer.
+                if let Lookup::Present(cached) = self.owned.cache.child(&key.kind, &key.namespace, &key.name)
+                {
+                    memory.share_cached(key, &cached);
+                }
                 // An apply that changes nothing undoes nothing: the API server has a spelling of its own.
                 if before.is_some_and(|before| before.version() != live.version()) {
                     memory.reverted(key);
@@ -1075,6 +1080,20 @@ mod tests {
             assert_eq!(run(&stack).await, ChildState::Absent);
             assert_eq!(world.calls(), ["metadata", "delete child-uid"]);
         }
+    }
+
+    #[tokio::test]
+    async fn a_written_child_is_in_memory_once_when_the_cache_has_it() {
+        let world = World::default();
+        let owned = world.owned();
+        let settled = stack_on(Arc::clone(&owned), wanted())
+            .oneshot(object("owner"))
+            .await;
+        let answer = settled.unwrap().children.0.remove(0).live.unwrap();
+        assert_eq!(Arc::strong_count(&answer), 2);
+        let new = Arc::new(Child::clone(&answer));
+        owned.memory.follow(TOY_API)(&crate::runtime::Change::Applied { old: None, new });
+        assert_eq!(Arc::strong_count(&answer), 1);
     }
 
     #[tokio::test]

@@ -23,8 +23,8 @@ pub const CONTEST_WINDOW: Duration = Duration::from_secs(600);
 /// Pause between two reverts of a contested child.
 pub const CONTEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// Children of one owner.
-type OfOwner = HashMap<ChildKey, Remembered>;
+/// Children of one owner. Boxed, because the smallest table has four slots and most owners have one child.
+type OfOwner = HashMap<Box<ChildKey>, Box<Remembered>>;
 
 /// Shared by all reconciles of a controller.
 // By namespace, then owner, so that an owner is forgotten without a walk through all of them.
@@ -123,13 +123,16 @@ fn older(a: &str, b: &str) -> bool {
 type Map = HashMap<String, HashMap<String, OfOwner>>;
 
 fn find<'a>(map: &'a mut Map, key: &ChildKey) -> Option<&'a mut Remembered> {
-    map.get_mut(&key.namespace)?.get_mut(&key.owner)?.get_mut(key)
+    map.get_mut(&key.namespace)?
+        .get_mut(&key.owner)?
+        .get_mut(key)
+        .map(Box::as_mut)
 }
 
 fn entry<'a>(map: &'a mut Map, key: &ChildKey) -> &'a mut Remembered {
     let owners = map.entry(key.namespace.clone()).or_default();
     let children = owners.entry(key.owner.clone()).or_default();
-    children.entry(key.clone()).or_default()
+    children.entry(Box::new(key.clone())).or_default()
 }
 
 /// Changes what is remembered of one owner; what is empty then goes.
@@ -189,6 +192,16 @@ impl WriteMemory {
             hash,
             at: Instant::now(),
         });
+    }
+
+    /// Replaces the answer to a write by the cache's copy of the same version. In a burst, all writes precede the reconciles
+    /// that forget them, and each child would be in memory twice.
+    pub fn share_cached(&self, key: &ChildKey, cached: &Arc<Child>) {
+        let mut map = self.lock();
+        let written = find(&mut map, key).and_then(|entry| entry.written.as_mut());
+        if let Some(written) = written.filter(|written| written.live.version() == cached.version()) {
+            written.live = Arc::clone(cached);
+        }
     }
 
     /// Compared and found equal.
@@ -308,19 +321,24 @@ impl WriteMemory {
     pub fn follow(&self, kind: ApiKind) -> Listener<Child> {
         let memory = self.clone();
         Box::new(move |change| {
-            let Change::Deleted { old } = change else { return };
-            let Some(owner) = old.controller() else { return };
+            let (Change::Deleted { old: child } | Change::Applied { new: child, .. }) = change else {
+                return;
+            };
+            let Some(owner) = child.controller() else { return };
             let key = ChildKey {
                 kind,
-                namespace: old.metadata.namespace.clone().unwrap_or_default(),
-                name: old.metadata.name.clone().unwrap_or_default(),
+                namespace: child.metadata.namespace.clone().unwrap_or_default(),
+                name: child.metadata.name.clone().unwrap_or_default(),
                 owner: owner.name.clone(),
             };
+            if matches!(change, Change::Applied { .. }) {
+                return memory.share_cached(&key, child);
+            }
             let mut map = memory.lock();
             // A later incarnation of ours stays; the cache is behind.
-            let later = |e: &Remembered| e.written.as_ref().is_some_and(|w| w.live.uid() != old.uid());
+            let later = |e: &Remembered| e.written.as_ref().is_some_and(|w| w.live.uid() != child.uid());
             // Our own delete has come to its end: nobody need ask whether it did.
-            let ours = |e: &Remembered| e.removed.as_ref().is_some_and(|r| r.uid == old.uid());
+            let ours = |e: &Remembered| e.removed.as_ref().is_some_and(|r| r.uid == child.uid());
             if let Some(entry) = find(&mut map, &key).filter(|e| !later(e) && !ours(e)) {
                 // Another owner of the same name has no part in what befell the one before.
                 let same = entry.bereft.as_ref().is_none_or(|uid| *uid == owner.uid);

@@ -87,7 +87,7 @@ pub(super) struct Summary {
     /// See [`loaded`].
     pub(super) digest: u128,
     pub(super) nonce: u32,
-    /// The listen path; empty if there is none.
+    /// The listen path; empty if the document has no path.
     pub(super) path: String,
     /// See [`HERE`].
     written_to: Option<String>,

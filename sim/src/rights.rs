@@ -103,7 +103,9 @@ impl Place {
     /// `None`: not for the operator, but for the Job that cleans up.
     fn read(cell: &str) -> Option<Self> {
         Some(match cell {
-            "ClusterRole" | "ClusterRole, and Role in each of `watchNamespaces`" => Self::Cluster,
+            "ClusterRole"
+            | "ClusterRole; only with `watchNamespaces`"
+            | "ClusterRole, and Role in each of `watchNamespaces`" => Self::Cluster,
             "ClusterRole, or Role in each of `watchNamespaces`" => Self::Watched,
             "ClusterRole; not with `watchNamespaces`" => Self::ClusterOrNowhere,
             "Role in the release's namespace" => Self::Own,
@@ -329,6 +331,12 @@ mod tests {
         // Finalizers of a bucket come off where its Role is gone already.
         let bucket = "/apis/garage.rajsingh.info/v1beta1/namespaces/shop/garagebuckets/a";
         assert!(may(&some, Method::PATCH, bucket));
+        assert!(may(&some, Method::GET, BUCKETS));
+        let exposure_only = Flags {
+            buckets: false,
+            ..some.clone()
+        };
+        assert!(!may(&exposure_only, Method::GET, BUCKETS));
         assert!(!may(&some, Method::PATCH, &format!("{bucket}/status")));
     }
 

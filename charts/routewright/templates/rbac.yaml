@@ -89,7 +89,8 @@ subjects:
 {{- end }}
 {{- if and .Values.watchNamespaces .Values.garageBuckets.enabled }}
 ---
-# A namespace that is being deleted may lose its Role before its buckets: their finalizers can be taken off without it.
+# A namespace that is being deleted may lose its Role before its buckets: the operator must still see them, see
+# that their cluster is gone, and remove its finalizer (decision 49).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -98,7 +99,10 @@ metadata:
 rules:
 - apiGroups: [garage.rajsingh.info]
   resources: [garagebuckets]
-  verbs: [patch]
+  verbs: [list, watch, patch]
+- apiGroups: [garage.rajsingh.info]
+  resources: [garageclusters]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

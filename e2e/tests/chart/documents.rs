@@ -181,6 +181,7 @@ fn granted(sets: &[&str]) -> BTreeSet<(String, String)> {
             let kind = match role["metadata"]["name"].as_str().unwrap() {
                 name if name.ends_with("-lease") || name.ends_with("-tyk-places") => "own",
                 name if name.ends_with("-cleanup") => "uninstall",
+                name if name.ends_with("-finalizers") => "finalizers",
                 _ if role["kind"] == "Role" => "namespaced",
                 _ => "cluster",
             };
@@ -218,6 +219,7 @@ fn summary(table: &Rights) -> String {
         let place = match place.as_str() {
             place if place.contains("Job") => " (the Job on uninstall)",
             place if place.contains("release's namespace") => " (in the release's namespace)",
+            place if place.contains("only with") => " (in all namespaces despite `watchNamespaces`)",
             _ => "",
         };
         rows.entry((group.clone(), resource.to_owned()))
@@ -252,11 +254,18 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     let (base, base_narrow) = (granted(&[NOTHING]), granted(&[NOTHING, NARROW]));
     let alone: Vec<(&str, BTreeSet<(String, String)>)> = SWITCHES
         .iter()
-        .map(|(name, set)| (*name, granted(&[NOTHING, set])))
+        .map(|(name, set)| {
+            let mut brings = granted(&[NOTHING, set]);
+            if *set != TYK {
+                brings.extend(granted(&[NOTHING, set, NARROW]));
+            }
+            (*name, brings)
+        })
         .collect();
     // When for each is asked which switch alone brings it
     let mut table = Rights::new();
-    for (kind, right) in &all {
+    let only_narrow = narrow.iter().filter(|(kind, _)| kind == "finalizers");
+    for (kind, right) in all.iter().chain(only_narrow) {
         let mut words = right.splitn(3, ' ');
         let (verb, resource, name) = (
             words.next().unwrap(),
@@ -286,6 +295,7 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
         let place = match kind.as_str() {
             "own" => "Role in the release's namespace",
             "uninstall" => "for the Job on uninstall alone",
+            "finalizers" => "ClusterRole; only with `watchNamespaces`",
             _ if narrow.contains(&("namespaced".to_owned(), right.clone())) => match narrow.contains(&here) {
                 true => "ClusterRole, and Role in each of `watchNamespaces`",
                 false => "ClusterRole, or Role in each of `watchNamespaces`",

@@ -420,6 +420,8 @@ async fn a_namespace_that_loses_its_role_first_can_still_go() {
             for kind in ["rolebinding", "role"] {
                 cluster.kubectl(["-n", home.name(), "delete", kind, &wide])?;
             }
+            // And a new process starts, whose caches never held the bucket
+            cluster.kubectl(["-n", s.ns(), "delete", "pod", "--selector=app.kubernetes.io/name=routewright"])?;
             // Then nothing is left that holds it
             cluster
                 .kubectl(["delete", "namespace", home.name(), "--timeout=180s"])

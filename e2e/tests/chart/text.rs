@@ -190,7 +190,10 @@ fn watched_namespaces_are_the_only_ones_with_rights() {
     assert_eq!(more.len(), 1);
     assert_eq!(
         more[0]["rules"],
-        json!([{"apiGroups": ["garage.rajsingh.info"], "resources": ["garagebuckets"], "verbs": ["patch"]}])
+        json!([
+            {"apiGroups": ["garage.rajsingh.info"], "resources": ["garagebuckets"], "verbs": ["list", "watch", "patch"]},
+            {"apiGroups": ["garage.rajsingh.info"], "resources": ["garageclusters"], "verbs": ["list", "watch"]},
+        ])
     );
     let binding = buckets
         .iter()
@@ -205,7 +208,13 @@ fn watched_namespaces_are_the_only_ones_with_rights() {
         rights(&buckets, "ClusterRole")
             .difference(&wide)
             .collect::<Vec<_>>(),
-        ["patch garage.rajsingh.info/garagebuckets"]
+        [
+            "list garage.rajsingh.info/garagebuckets",
+            "list garage.rajsingh.info/garageclusters",
+            "patch garage.rajsingh.info/garagebuckets",
+            "watch garage.rajsingh.info/garagebuckets",
+            "watch garage.rajsingh.info/garageclusters"
+        ]
     );
     // And for all namespaces no such role is needed
     let all = render(&["garageBuckets.enabled=true"]).unwrap();

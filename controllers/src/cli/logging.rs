@@ -18,12 +18,12 @@ use clap::ValueEnum;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
-    filter::LevelFilter,
+    filter::{FilterExt as _, LevelFilter, filter_fn},
     fmt::{
         FmtContext, FormatEvent, FormatFields,
         format::{Format as Lines, Writer},
     },
-    layer::SubscriberExt,
+    layer::{Filter, SubscriberExt},
     registry::LookupSpan,
     reload,
     util::SubscriberInitExt,
@@ -70,8 +70,15 @@ impl Level {
 
 /// kube says at level ERROR, once more, what each caller of a failed request says with the object's name.
 const TWICE: &str = "kube_client::client::builder=off";
-/// kube logs the whole body of an answer that it cannot decode at level WARN, and that may be a Secret.
-const BODIES: &str = "kube_client::client=error";
+/// The target under which kube logs the whole body of an answer that it cannot decode. The body may be a Secret.
+const BODIES: &str = "kube_client::client";
+
+/// Drops the lines of [`BODIES`], whatever `level` enables. Requests are logged under another target.
+fn exclude_bodies(level: impl Filter<Registry>) -> impl Filter<Registry> {
+    filter_fn(|line| line.target() != BODIES)
+        .with_max_level_hint(LevelFilter::TRACE)
+        .and(level)
+}
 
 fn filter(level: &str) -> Result<EnvFilter, String> {
     let wrong = |why: String| {
@@ -90,7 +97,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
     let text = if level.contains("kube_client") {
         level.to_owned()
     } else {
-        format!("{level},{TWICE},{BODIES}")
+        format!("{level},{TWICE}")
     };
     EnvFilter::try_new(text).map_err(|_| wrong("is no filter".to_owned()))
 }
@@ -119,7 +126,7 @@ pub fn start(format: Format, level: &str, traces: Option<&Traces>) -> Result<Lev
             .map_event_format(WithTrace)
             .boxed(),
     };
-    let registry = tracing_subscriber::registry().with(lines.with_filter(filter));
+    let registry = tracing_subscriber::registry().with(lines.with_filter(exclude_bodies(filter)));
     let started = match traces {
         None => registry.try_init(),
         Some(traces) => registry.with(traces.layer()).try_init(),
@@ -235,6 +242,33 @@ mod tests {
         let code = answer.status().as_u16();
         let body = to_bytes(answer.into_body(), 1 << 16).await.unwrap();
         (code, String::from_utf8(body.to_vec()).unwrap())
+    }
+
+    #[tokio::test]
+    async fn no_log_level_shows_the_body_of_an_undecodable_answer() {
+        async fn log_read(filter: impl Filter<Registry> + Send + Sync + 'static) -> String {
+            let (reader, writer) = std::io::pipe().unwrap();
+            let lines = tracing_subscriber::fmt::layer().with_writer(Mutex::new(writer));
+            let logging = tracing::subscriber::set_default(
+                tracing_subscriber::registry().with(lines.with_filter(filter)),
+            );
+            let server = Router::new().fallback(async || r#"{"data": {"token": "hunter2""#);
+            let request = Request::get("/").body(Vec::new()).unwrap();
+            let answer = kube::Client::new(server, "default")
+                .request::<serde_json::Value>(request)
+                .await;
+            assert!(answer.is_err());
+            drop(logging);
+            std::io::read_to_string(reader).unwrap()
+        }
+        for level in ["info", "info,kube_client=debug", "kube_client::client=trace"] {
+            assert!(
+                log_read(filter(level).unwrap()).await.contains("hunter2"),
+                "{level}"
+            );
+            let logged = log_read(exclude_bodies(filter(level).unwrap())).await;
+            assert!(!logged.contains("hunter2"), "{level}: {logged}");
+        }
     }
 
     #[tokio::test]

@@ -9,7 +9,7 @@ use kube::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{ApiKind, pruned::Pruned};
+use crate::{ApiKind, pruned::PrunedTree};
 
 /// Where an object lives.
 #[derive(Clone, Copy, Debug)]
@@ -62,13 +62,17 @@ fn build_error(error: kube::core::request::Error) -> kube::Error {
     kube::Error::BuildRequest(error)
 }
 
-async fn send<T: serde::de::DeserializeOwned>(
+fn decode<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, kube::Error> {
+    serde_json::from_value(answer).map_err(kube::Error::SerdeError)
+}
+
+async fn send(
     client: &Client,
     mut request: http::Request<Vec<u8>>,
     operation: &'static str,
-) -> Result<T, kube::Error> {
+) -> Result<Value, kube::Error> {
     request.extensions_mut().insert(operation);
-    client.request(request).await.map(|Pruned(answer)| answer)
+    client.request(request).await.map(|PrunedTree(answer)| answer)
 }
 
 /// Server-side apply of the main resource. The body decides by its `metadata` whether it may create or only change.
@@ -194,7 +198,7 @@ pub async fn delete(
         .request()
         .delete(target.name, &params)
         .map_err(build_error)?;
-    match send::<Value>(client, request, "delete").await {
+    match send(client, request, "delete").await {
         Err(kube::Error::Api(status)) if is_object_missing(&status) => Ok(()),
         other => other.map(drop),
     }
@@ -206,8 +210,8 @@ pub async fn metadata(client: &Client, target: Target<'_>) -> Result<Option<Obje
         .request()
         .get_metadata(target.name, &kube::api::GetParams::default())
         .map_err(build_error)?;
-    match send::<Metadata>(client, request, "get_metadata").await {
-        Ok(found) => Ok(Some(found.metadata)),
+    match send(client, request, "get_metadata").await {
+        Ok(found) => Ok(Some(decode::<Metadata>(found)?.metadata)),
         Err(kube::Error::Api(status)) if is_object_missing(&status) => Ok(None),
         Err(error) => Err(error),
     }
@@ -218,7 +222,7 @@ pub async fn metadata(client: &Client, target: Target<'_>) -> Result<Option<Obje
 pub async fn listed(client: &Client, target: Target<'_>) -> Result<Option<ObjectMeta>, kube::Error> {
     let named = ListParams::default().fields(&format!("metadata.name={}", target.name));
     let request = target.request().list_metadata(&named).map_err(build_error)?;
-    let found: Listed = send(client, request, "list_metadata").await?;
+    let found: Listed = decode(send(client, request, "list_metadata").await?)?;
     Ok(found.items.into_iter().next().map(|found| found.metadata))
 }
 

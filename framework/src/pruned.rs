@@ -3,8 +3,9 @@
 //! A schema with an open field lets any user store a megabyte of any shape. As a tree that takes up to a hundred times the
 //! memory of its text, and one object that is too deep fails its whole list (decision 46).
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
+use kube::{Resource, core::ObjectMeta};
 use serde::de::{
     Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, IgnoredAny, MapAccess,
     SeqAccess, Visitor,
@@ -38,6 +39,41 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Pruned<T> {
         serde_json::from_value(read_tree(deserializer, true)?)
             .map(Self)
             .map_err(D::Error::custom)
+    }
+}
+
+/// Lets `kube::Api<Pruned<K>>` prune every answer. Its `*_metadata` methods decode another type, and do not prune.
+impl<K: Resource> Resource for Pruned<K> {
+    type DynamicType = K::DynamicType;
+    type Scope = K::Scope;
+
+    fn kind(dt: &Self::DynamicType) -> Cow<'_, str> {
+        K::kind(dt)
+    }
+    fn group(dt: &Self::DynamicType) -> Cow<'_, str> {
+        K::group(dt)
+    }
+    fn version(dt: &Self::DynamicType) -> Cow<'_, str> {
+        K::version(dt)
+    }
+    fn plural(dt: &Self::DynamicType) -> Cow<'_, str> {
+        K::plural(dt)
+    }
+    fn meta(&self) -> &ObjectMeta {
+        self.0.meta()
+    }
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        self.0.meta_mut()
+    }
+}
+
+/// One pruned object as JSON. `Pruned<Value>` would build the tree twice.
+#[derive(Clone, Debug)]
+pub struct PrunedTree(pub Value);
+
+impl<'de> Deserialize<'de> for PrunedTree {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        read_tree(deserializer, true).map(Self)
     }
 }
 
@@ -168,7 +204,7 @@ mod tests {
     #[test]
     fn an_ordinary_object_is_read_whole() {
         let object = json!({"metadata": {"managedFields": [{}]}, "spec": {"a": [null, true, -1, u64::MAX, 0.5, "\n", [], {}]}});
-        let Pruned::<Value>(read) = serde_json::from_str(&object.to_string()).unwrap();
+        let PrunedTree(read) = serde_json::from_str(&object.to_string()).unwrap();
         assert_eq!(read, object);
     }
 

@@ -15,7 +15,7 @@ use std::{
 use futures::{StreamExt, stream};
 use kube::{
     Client, Resource, ResourceExt,
-    api::{Api, DynamicObject, ListParams, ObjectList, Patch, PatchParams},
+    api::{Api, DynamicObject, ListParams, Patch, PatchParams},
     core::{ApiResource, GroupVersionKind},
 };
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
@@ -207,7 +207,7 @@ fn passes(error: &kube::Error) -> bool {
 }
 
 impl Cleaner<'_> {
-    fn api(&self, resource: &ApiResource, namespace: &str) -> Api<DynamicObject> {
+    fn api(&self, resource: &ApiResource, namespace: &str) -> Api<Pruned<DynamicObject>> {
         match namespace {
             "" => Api::all_with(self.client.clone(), resource),
             namespace => Api::namespaced_with(self.client.clone(), namespace, resource),
@@ -223,13 +223,7 @@ impl Cleaner<'_> {
         let api = self.api(resource, "");
         let mut page = ListParams::default().limit(PAGE);
         loop {
-            let read_page = || async {
-                let request = kube::core::Request::new(api.resource_url()).list(&page);
-                self.client
-                    .request(request.map_err(kube::Error::BuildRequest)?)
-                    .await
-            };
-            let list: ObjectList<Pruned<DynamicObject>> = match persistently(read_page).await {
+            let list = match persistently(|| api.list(&page)).await {
                 Ok(list) => list,
                 Err(error) if classify(&error).0 == ErrorClass::NotServed => return Ok(()),
                 Err(error) => return Err(error),
@@ -380,7 +374,7 @@ impl Cleaner<'_> {
             }
             let api = self.api(resource, &key.namespace);
             let patch = Patch::Merge(json!({ "metadata": metadata }));
-            let written = api.patch_metadata(&key.name, &params(), &patch).await?;
+            let Pruned(written) = api.patch(&key.name, &params(), &patch).await?;
             version = written.metadata.resource_version;
             *freed += usize::from(held);
             // The last finalizer of one that was to be deleted: there is nothing left to say anything of.
@@ -447,9 +441,7 @@ impl Cleaner<'_> {
                 .collect();
             let patch = json!({"metadata": {"resourceVersion": version, "finalizers": rest}});
             let api = self.api(resource, "");
-            let written = api
-                .patch_metadata(&key.name, &params(), &Patch::Merge(patch))
-                .await?;
+            let Pruned(written) = api.patch(&key.name, &params(), &Patch::Merge(patch)).await?;
             version = written.metadata.resource_version;
             *freed += 1;
             if class.meta().deletion_timestamp.is_some() && rest.is_empty() {
@@ -587,7 +579,7 @@ impl Cleaner<'_> {
                 .ok()
                 .and_then(|list| list.items.into_iter().next());
             match found {
-                Some(found) => object = found,
+                Some(Pruned(found)) => object = found,
                 None => return Ok(()),
             }
         }

@@ -297,6 +297,22 @@ mod tests {
     }
 
     #[test]
+    fn the_documents_of_one_config_map_are_bounded_in_sum() {
+        // 100 texts of 10 kB fit a ConfigMap, and each expands to 50 kB.
+        let text = format!(
+            "x-tyk-api-gateway: {{}}\na: &a {}\nb: [*a,*a,*a,*a]\n",
+            "x".repeat(10_000)
+        );
+        let data: Value = (0..100).map(|n| (format!("{n:02}"), text.as_str())).collect();
+        let map = json!({"metadata": {"namespace": "ns", "name": "many"}, "data": data});
+        let documents = crate::tyk::objects::ConfigMap::decode(&map).unwrap().documents;
+        let bytes: usize = documents.values().flatten().map(Document::bytes).sum();
+        assert!(bytes.abs_diff(2 << 20) <= MOST_BYTES, "{bytes}");
+        let reason = documents["99"].as_ref().unwrap_err();
+        assert!(reason.ends_with("move it to another ConfigMap"), "{reason}");
+    }
+
+    #[test]
     fn an_alias_bomb_is_refused() {
         let mut text = "x-tyk-api-gateway: {}\na0: &a0 [x,x,x,x,x,x,x,x,x,x]\n".to_owned();
         for n in 1..12 {

@@ -16,7 +16,7 @@ use kube::{Client, Resource, ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
     ErrorClass,
     error::classify,
-    pruned::Pruned,
+    pruned::PrunedTree,
     runtime::{
         Change, Handle,
         hub::{Cached, ListenGuard},
@@ -636,7 +636,7 @@ async fn read(client: &Client, kind: Kind, key: &Key) -> Read {
         Err(error) => return Read::Failed(error.to_string()),
     };
     let value: Value = match client.request(request).await {
-        Ok(Pruned(value)) => value,
+        Ok(PrunedTree(value)) => value,
         Err(error) => {
             let (class, said) = classify(&error);
             return match class {

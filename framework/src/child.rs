@@ -1,7 +1,7 @@
 //! A child object as the cache keeps it: metadata typed, the rest as compact JSON text, managedFields reduced to the
 //! names of their managers unless somebody has to be relieved of them. Decoding cannot fail on anything but broken metadata, so no child can stall its watch.
 
-use std::{borrow::Cow, sync::Arc};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{
@@ -11,11 +11,46 @@ use kube::{
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Map, Value};
 
+/// Labels or annotations, sorted by key. A `BTreeMap` takes 640 bytes for its first entry; this list takes 32 for each.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyValues(Box<[(Box<str>, Box<str>)]>);
+
+impl KeyValues {
+    fn take_from(map: &mut Option<BTreeMap<String, String>>) -> Self {
+        let entries = map.take().unwrap_or_default().into_iter();
+        Self(entries.map(|(key, value)| (key.into(), value.into())).collect())
+    }
+
+    fn to_map(&self) -> Option<BTreeMap<String, String>> {
+        (!self.0.is_empty()).then(|| {
+            self.iter()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect()
+        })
+    }
+
+    /// Returns the value of a key.
+    pub fn get(&self, key: &str) -> Option<&str> {
+        let at = self.0.binary_search_by(|(other, _)| (**other).cmp(key)).ok()?;
+        self.0.get(at).map(|(_, value)| &**value)
+    }
+
+    /// Returns all keys with their values.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(key, value)| (&**key, &**value))
+    }
+}
+
 /// A cached object of any kind.
 #[derive(Clone, Debug, Default)]
 pub struct Child {
-    /// Metadata without managedFields.
+    /// Metadata without managedFields, labels and annotations. [`Resource::meta`] returns the same, so generic code needs
+    /// [`Child::to_metadata`] to see labels.
     pub metadata: ObjectMeta,
+    /// `metadata.labels`.
+    pub labels: KeyValues,
+    /// `metadata.annotations`.
+    pub annotations: KeyValues,
     /// Managers with an `Apply` entry on the main resource.
     pub appliers: Box<[Box<str>]>,
     /// managedFields as JSON text, kept only where a manager other than a single applier wrote an ownerReference:
@@ -58,18 +93,29 @@ impl Child {
         };
         let shared = owners().count() > 1 || owners().any(|e| !applied(&e));
         Ok(Self {
-            metadata: serde_json::from_value(metadata)?,
             appliers,
             shared: shared.then(|| Value::from(entries).to_string().into_boxed_str()),
             rest: Value::Object(map).to_string().into_boxed_str(),
+            ..Self::of_metadata(serde_json::from_value(metadata)?)
         })
     }
 
     /// Metadata alone is known.
-    pub fn of_metadata(metadata: ObjectMeta) -> Self {
+    pub fn of_metadata(mut metadata: ObjectMeta) -> Self {
         Self {
+            labels: KeyValues::take_from(&mut metadata.labels),
+            annotations: KeyValues::take_from(&mut metadata.annotations),
             metadata,
             ..Self::default()
+        }
+    }
+
+    /// Copies the metadata, with labels and annotations.
+    pub fn to_metadata(&self) -> ObjectMeta {
+        ObjectMeta {
+            labels: self.labels.to_map(),
+            annotations: self.annotations.to_map(),
+            ..self.metadata.clone()
         }
     }
 
@@ -77,7 +123,7 @@ impl Child {
     pub fn with_managed_fields(&self) -> Option<ObjectMeta> {
         Some(ObjectMeta {
             managed_fields: serde_json::from_str(self.shared.as_deref()?).ok()?,
-            ..self.metadata.clone()
+            ..self.to_metadata()
         })
     }
 

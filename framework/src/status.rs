@@ -20,7 +20,7 @@ use crate::{
     condition::{find, same},
     contest::Contests,
     entries::patch_of,
-    runtime::{Change, Listener},
+    runtime::{Change, Listener, lock},
 };
 
 /// What one status contract covers. Several controllers may share one contract, and then its field manager.
@@ -294,7 +294,9 @@ pub struct StatusMemory(Arc<Inner>);
 struct Inner {
     // 0 means the map need not be locked: the common case.
     pending: AtomicUsize,
-    entries: Mutex<HashMap<(String, String), PackedWrite>>,
+    entries: Mutex<HashMap<(String, String), Box<PackedWrite>>>,
+    /// When expired entries were last dropped.
+    swept: Mutex<Option<Instant>>,
     contests: Contests,
 }
 
@@ -302,7 +304,10 @@ struct Inner {
 /// objects stay older.
 const BELIEVED: Duration = Duration::from_secs(30);
 
-/// A [`Pending`] write with its fields as text. After a burst, every object has one until its next reconcile.
+/// The least time between two searches for expired writes.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A [`Pending`] write with its fields as text: during a burst, thousands are in memory.
 #[derive(Debug)]
 struct PackedWrite {
     uid: String,
@@ -362,7 +367,12 @@ impl StatusMemory {
                 .collect(),
         };
         let mut entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        entries.insert((namespace.to_owned(), name.to_owned()), pending);
+        let mut swept = lock(&self.0.swept);
+        if swept.is_none_or(|at| at.elapsed() >= SWEEP_INTERVAL) {
+            *swept = Some(pending.at);
+            entries.retain(|_, write| write.at.elapsed() <= BELIEVED);
+        }
+        entries.insert((namespace.to_owned(), name.to_owned()), Box::new(pending));
         self.0.pending.store(entries.len(), Ordering::Release);
     }
 
@@ -549,6 +559,17 @@ mod tests {
             memory.recall("ns", "n", "u", "9").is_none(),
             "a restored cluster counts from an earlier version"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_drops_the_expired_writes_of_other_objects() {
+        let memory = StatusMemory::default();
+        for name in ["expired", "recent", "new"] {
+            tokio::time::advance(BELIEVED * 2 / 3).await;
+            memory.wrote("ns", name, "u", ("9", "10"), LiveStatus::default());
+        }
+        assert_eq!(lock(&memory.0.entries).len(), 2);
+        assert!(memory.recall("ns", "recent", "u", "9").is_some());
     }
 
     #[tokio::test]

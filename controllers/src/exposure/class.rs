@@ -53,7 +53,7 @@ impl ClassState {
     /// The state of a live Ingress. `wanted`: the class that was asked for, where the live object is not known.
     pub fn of(live: Option<&Child>, wanted: Option<&str>, classes: &IngressClasses) -> Self {
         let annotation = live
-            .and_then(|live| live.metadata.annotations.as_ref()?.get(CLASS_ANNOTATION))
+            .and_then(|live| live.annotations.get(CLASS_ANNOTATION))
             .is_some_and(|class| !class.is_empty());
         let rest = live.map(Child::rest).unwrap_or_default();
         let named = match rest.get("spec") {

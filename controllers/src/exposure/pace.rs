@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// Addresses that are shown change at most this often.
 pub const INTERVAL: Duration = Duration::from_secs(60);
 
-/// The addresses shown last, by namespace and name of the bucket.
+/// The addresses shown last, by namespace and name of the bucket. A bucket without addresses has no entry.
 #[derive(Debug, Default)]
 pub struct AddressPace(Mutex<HashMap<(String, String), Shown>>);
 
@@ -40,9 +40,13 @@ impl AddressPace {
                 return None;
             }
             let wait = (shown.at + INTERVAL).saturating_duration_since(Instant::now());
-            if !shown.addresses.is_empty() && !wait.is_zero() {
+            if !wait.is_zero() {
                 return Some((shown.addresses.clone(), wait));
             }
+        }
+        if fresh.is_empty() {
+            map.remove(&key);
+            return None;
         }
         let shown = Shown {
             uid: uid.to_owned(),

@@ -2,8 +2,9 @@
 //! (`owned::decide`), the calls sit behind `ChildWriter`; here they meet. A held plan touches nothing.
 
 use std::{
+    pin::Pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -12,7 +13,7 @@ use tower::{Layer, Service};
 
 use super::{metadata::Labelled, planner::Boxed};
 use crate::{
-    ApiKind, Child, ChildPlan, ChildState, Children, Desired, ErrorClass, HoldReason, ReconcileError,
+    ApiKind, Child, ChildPlan, ChildState, Children, Desired, ErrorClass, HoldReason, Plan, ReconcileError,
     Request, Settled, Verdict,
     api::Target,
     owned::{
@@ -62,7 +63,7 @@ impl<S> Layer<S> for OwnedChildrenLayer {
     }
 }
 
-/// See the module.
+/// Applies and removes the children of a plan.
 #[derive(Clone)]
 pub struct OwnedChildren<S> {
     inner: S,
@@ -78,37 +79,64 @@ where
 {
     type Response = Settled<V>;
     type Error = ReconcileError;
-    type Future = Boxed<Settled<V>>;
+    type Future = ChildrenFuture<S::Future, K, V>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         self.inner.poll_ready(cx)
     }
 
     fn call(&mut self, request: Request<K>) -> Self::Future {
-        let object = Arc::clone(&request.object);
-        let plan = self.inner.call(request);
-        let owned = Arc::clone(&self.owned);
-        Box::pin(async move {
-            let Labelled(plan) = plan.await?;
+        ChildrenFuture {
+            owner: Arc::clone(&request.object),
+            owned: Arc::clone(&self.owned),
+            plan: self.inner.call(request),
+            applying: None,
+        }
+    }
+}
+
+pin_project_lite::pin_project! {
+    /// Future of [`OwnedChildren`]. Allocates only for a plan that has children.
+    pub struct ChildrenFuture<F, K, V> {
+        #[pin]
+        plan: F,
+        owner: Arc<K>,
+        owned: Arc<Owned>,
+        applying: Option<Boxed<Settled<V>>>,
+    }
+}
+
+impl<F, K, V> Future for ChildrenFuture<F, K, V>
+where
+    F: Future<Output = Result<Labelled<V>, ReconcileError>>,
+    K: Resource<DynamicType = ()> + Send + Sync + 'static,
+    V: Send + 'static,
+{
+    type Output = Result<Settled<V>, ReconcileError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        if let Some(applying) = this.applying {
+            return applying.as_mut().poll(cx);
+        }
+        let Labelled(mut plan) = ready!(this.plan.poll(cx))?;
+        if plan.children.is_empty() {
+            return Poll::Ready(Ok(this.owned.finish_plan(this.owner.meta(), plan, Vec::new())));
+        }
+        let (owner, owned) = (Arc::clone(this.owner), Arc::clone(this.owned));
+        let applying = this.applying.insert(Box::pin(async move {
+            let stamp = owned.stamp(owner.as_ref())?;
             let mut children = Vec::with_capacity(plan.children.len());
-            if !plan.children.is_empty() {
-                let stamp = owned.stamp(object.as_ref())?;
-                for child in plan.children {
-                    let child = owned
-                        .settle(&stamp, object.meta().namespace.as_deref(), child)
-                        .await;
-                    owned.count(&child);
-                    children.push(child);
-                }
+            for child in std::mem::take(&mut plan.children) {
+                let child = owned
+                    .settle(&stamp, owner.meta().namespace.as_deref(), child)
+                    .await;
+                owned.count(&child);
+                children.push(child);
             }
-            owned.keep_planned(object.meta(), &plan.verdict, &children);
-            Ok(Settled {
-                verdict: plan.verdict,
-                children: Children(children),
-                requeue: plan.requeue,
-                released: false,
-            })
-        })
+            Ok(owned.finish_plan(owner.meta(), plan, children))
+        }));
+        applying.as_mut().poll(cx)
     }
 }
 
@@ -137,6 +165,16 @@ impl Owned {
         self.memory.forget_owner(namespace, owner);
         if let Some(squatters) = &self.squatters {
             squatters.forget_owner(namespace, owner);
+        }
+    }
+
+    fn finish_plan<V>(&self, owner: &ObjectMeta, plan: Plan<V>, children: Vec<SettledChild>) -> Settled<V> {
+        self.keep_planned(owner, &plan.verdict, &children);
+        Settled {
+            verdict: plan.verdict,
+            children: Children(children),
+            requeue: plan.requeue,
+            released: false,
         }
     }
 

@@ -9,7 +9,7 @@ use super::{
     compare::{crosses_list, intent_hash, is_subset, surplus},
     memory::{Remembered, Written},
 };
-use crate::{ApiKind, Child, Desired};
+use crate::{ApiKind, Child, Desired, child::KeyValues};
 
 /// What the framework writes on every child besides what the plan wants.
 #[derive(Clone, Debug)]
@@ -43,8 +43,8 @@ impl Stamp {
                 .and_then(|rest| rest.strip_prefix('/'));
             rest == Some(name)
         };
-        let mut all = live.metadata.annotations.iter().flatten();
-        all.find(|(key, _)| is_it(key)).map(|(_, value)| value.as_str())
+        let mut all = live.annotations.iter();
+        all.find(|(key, _)| is_it(key)).map(|(_, value)| value)
     }
 
     /// Whether the object says that it was applied for a later generation of this very owner: then the cache that was
@@ -311,18 +311,13 @@ fn standing(
     live: &Child,
     known: Option<&str>,
 ) -> Standing {
-    let has = |have: Option<&BTreeMap<String, String>>, want: &BTreeMap<String, String>| {
-        want.iter()
-            .all(|(key, value)| have.and_then(|h| h.get(key)) == Some(value))
+    let has = |have: &KeyValues, want: &BTreeMap<String, String>| {
+        want.iter().all(|(key, value)| have.get(key) == Some(value))
     };
-    let meta = &live.metadata;
     let owned = live.controller().is_some_and(|o| {
         o.name == stamp.owner.name && o.kind == stamp.owner.kind && o.api_version == stamp.owner.api_version
     });
-    if !owned
-        || !has(meta.labels.as_ref(), &intent.labels)
-        || !has(meta.annotations.as_ref(), &intent.annotations)
-    {
+    if !owned || !has(&live.labels, &intent.labels) || !has(&live.annotations, &intent.annotations) {
         return Standing::Differs;
     }
     let rest = tolerated(desired, live);

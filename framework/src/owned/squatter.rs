@@ -70,7 +70,7 @@ impl Squatters {
             return false;
         }
         let seen = Seen::default();
-        see(&seen, Some(&live.metadata));
+        see(&seen, Some(&live.to_metadata()));
         let task = tokio::spawn(run(
             self.client.clone(),
             key.clone(),
@@ -136,7 +136,7 @@ async fn run(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
     let config = watcher::Config::default().fields(&format!("metadata.name={}", key.name));
     let wake = || wake(&key.namespace, &key.owner);
     let first = seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let mut known = first.map(|child| child.metadata.clone());
+    let mut known = first.map(|child| child.to_metadata());
     let mut listed = false;
     let mut pause = Duration::from_secs(1);
     let mut events = watcher(api, config).boxed();

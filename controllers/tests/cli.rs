@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use reconcile_kit::testing::ApiServer;
+use fake_apiserver::ApiServer;
 
 #[path = "support/process.rs"]
 mod process;

@@ -215,6 +215,7 @@ fn tests_of(package: &str) -> (BTreeSet<String>, Vec<String>) {
         }
     }
     let folder = root().join(match package {
+        "fake-apiserver" => "framework/fake-apiserver",
         "reconcile-kit" => "framework",
         "routewright-crds" => "crds",
         "routewright-e2e" => "e2e",

@@ -40,11 +40,11 @@ impl Program {
         let manifest = Path::new(message.get("manifest_path")?.as_str()?).parent()?;
         // path+file:///…/controllers#routewright@0.1.0, without the name where the folder has it
         let id = message.get("package_id")?.as_str()?.rsplit_once('#')?.1;
-        let folder = manifest.file_name()?.to_string_lossy().into_owned();
+        let folder = manifest.strip_prefix(repository()).ok()?.to_str()?.to_owned();
         Some(Self {
             package: id
                 .split_once('@')
-                .map_or(folder.as_str(), |(name, _)| name)
+                .map_or(manifest.file_name()?.to_str()?, |(name, _)| name)
                 .to_owned(),
             folder,
             name: message.pointer("/target/name")?.as_str()?.to_owned(),
@@ -113,7 +113,7 @@ mod tests {
     fn an_artifact_with_tests_is_a_program() {
         let mut message = json!({
             "reason": "compiler-artifact", "package_id": "path+file:///x/controllers#routewright@0.1.0",
-            "manifest_path": "/x/controllers/Cargo.toml", "target": {"kind": ["test"], "name": "exposure"},
+            "manifest_path": repository().join("controllers/Cargo.toml"), "target": {"kind": ["test"], "name": "exposure"},
             "profile": {"test": true}, "executable": "/x/target/debug/deps/exposure-1",
         });
         let program = Program::of(&message).unwrap();
@@ -126,7 +126,7 @@ mod tests {
             "cargo test -p routewright --all-features --test exposure"
         );
         message["package_id"] = json!("path+file:///x/e2e#0.1.0");
-        message["manifest_path"] = json!("/x/e2e/Cargo.toml");
+        message["manifest_path"] = json!(repository().join("e2e/Cargo.toml"));
         message["target"]["kind"] = json!(["lib"]);
         assert_eq!(
             Program::of(&message).unwrap().shown(),

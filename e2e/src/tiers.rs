@@ -196,7 +196,12 @@ type Members = (&'static str, fn(&str) -> bool);
 fn members(tier: Tier) -> &'static [Members] {
     match tier {
         Tier::Unit => &[("crds", |_| true), ("controllers", pure)],
-        Tier::FakeApi => &[("framework", |_| true), ("controllers", in_process)],
+        Tier::FakeApi => &[
+            ("framework", |_| true),
+            ("framework/fake-apiserver", |_| true),
+            ("tyk-double", |_| true),
+            ("controllers", in_process),
+        ],
         // It has programs of its own.
         Tier::Sim => &[],
         Tier::Cluster => &[("e2e", |_| true), ("controllers", needs_programs)],
@@ -488,6 +493,25 @@ mod tests {
             "{cluster:?}"
         );
         assert_eq!(unit.len() + fake.len() + cluster.len(), names(&|_| true).len());
+    }
+
+    #[test]
+    fn every_crate_with_test_programs_belongs_to_a_tier() {
+        let manifest = fs::read_to_string(repository().join("Cargo.toml")).unwrap();
+        let crates = manifest
+            .lines()
+            .find_map(|line| line.strip_prefix("members = "))
+            .unwrap();
+        for folder in serde_json::from_str::<Vec<&str>>(crates).unwrap() {
+            // The simulator's tier builds its test with another profile.
+            if folder != "sim" && repository().join(folder).join("tests").exists() {
+                let mut all = Tier::ALL.into_iter().flat_map(members);
+                assert!(
+                    all.any(|(member, _)| *member == folder),
+                    "no tier runs {folder}/tests"
+                );
+            }
+        }
     }
 
     #[test]

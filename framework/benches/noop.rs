@@ -19,6 +19,7 @@ use std::{
     time::Instant,
 };
 
+use fake_apiserver::ApiServer;
 use k8s_openapi::{
     api::core::v1::ConfigMap,
     apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, Time},
@@ -27,7 +28,6 @@ use k8s_openapi::{
 use reconcile_kit::{
     owned::{ChildCache, Lookup},
     prelude::*,
-    testing::ApiServer,
 };
 use serde_json::{Value, json};
 use tower::ServiceExt;

@@ -45,8 +45,6 @@ pub mod settled;
 pub mod stack;
 pub mod status;
 pub mod status_writer;
-#[cfg(feature = "testing")]
-pub mod testing;
 mod undeclared;
 
 pub use child::Child;

@@ -19,11 +19,9 @@ use std::{
 };
 
 use common::{INGRESS, Lab, MAP, Site, USER, lines, quiet, ready, server, site, until_ready};
+use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use reconcile_kit::{
-    prelude::*,
-    testing::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema},
-};
+use reconcile_kit::prelude::*;
 use serde_json::{Value, json};
 
 const HOUR: Duration = Duration::from_secs(3_600);

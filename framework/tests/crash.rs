@@ -23,11 +23,8 @@ use std::{
 use common::{
     Operator, Outside, Site, USER, eventually, lines, of_operator, quiet, ready, server, site, until_ready,
 };
-use reconcile_kit::{
-    prelude::*,
-    runtime::triggers::on_change_of_self,
-    testing::{ApiServer, Crash, Fault, Mark, Matcher, Times},
-};
+use fake_apiserver::{ApiServer, Crash, Fault, Mark, Matcher, Times};
+use reconcile_kit::{prelude::*, runtime::triggers::on_change_of_self};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

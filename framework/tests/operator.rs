@@ -13,7 +13,7 @@ mod common;
 mod operator;
 
 use common::eventually;
-use reconcile_kit::testing::{ApiServer, ResourceDef};
+use fake_apiserver::{ApiServer, ResourceDef};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

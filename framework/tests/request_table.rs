@@ -11,12 +11,12 @@
 mod common;
 
 use common::{Operator, USER, eventually, lines, of_operator, quiet, ready, server, site, until_ready};
+use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
     Api,
     api::{DynamicObject, Patch, PatchParams},
 };
-use reconcile_kit::testing::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};
 use serde_json::{Value, json};
 
 const CREATED: &str = "APPLY v1 configmaps shop/a by lab -> 201";

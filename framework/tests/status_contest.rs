@@ -17,12 +17,9 @@ use std::{
 };
 
 use common::{Route, Site, USER, of_operator, quiet};
+use fake_apiserver::{ApiServer, Call, ResourceDef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use reconcile_kit::{
-    prelude::*,
-    runtime::hub::Cached,
-    testing::{ApiServer, Call, ResourceDef},
-};
+use reconcile_kit::{prelude::*, runtime::hub::Cached};
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 

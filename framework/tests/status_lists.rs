@@ -13,12 +13,12 @@ mod common;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{Gateway, Route, USER, eventually, of_operator, quiet};
+use fake_apiserver::{ApiServer, Call, ResourceDef, Verb};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use reconcile_kit::{
     owner::{OwnerWrite, OwnerWriter},
     prelude::*,
     status_writer::{StatusError, StatusWriter},
-    testing::{ApiServer, Call, ResourceDef, Verb},
 };
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;

@@ -12,11 +12,11 @@ use std::{
 };
 
 use bytes::Bytes;
+use fake_apiserver::{AnswerBody, ApiServer};
 use http::{Method, Request, Response, StatusCode};
 use http_body::{Body as HttpBody, Frame};
 use http_body_util::{BodyExt as _, Full};
 use kube::client::Body;
-use reconcile_kit::testing::{AnswerBody, ApiServer};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Sleep};
 use tower::{BoxError, Service};

@@ -133,7 +133,7 @@ fn cuts_buckets_off(action: &Action) -> bool {
 
 /// What is taken back later.
 enum Later {
-    Allow(reconcile_kit::testing::RuleId),
+    Allow(fake_apiserver::RuleId),
     Serve,
     Cut((usize, usize), &'static str),
     Cluster(cluster::Then),

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use reconcile_kit::testing::{ApiServer, ResourceDef, Schema};
+use fake_apiserver::{ApiServer, ResourceDef, Schema};
 use serde_json::{Value, json};
 
 use routewright::garage::admin::GarageAdmin as _;

@@ -3,13 +3,11 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use fake_apiserver::ApiServer;
 use http::{Method, Request};
 use http_body_util::BodyExt as _;
 use kube::client::{Body, ClientBuilder};
-use reconcile_kit::{
-    runtime::{Metrics, Scope, WriteGuard, leadership::Leadership},
-    testing::ApiServer,
-};
+use reconcile_kit::runtime::{Metrics, Scope, WriteGuard, leadership::Leadership};
 use routewright::{
     app::{App, Doors, Options, lease_config},
     exposure::tenancy::Guards,

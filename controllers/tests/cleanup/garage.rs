@@ -1,7 +1,7 @@
 //! `routewright cleanup --garage` on the in-process API server: whose finalizer goes, and what is left alone.
 
 use crate::support::{OPERATOR, server};
-use reconcile_kit::testing::{ApiServer, Fault, Matcher, Times, Verb};
+use fake_apiserver::{ApiServer, Fault, Matcher, Times, Verb};
 use routewright::cli::cleanup::free;
 use serde_json::{Value, json};
 

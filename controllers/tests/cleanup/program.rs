@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use reconcile_kit::testing::ApiServer;
+use fake_apiserver::ApiServer;
 use routewright::tyk::httproute::names::{ANNOTATION, FINALIZER};
 use routewright_tyk_double::Fault;
 use serde_json::{Value, json};

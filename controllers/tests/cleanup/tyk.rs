@@ -8,11 +8,11 @@ use std::{
 };
 
 use async_trait::async_trait;
+use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb};
 use kube::{
     api::{Api, DynamicObject, Patch, PatchParams},
     core::{ApiResource, GroupVersionKind},
 };
-use reconcile_kit::testing::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb};
 use routewright::{
     cli::cleanup::tyk::{CLASS_FINALIZER, Report, Way, clean},
     tyk::{

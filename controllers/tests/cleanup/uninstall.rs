@@ -3,8 +3,8 @@
 
 use std::process::{Output, Stdio};
 
+use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times};
 use kube::Client;
-use reconcile_kit::testing::{ApiServer, Fault, Matcher, ResourceDef, Times};
 use routewright::cli::cleanup::stop::{Feature, refuse_unless_released, refuse_while_deployed};
 use serde_json::{Value, json};
 

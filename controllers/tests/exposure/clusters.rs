@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Call, Verb};
+use fake_apiserver::{Call, Verb};
 use serde_json::{Value, json};
 
 use super::support::*;

@@ -1,7 +1,7 @@
 //! Killed between any two writes, or after a write whose answer never came: a new process comes to the same end. The
 //! points are read from the log of an undisturbed run.
 
-use reconcile_kit::testing::{ApiServer, Crash, Matcher};
+use fake_apiserver::{ApiServer, Crash, Matcher};
 use serde_json::{Value, json};
 
 use super::support::*;

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use fake_apiserver::{Fault, Matcher, Times, Verb};
 use reconcile_kit::{
     ApiKind, Child, Outcome, Request,
     events::NoEvents,
@@ -14,7 +15,6 @@ use reconcile_kit::{
     runtime::{Metrics, leadership::Leadership, write_guard::WriteGuard},
     stack::{Parts, Timeouts},
     status_writer::KubeStatusWriter,
-    testing::{Fault, Matcher, Times, Verb},
 };
 use routewright::{
     app::App,
@@ -170,7 +170,7 @@ async fn a_missing_right_to_look_at_classes_or_to_send_events_costs_nothing_else
 
 #[tokio::test(start_paused = true)]
 async fn a_status_field_that_the_crd_does_not_know_never_costs_the_condition() {
-    let server = reconcile_kit::testing::ApiServer::new();
+    let server = fake_apiserver::ApiServer::new();
     server.namespace("web");
     for crd in routewright_crds::all().unwrap() {
         let mut crd = json!(crd);

@@ -283,7 +283,7 @@ async fn the_annotation_does_not_take_away_what_another_controls() {
 #[tokio::test(start_paused = true)]
 async fn a_bucket_created_anew_under_the_old_name_waits_for_the_old_child_to_go() {
     let mut story = Story::exposed(by_ingress()).await;
-    story.server.set_gc(reconcile_kit::testing::Gc::Manual);
+    story.server.set_gc(fake_apiserver::Gc::Manual);
     story.server.delete("GarageBucket", "web", "blog");
     put(&story.server, bucket(by_ingress()));
     story.settle().await;

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use reconcile_kit::{runtime::Scope, testing::Verb};
+use fake_apiserver::Verb;
+use reconcile_kit::runtime::Scope;
 
 use super::support::*;
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Fault, Matcher, Times};
+use fake_apiserver::{Fault, Matcher, Times};
 use serde_json::{Value, json};
 
 use super::support::*;
@@ -152,7 +152,7 @@ async fn tries_that_fail_alike_are_one_status_write() {
 }
 
 /// Every answer with an error names a port of its own, as a failing webhook does.
-fn start_saying_the_time(server: &reconcile_kit::testing::ApiServer) -> routewright::app::App {
+fn start_saying_the_time(server: &fake_apiserver::ApiServer) -> routewright::app::App {
     use std::sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},

@@ -153,7 +153,7 @@ async fn what_was_deleted_while_the_watch_was_away_comes_back() {
 #[tokio::test(start_paused = true)]
 async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
     // A schema without rules, as an older or a foreign CRD may have.
-    let server = reconcile_kit::testing::ApiServer::new();
+    let server = fake_apiserver::ApiServer::new();
     server.namespace("web").namespace("storage");
     for crd in routewright_crds::all().unwrap() {
         let mut crd = json!(crd);
@@ -210,7 +210,7 @@ async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
 
 #[tokio::test(start_paused = true)]
 async fn without_its_own_crds_it_waits_says_so_and_starts_when_they_come() {
-    let server = reconcile_kit::testing::ApiServer::new();
+    let server = fake_apiserver::ApiServer::new();
     server.namespace("web");
     let mut story = Story::on(server, &both()).await;
     assert_eq!(story.settle().await, NOTHING);

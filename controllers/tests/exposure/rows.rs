@@ -643,7 +643,7 @@ async fn the_advertised_url_is_nobodys_business_here() {
     story.expose(Value::Null);
     story.settle().await;
     assert_eq!(story.bucket()["status"]["websiteUrl"], "https://blog.site.test");
-    let status = |call: &&reconcile_kit::testing::Call| call.user == OPERATOR && call.subresource == "status";
+    let status = |call: &&fake_apiserver::Call| call.user == OPERATOR && call.subresource == "status";
     let bodies: Vec<_> = story
         .server
         .calls()

@@ -9,7 +9,7 @@ use std::sync::{
 };
 use std::time::{Duration, Instant};
 
-use reconcile_kit::testing::ApiServer;
+use fake_apiserver::ApiServer;
 use routewright::app::{App, Options};
 use routewright::garage::admin::GarageAdmin;
 use routewright::garage::testing::GarageWorld;

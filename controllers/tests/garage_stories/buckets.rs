@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Fault, Matcher, Times};
+use fake_apiserver::{Fault, Matcher, Times};
 use routewright::garage::admin::{BucketQuotas, GarageAdmin as _, WebsiteDocuments};
 use serde_json::{Value, json};
 
@@ -811,7 +811,7 @@ async fn an_object_deleted_while_its_bucket_is_made_leaves_nothing() {
         put(&server, blog());
         let done = || {
             let calls = server.calls_since(mark);
-            let mine = |c: &&reconcile_kit::testing::Call| {
+            let mine = |c: &&fake_apiserver::Call| {
                 c.user == OPERATOR && c.verb.is_write() && c.resource == "garagebuckets" && c.succeeded()
             };
             calls.iter().filter(mine).count()

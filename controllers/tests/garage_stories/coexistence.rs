@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
+use fake_apiserver::{ApiServer, Verb};
 use kube::{
     Api, ResourceExt as _,
     api::{DynamicObject, Patch, PatchParams, PostParams},
     core::{ApiResource, GroupVersionKind},
 };
-use reconcile_kit::testing::{ApiServer, Verb};
 use routewright::app::Options;
 use serde_json::{Value, json};
 

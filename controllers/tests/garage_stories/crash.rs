@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Crash, Matcher};
+use fake_apiserver::{Crash, Matcher};
 use serde_json::{Value, json};
 
 use super::{support::*, world::*};

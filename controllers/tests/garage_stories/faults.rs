@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use reconcile_kit::testing::{Fault, Matcher, Times};
+use fake_apiserver::{Fault, Matcher, Times};
 use routewright::garage::{
     admin::{AdminErrorClass, Call},
     testing::Fault as GarageFault,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use reconcile_kit::testing::{ApiServer, Crash, Matcher};
+use fake_apiserver::{ApiServer, Crash, Matcher};
 use routewright::{
     app::Options,
     garage::{

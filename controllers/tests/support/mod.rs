@@ -16,13 +16,11 @@ use std::{
     time::Duration,
 };
 
-use reconcile_kit::{
-    runtime::{
-        Metrics, Scope,
-        leadership::Leadership,
-        probes::{Probes, probe_router},
-    },
-    testing::{Answer, ApiServer, Call, Mark, ResourceDef, Verb},
+use fake_apiserver::{Answer, ApiServer, Call, Mark, ResourceDef, Verb};
+use reconcile_kit::runtime::{
+    Metrics, Scope,
+    leadership::Leadership,
+    probes::{Probes, probe_router},
 };
 use routewright::{
     app::{App, Doors, Options},

@@ -25,8 +25,8 @@ use std::{
 };
 
 use axum::{Router, extract::Request};
+use fake_apiserver::ApiServer;
 use kube::client::Body;
-use reconcile_kit::testing::ApiServer;
 use tower::ServiceExt as _;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_routewright");

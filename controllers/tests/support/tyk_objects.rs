@@ -8,7 +8,7 @@
     clippy::indexing_slicing
 )]
 
-use reconcile_kit::testing::{ApiServer, ResourceDef, Schema};
+use fake_apiserver::{ApiServer, ResourceDef, Schema};
 use serde_json::{Value, json};
 
 use crate::support;

@@ -14,8 +14,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use fake_apiserver::{ApiServer, Verb};
 use opentelemetry_proto::tonic::trace::v1::{Span, span::SpanKind};
-use reconcile_kit::testing::{ApiServer, Verb};
 use serde_json::{Value, json};
 use tonic::transport::{Identity, Server, ServerTlsConfig};
 

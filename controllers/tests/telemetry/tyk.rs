@@ -1,7 +1,7 @@
 //! Secrets of Gateway API on Tyk are in no trace: a route's life with a credential that fails and one that works, with
 //! the exporter on and every byte kept that it sends.
 
-use reconcile_kit::testing::ApiServer;
+use fake_apiserver::ApiServer;
 use serde_json::{Value, json};
 
 use crate::{

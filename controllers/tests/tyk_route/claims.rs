@@ -3,10 +3,8 @@
 
 use std::time::Duration;
 
-use reconcile_kit::{
-    runtime::{Metrics, leadership::Leadership},
-    testing::{Fault as ServerFault, Matcher, Times, Verb},
-};
+use fake_apiserver::{Fault as ServerFault, Matcher, Times, Verb};
+use reconcile_kit::runtime::{Metrics, leadership::Leadership};
 use routewright::{
     app::{App, Doors, Options},
     tyk::{
@@ -105,7 +103,7 @@ async fn a_copied_annotation_ends_after_one_look_and_disturbs_nobody() {
 
 /// A route that is to be deleted, with this annotation, and no Gateway of ours. (What is to be said of it is an event at the
 /// first look; of another one only what is new.)
-fn claim(server: &reconcile_kit::testing::ApiServer, name: &str, annotation: &str) {
+fn claim(server: &fake_apiserver::ApiServer, name: &str, annotation: &str) {
     server.create(claiming(name, annotation));
     server.delete("HTTPRoute", "shop", name);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Fault, Matcher, Times};
+use fake_apiserver::{Fault, Matcher, Times};
 use serde_json::{Value, json};
 
 use super::bench::*;

@@ -1,7 +1,7 @@
 //! Killed before or after any write to the API server and any write to Tyk: a new process comes to the same end, and no
 //! API is left behind. The points are read from the log of an undisturbed run.
 
-use reconcile_kit::testing::{Crash, Matcher};
+use fake_apiserver::{Crash, Matcher};
 use serde_json::{Value, json};
 
 use super::{bench::*, tyk::Death};

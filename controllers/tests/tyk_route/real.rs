@@ -9,10 +9,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use reconcile_kit::{
-    runtime::{Metrics, leadership::Leadership},
-    testing::{ApiServer, Crash, Mark, Matcher},
-};
+use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
+use reconcile_kit::runtime::{Metrics, leadership::Leadership};
 use routewright::{
     app::{App, Doors, Options},
     ground::Ground,

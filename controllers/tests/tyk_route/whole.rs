@@ -5,10 +5,8 @@ use std::{
     time::Duration,
 };
 
-use reconcile_kit::{
-    runtime::{Metrics, leadership::Leadership},
-    testing::{ApiServer, Call, Fault, Matcher, Times, Verb},
-};
+use fake_apiserver::{ApiServer, Call, Fault, Matcher, Times, Verb};
+use reconcile_kit::runtime::{Metrics, leadership::Leadership};
 use routewright::{
     app::{App, Doors, Options},
     tyk::{
@@ -34,7 +32,7 @@ struct Whole {
     tyk: Tyk,
     drifted: Arc<Mutex<Option<Drifted>>>,
     app: Option<App>,
-    mark: reconcile_kit::testing::Mark,
+    mark: fake_apiserver::Mark,
 }
 
 impl Whole {

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use fake_apiserver::{ApiServer, ResourceDef};
 use k8s_openapi::ByteString;
-use reconcile_kit::testing::{ApiServer, ResourceDef};
 use routewright::{
     telemetry::tyk::TykMeter,
     tyk::{

@@ -1,6 +1,6 @@
 //! GatewayClasses.
 
-use reconcile_kit::testing::ResourceDef;
+use fake_apiserver::ResourceDef;
 use serde_json::{Value, json};
 
 use super::{support, world::*};

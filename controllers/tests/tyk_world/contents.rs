@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{Fault, Matcher, Times, Verb};
+use fake_apiserver::{Fault, Matcher, Times, Verb};
 use serde_json::{Value, json};
 
 use super::{support, world::*};

@@ -1,6 +1,6 @@
 //! TykOasApiDefinitions with targetRefs.
 
-use reconcile_kit::testing::ApiServer;
+use fake_apiserver::ApiServer;
 use routewright::{app::Options, tyk::controllers};
 use serde_json::{Value, json};
 

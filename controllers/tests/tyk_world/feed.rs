@@ -2,10 +2,8 @@
 
 use std::{sync::Arc, sync::Mutex, time::Duration};
 
-use reconcile_kit::{
-    runtime::{Metrics, WatchHub, hub::WatchGuard},
-    testing::{ApiServer, Fault, Matcher, Times, Verb},
-};
+use fake_apiserver::{ApiServer, Fault, Matcher, Times, Verb};
+use reconcile_kit::runtime::{Metrics, WatchHub, hub::WatchGuard};
 use routewright::tyk::{
     Settings,
     objects::Key,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::Verb;
+use fake_apiserver::Verb;
 use serde_json::json;
 
 use super::{support, world::*};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::testing::{ApiServer, Call, Mark, ResourceDef, Schema};
+use fake_apiserver::{ApiServer, Call, Mark, ResourceDef, Schema};
 use routewright::{
     app::{App, Options},
     tyk::controllers,

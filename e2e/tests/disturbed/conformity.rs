@@ -1,6 +1,6 @@
 //! The suite that the in-process API server passes, against the real one.
 
-use reconcile_kit::testing::conformity;
+use fake_apiserver::conformity;
 use routewright_e2e::node::Service;
 use routewright_e2e::scenario;
 use routewright_e2e::sh::say;

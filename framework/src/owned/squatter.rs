@@ -184,7 +184,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn watches_are_bounded_and_end_with_the_wish_for_the_name() {
-        let client = crate::testing::ApiServer::new().client();
+        let client = fake_apiserver::ApiServer::new().client();
         let squatters = Squatters::new(client, Arc::new(|_, _| {}));
         let key = |name: usize, owner: &str| ChildKey {
             kind: ApiKind::new("", "v1", "ConfigMap", "configmaps"),

@@ -21,13 +21,13 @@ use std::{
     time::Duration,
 };
 
+use fake_apiserver::{ApiServer, Call, Mark, ResourceDef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::{CustomResource, ResourceExt, core::ObjectMeta};
 use reconcile_kit::{
     layers::policy::Backoff,
     owned::{ChildCache, Lookup},
     prelude::*,
-    testing::{ApiServer, Call, Mark, ResourceDef},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -5,10 +5,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use reconcile_kit::{
-    runtime::{Metrics, leadership::Leadership},
-    testing::ApiServer,
-};
+use fake_apiserver::ApiServer;
+use reconcile_kit::runtime::{Metrics, leadership::Leadership};
 use routewright::{
     app::{App, Doors, Options},
     ground::Ground,

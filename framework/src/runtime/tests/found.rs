@@ -18,8 +18,8 @@ use crate::{
         hub::{Coverage, Found},
         lock,
     },
-    testing::{ApiServer, Fault, Matcher, Times},
 };
+use fake_apiserver::{ApiServer, Fault, Matcher, Times};
 
 const OPERATOR: &str = "operator";
 
@@ -59,7 +59,7 @@ fn word<K>(found: Found<K>) -> &'static str {
     }
 }
 
-fn deny(server: &ApiServer, namespace: &str) -> Vec<crate::testing::RuleId> {
+fn deny(server: &ApiServer, namespace: &str) -> Vec<fake_apiserver::RuleId> {
     ["list", "watch", "get"]
         .map(|verb| server.deny_in(namespace, OPERATOR, verb, "*"))
         .to_vec()

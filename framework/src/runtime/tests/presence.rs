@@ -11,8 +11,8 @@ use super::until;
 use crate::{
     ApiKind,
     runtime::{ApiState, Metrics, Origin, Presence, WatchHub, lock},
-    testing::{ApiServer, Call, Fault, Mark, Matcher, Times, Verb},
 };
+use fake_apiserver::{ApiServer, Call, Fault, Mark, Matcher, Times, Verb};
 
 const ROUTE: ApiKind = ApiKind::new("gateway.networking.k8s.io", "v1", "HTTPRoute", "httproutes");
 const GATEWAY: ApiKind = ApiKind::new("gateway.networking.k8s.io", "v1", "Gateway", "gateways");

@@ -27,8 +27,8 @@ use crate::{
         supervisor::State,
         triggers::on_change_of_self,
     },
-    testing::{ApiServer, Fault, Matcher, Times},
 };
+use fake_apiserver::{ApiServer, Fault, Matcher, Times};
 
 const THING: ApiKind = ApiKind::new("example.org", "v1", "Thing", "things");
 

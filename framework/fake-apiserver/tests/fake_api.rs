@@ -10,13 +10,13 @@
 
 use std::time::Duration;
 
+use fake_apiserver::{ApiServer, Crash, Fault, Matcher, ResourceDef, Times, Verb};
 use futures::{StreamExt, TryStreamExt};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchEvent, WatchParams};
 use kube::runtime::{WatchStreamExt, watcher};
-use reconcile_kit::testing::{ApiServer, Crash, Fault, Matcher, ResourceDef, Times, Verb};
 use serde_json::{Value, json};
 
 fn config_map(name: &str, data: Value) -> Value {

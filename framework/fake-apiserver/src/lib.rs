@@ -1,5 +1,8 @@
-//! Test support (feature `testing`): an API server inside the process, and the conformity suite that compares it with
-//! a real one. Nothing here runs in production.
+#![doc = include_str!("../README.md")]
+//!
+//! ## Modules
+//!
+//! This crate depends on no operator and no framework.
 //!
 //! ```text
 //! server      the handle ApiServer                    http, verbs   requests, answers, RBAC, lists, watches
@@ -8,10 +11,6 @@
 //! kinds       what is served, as data                 schema        types, defaults, limits
 //! faults, log what is disturbed, what was asked       watch, selector, patch, discovery, failure
 //! ```
-//!
-//! What it fakes is what was measured on kube-apiserver 1.36; each piece is one check in [`conformity`], run against
-//! both. What it does not do: strategic merge patch (taken as a merge patch), admission webhooks and policies, CEL,
-//! conversion between versions beyond the name, Table output, OpenAPI.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

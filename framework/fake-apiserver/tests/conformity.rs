@@ -3,8 +3,8 @@
 
 use std::io::Write;
 
-use reconcile_kit::testing::conformity::{self, NOBODY};
-use reconcile_kit::testing::{ApiServer, ResourceDef};
+use fake_apiserver::conformity::{self, NOBODY};
+use fake_apiserver::{ApiServer, ResourceDef};
 
 /// The test server with everything that the suite asks for.
 fn server() -> ApiServer {

@@ -38,7 +38,7 @@ pub(super) struct Inner {
 /// An API server inside the test's process. Cheap to clone; all clones are one server.
 ///
 /// ```
-/// # use reconcile_kit::testing::{ApiServer, ResourceDef};
+/// # use fake_apiserver::{ApiServer, ResourceDef};
 /// # #[tokio::main(flavor = "current_thread")] async fn main() {
 /// use k8s_openapi::api::core::v1::ConfigMap;
 /// let server = ApiServer::new();

@@ -1,5 +1,5 @@
-//! The operator as a whole: clients, caches, leadership, presence, controllers, endpoints; started and stopped in the
-//! right order. What a flag means is told by `cli`; what a controller does, by its own folder.
+//! Starts and stops the parts of the operator in the right order: clients, caches, leadership, presence, controllers and
+//! endpoints. `cli` documents the flags; each controller is documented in its own folder.
 
 use std::sync::Arc;
 
@@ -110,7 +110,7 @@ pub fn leadership(
     }
 }
 
-/// What takes the place of HTTP on the way to outside systems. None: HTTP.
+/// Test doubles for the clients of external systems. `None` uses HTTP.
 #[derive(Clone, Default)]
 pub struct Doors {
     /// Garage's Admin API.

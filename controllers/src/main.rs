@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use routewright::cli::{self, Command, Failure};
 
-// glibc keeps what a relist needed for a moment.
+// glibc does not return memory to the operating system after a relist; jemalloc does.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -24,7 +24,7 @@ mod process;
 
 use process::{Folder, LIMIT, Running, on_a_socket, program};
 
-/// Runs it to its end; kills it and fails when there is none. Its output is read meanwhile: a pipe holds 64 KiB.
+/// Runs the command until it exits; kills it and fails if it hangs. Reads the output meanwhile: a pipe holds 64 KiB.
 fn ended(mut c: Command) -> Output {
     fn drain(mut pipe: impl Read + Send + 'static) -> JoinHandle<Vec<u8>> {
         std::thread::spawn(move || {
@@ -334,7 +334,7 @@ fn crds_and_version_are_those_of_this_build() {
 #[tokio::test]
 async fn without_an_api_server_it_stays_up_and_says_so() {
     let folder = Folder::new();
-    // given nobody at the address
+    // given no server at the address
     let mut operator = Running::start(&folder, "http://127.0.0.1:9", &["--enable-ingress"]);
     // then it runs on, is not ready, and names the reason
     operator

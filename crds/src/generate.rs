@@ -292,7 +292,7 @@ mod tests {
         );
         assert_eq!(spec["deletionPolicy"]["default"], "Delete");
         assert_eq!(spec["deletionPolicy"]["enum"], json!(["Delete", "Retain"]));
-        // Nothing else has a default: a default is a field that the user did not write and that SSA owns for nobody.
+        // No other field has a default: the user did not write a defaulted field, and SSA assigns it to no field manager.
         let mut defaults = Vec::new();
         for kind in KINDS {
             walk(&schema(kind), kind, &mut |path, _| {

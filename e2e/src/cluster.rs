@@ -106,7 +106,7 @@ impl Cluster {
     /// A node that runs already, e.g. by `e2e up`.
     ///
     /// # Errors
-    /// When there is none of that name.
+    /// When no node has that name.
     pub fn attach(name: &str) -> Result<Self> {
         Self::on(Tools::open()?, Arc::new(Node::attach(name)?))
     }
@@ -188,7 +188,7 @@ impl Cluster {
         &self.scratch
     }
 
-    /// The node, where the cluster is one of ours.
+    /// Returns the node, if the harness runs the cluster itself.
     ///
     /// # Errors
     /// [`Error::Missing`] on other clusters.
@@ -204,7 +204,7 @@ impl Cluster {
     /// The audit log.
     ///
     /// # Errors
-    /// [`Error::Missing`] where there is none.
+    /// [`Error::Missing`] if the harness does not run the cluster.
     pub fn audit(&self) -> Result<AuditLog> {
         Ok(self.own_node()?.audit())
     }
@@ -257,7 +257,7 @@ impl Cluster {
     /// A kubeconfig file with the rights of a service account, for use inside the node.
     ///
     /// # Errors
-    /// When there is no such account, or the cluster is not a node of ours.
+    /// When the account does not exist, or the harness does not run the cluster.
     pub async fn kubeconfig_as(&self, namespace: &str, account: &str) -> Result<PathBuf> {
         use std::os::unix::fs::OpenOptionsExt as _;
         let node = self.own_node()?;
@@ -508,7 +508,7 @@ impl Cluster {
             .await
     }
 
-    /// An HTTP request from inside the cluster. Other clusters than a node of ours know GET with a Host alone.
+    /// Sends an HTTP request from inside the cluster. An external cluster supports only GET with a Host header.
     ///
     /// # Errors
     /// When nothing answers at the address.

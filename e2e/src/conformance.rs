@@ -1,5 +1,5 @@
-//! The conformance suite of Gateway API, unmodified, against Routewright and a Tyk: which tests must pass, which are left
-//! out and why, and how a run is made and counted. What the results mean for users is told in docs/conformance.
+//! Runs the unmodified Gateway API conformance suite against Routewright and a Tyk, and counts the results. Lists the tests
+//! that must pass, and the skipped tests with reasons. docs/conformance explains the results to users.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -278,7 +278,7 @@ fn suite(cluster: &Cluster, only: &str) -> Result<Outcome> {
         // A test takes the names of an earlier one's routes; while those wait for their finalizer, the suite would
         // overwrite what is being deleted, finalizer included. The suite's own setting leaves them the time.
         "-timeout-config-overrides=TestIsolation:2".to_owned(),
-        // Nothing is said of features: the suite takes what the GatewayClass says, and the core of the profile.
+        // No features are passed: the suite uses those that the GatewayClass lists, and the core of the profile.
         format!("-conformance-profiles={PROFILE}"),
         format!("-skip-tests={}", left_out.join(",")),
         format!("-report-output={}", report.display()),

@@ -38,7 +38,7 @@ fn step(number: usize, title: &str, why: &str) {
     step_of(number, STEPS, title, why);
 }
 
-/// Begins a step of so many.
+/// Begins step `number` of `steps`.
 pub(crate) fn step_of(number: usize, steps: usize, title: &str, why: &str) {
     tell(format!("\n[{number}/{steps}] {title}"));
     note(why);

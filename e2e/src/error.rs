@@ -1,4 +1,4 @@
-//! The one error type of the harness. Messages name what failed and the way out; no secrets.
+//! The only error type of the harness. Messages name the failure and the remedy, and contain no secrets.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

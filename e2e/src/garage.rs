@@ -243,7 +243,7 @@ impl Garage {
         }
     }
 
-    /// Whether it was a process and is none any more.
+    /// Whether Garage ran as a local process that has exited.
     fn ended(&mut self) -> bool {
         match &mut self.place {
             Place::Cluster { .. } => false,
@@ -360,7 +360,7 @@ impl Garage {
     /// The id of the bucket with this global alias.
     ///
     /// # Errors
-    /// When there is none.
+    /// When no bucket has this alias.
     pub async fn bucket_id(&self, alias: &str) -> Result<String> {
         let found = self
             .admin("GET", &format!("/v2/GetBucketInfo?globalAlias={alias}"), None)
@@ -461,7 +461,7 @@ fn start_local(program: &Path, dir: &Path, token: &str) -> Result<Child> {
         .at("start", program)
 }
 
-/// Four ports that nobody has; held until all are known, so that they differ.
+/// Finds four free ports. Holds each until all are known, so that they differ.
 fn free_ports() -> Result<Ports> {
     let free = || TcpListener::bind("127.0.0.1:0").at("listen on", "127.0.0.1");
     let port = |listener: &TcpListener| -> Result<u16> {

@@ -13,7 +13,7 @@ use crate::error::{Error, IoContext, Result};
 use crate::sh;
 use crate::tools::{Part, Tools, hex};
 
-/// Image of the process that holds a Pod's namespaces; the name that containerd is told.
+/// Image of the process that holds a Pod's namespaces, as named in containerd's configuration.
 pub const PAUSE: &str = "registry.k8s.io/pause:3.10.2";
 /// CoreDNS, under the name that upstream manifests use.
 pub const COREDNS: &str = "registry.k8s.io/coredns/coredns:v1.15.0";

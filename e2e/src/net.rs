@@ -26,7 +26,7 @@ impl NetNs {
         Ok(Self(Arc::new(File::open(&path).at("open", &path)?)))
     }
 
-    /// Connects from inside the namespace. The socket stays there, whoever holds it.
+    /// Connects from inside the namespace. The socket stays in the namespace, whichever thread holds it.
     ///
     /// # Errors
     /// The system's own, e.g. connection refused.

@@ -244,7 +244,7 @@ impl Node {
     /// The node of that name, started by another process.
     ///
     /// # Errors
-    /// When there is none.
+    /// When no running node has that name.
     pub fn attach(name: &str) -> Result<Self> {
         let state = state_root().join(name);
         let record = record(&state).ok_or_else(|| Error::other(format!("no node named {name}: `e2e up`")))?;
@@ -528,7 +528,7 @@ impl Node {
         fs::write(&file, serde_json::to_string(&process).unwrap_or_default()).at("write", &file)
     }
 
-    /// Waits until nobody listens on the API server's port: a killed one is gone before the last of its threads is.
+    /// Waits until the API server's port is free: a killed process disappears before its last thread does.
     fn api_port_free(&self) -> Result<()> {
         let (Ok(ns), Ok(to)) = (self.netns(), format!("{}:6443", addr::NODE).parse()) else {
             return Ok(());

@@ -161,7 +161,7 @@ impl Operator {
     /// inside the node under the chart's service account; waits until it is ready.
     ///
     /// # Errors
-    /// [`Error::Missing`] on a cluster that is not a node of ours; when it does not get ready.
+    /// [`Error::Missing`] if the harness does not run the cluster; another error if the operator does not become ready.
     pub async fn process(cluster: &'static Cluster, values: Value) -> Result<Self> {
         let operator = Self::process_unready(cluster, values).await?;
         operator.ready().await?;
@@ -298,7 +298,7 @@ impl Operator {
     /// The process of a Pod, for signals. It is seen from here because the node is made of namespaces only.
     ///
     /// # Errors
-    /// When there is none.
+    /// When the Pod has no operator process.
     pub fn process_of_pod(&self, pod: &str) -> Result<Process> {
         let wanted = format!("POD_NAME={pod}");
         let folder = Path::new("/proc");
@@ -764,7 +764,7 @@ mod tests {
         };
         let rules = |resource: &str| json!({"rules": [{"apiGroups": ["g"], "resources": [resource], "verbs": ["list"]}]});
         let binds = |kind: &str| json!({"roleRef": {"kind": kind, "name": "rw"}, "subjects": [{"kind": "ServiceAccount", "name": RELEASE}]});
-        // Given a role in each of two namespaces, a wide one, and a binding of somebody else's
+        // Given a role in each of two namespaces, a cluster-wide role, and a binding for another account
         let mut other = object("ClusterRoleBinding", "", binds("ClusterRole"));
         other["subjects"][0]["name"] = json!("another");
         let objects = [

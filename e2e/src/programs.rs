@@ -1,6 +1,6 @@
-//! Test programs of the workspace: built by one call of Cargo, with the features of the whole workspace, so that no
-//! library is built twice for two selections of packages; run one after the other, each as Cargo would. Which program
-//! belongs to which tier is said in `tiers`.
+//! Builds and runs the test programs of the workspace. One call of Cargo builds them with the features of the whole
+//! workspace, so that no library is built twice for two selections of packages. The programs run in sequence, each as Cargo
+//! would run it. `tiers` assigns programs to tiers.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};

@@ -33,7 +33,7 @@ pub fn chart_image(cluster: &Cluster) -> Result<String> {
 /// gateway's address.
 ///
 /// # Errors
-/// [`Error::Missing`] on a cluster that is not a node of ours; when something cannot be built.
+/// [`Error::Missing`] if the harness does not run the cluster; another error if a build fails.
 pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
     let node = cluster.own_node()?;
     let address = contour::install(cluster).await?;

@@ -522,7 +522,7 @@ fn short(object: &Value) -> String {
 /// One of the two kinds, as scenarios speak of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// An Ingress of a class that nobody serves.
+    /// An Ingress of a class that no controller serves.
     Ingress,
     /// An HTTPRoute of a Gateway that the scenario plays.
     Route,
@@ -603,7 +603,7 @@ pub fn both(ns: &str) -> Value {
     json!({"ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}, "watchNamespaces": [ns]})
 }
 
-/// Somebody's object under a name that a bucket wants.
+/// A foreign object with a name that a bucket wants.
 pub fn squatter(kind: Kind, name: &str, labels: Value) -> Value {
     let (version, spec) = match kind {
         Kind::Ingress => (

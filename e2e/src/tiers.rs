@@ -1,5 +1,5 @@
-//! The tiers of tests: what belongs to each, the environment that it gets, and the counts at the end. The contract is
-//! in docs/src/testing.md; what a test shows is told by the test.
+//! The tiers of tests: the members of each, its environment, and the final counts. The contract is in docs/src/testing.md;
+//! each test documents what it shows.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -150,7 +150,7 @@ fn the_chart_installs_its_crds_and_leaves_those_of_others_alone() {
     // When it is installed in another namespace, then the CRDs stay the first one's
     install("two", &["--set", "ingress.enabled=true"]);
     assert_eq!(crd(owner), "one");
-    // When somebody changes the CRD, then the next upgrade of the first puts it right
+    // When a user changes the CRD, then the next upgrade of the first release restores it
     let name = "garagebuckets.garage.rajsingh.info";
     let patch = r#"{"spec": {"names": {"shortNames": ["other"]}}}"#;
     cluster

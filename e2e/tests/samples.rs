@@ -31,7 +31,7 @@ async fn the_quick_start_leads_from_an_empty_cluster_to_a_fetched_page() {
         "the_quick_start_leads_from_an_empty_cluster_to_a_fetched_page",
         async |s| {
             let _alone = ALONE.lock().await;
-            // Given a cluster with a gateway, and nothing of ours
+            // Given a cluster with a gateway and without Routewright
             reader::furnish(s.cluster).await?;
             assert!(s.cluster.kubectl(["get", "namespace", NAMESPACE]).is_err());
             let crds = [
@@ -186,7 +186,7 @@ async fn comes_back(s: &Scenario, stage: &Stage, operator: &mut Operator) -> Res
         ));
     }
     reader::follow(s.cluster, folder, save).await?;
-    // Nobody is there to ask Garage for anything while all of it is lost
+    // Stop the operator, so that it cannot call Garage while the objects are lost
     operator.terminate()?;
     let ns = ["-n", NAMESPACE];
     for (name, _) in &ids {
@@ -454,7 +454,7 @@ fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
             "Progressing",
             "being deleted",
         ),
-        // Another operator writes the phase, and no Ready of ours
+        // Another operator writes the phase, and our Ready condition is absent
         (
             bucket(false, false, "Ready", json!([])),
             "Healthy",

@@ -213,12 +213,12 @@ fn the_notes_of_the_chart_name_the_crds_that_are_missing() {
         "Gateway API is not installed",
         "The CRDs of tyk.tyk.io are not installed",
     );
-    // Then whoever switches Tyk on is told what is missing and how to get it
+    // Then the notes tell a user who enables Tyk what is missing and how to get it
     let said = notes(&["tyk.enabled=true"]);
     assert!(said.contains(gateway_api) && said.contains(tyk), "{said}");
     let said = notes(&["tyk.enabled=true", "crds.tyk.enabled=true"]);
     assert!(said.contains(gateway_api) && !said.contains(tyk), "{said}");
-    // And nobody else
+    // And without Tyk the notes omit that advice
     let said = notes(&["ingress.enabled=true"]);
     assert!(!said.contains(gateway_api) && !said.contains(tyk), "{said}");
 }

@@ -226,7 +226,7 @@ pub async fn listed(client: &Client, target: Target<'_>) -> Result<Option<Object
     Ok(found.items.into_iter().next().map(|found| found.metadata))
 }
 
-/// 404 for the object, not for its kind (see apiserver facts §6: an unserved kind answers in plain text).
+/// Whether the status is a 404 for the object, not for its kind. For an unserved kind the API server answers in plain text.
 pub fn is_object_missing(status: &Status) -> bool {
     status.code == 404 && status.reason == "NotFound"
 }

@@ -1,6 +1,6 @@
-//! Writers that have so many requests on their way at once and no more. For a controller whose reconciles wait for
-//! another system most of their time: many of them may wait together, and each request that is on its way to the API
-//! server at once costs a connection. Nothing here knows what is written.
+//! Limits the number of concurrent writes. Meant for a controller whose reconciles mostly wait for another system: many
+//! reconciles may wait together, but each concurrent request to the API server costs a connection. This module does not know
+//! the content of the writes.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::{
     status_writer::{StatusAnswer, StatusError, StatusWriter},
 };
 
-/// A writer that makes callers wait, in their order, while so many of its writes are on their way.
+/// Limits the number of concurrent writes. Callers over the limit wait in order of arrival.
 #[derive(Clone)]
 pub struct AtOnce<W> {
     inner: W,

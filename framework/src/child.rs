@@ -1,5 +1,6 @@
-//! A child object as the cache keeps it: metadata typed, the rest as compact JSON text, managedFields reduced to the
-//! names of their managers unless somebody has to be relieved of them. Decoding cannot fail on anything but broken metadata, so no child can stall its watch.
+//! A child object as the cache keeps it: typed metadata, and the rest as compact JSON text. managedFields are reduced to the
+//! names of their managers, unless the operator must take over another manager's fields. Decoding fails only on broken
+//! metadata, so no child can stall its watch.
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
 

@@ -1,6 +1,6 @@
-//! A status that somebody else writes too, over and over: what tells an overwriting from a change of our own mind, and
-//! how long the next rewriting waits. Two operators that watch one object and disagree would write in turns for ever.
-//! Memory only, of objects whose status was written; no I/O, and the clock comes from outside.
+//! Backs off when another client keeps overwriting a status. Distinguishes an overwrite from a change in our own report, and
+//! computes the delay of the next rewrite. Without this, two operators that disagree about one object would write in turns
+//! endlessly. State is in memory, only for objects whose status was written; no I/O, and the caller supplies the time.
 
 use std::{
     collections::HashMap,
@@ -20,7 +20,7 @@ use crate::{
     status::{LiveStatus, StatusContract, Transition},
 };
 
-/// So many overwritings are mended at once: a user's mistake, or a tool's.
+/// The number of overwrites that are corrected without delay, because they may be a mistake by a user or a tool.
 pub(crate) const FREE_REWRITES: u32 = 2;
 /// The next one waits this long since the last write, each further one twice as long.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 /// What stood as written for so long, and for twice the present pause, is a contest no more. Twice: of two that wait
 /// alike, each sees its own word stand for just about one pause.
 pub(crate) const CALM: Duration = Duration::from_secs(60);
-/// So many of our latest decisions about one generation are remembered.
+/// The number of our latest decisions that are remembered for one generation.
 const DECISIONS: usize = 4;
 
 /// Which object. The generation is the one that was decided on.
@@ -44,7 +44,7 @@ pub(crate) struct About<'a> {
 /// Parts of status, each by name with a hash of its content: conditions, and the fields that a report names.
 pub(crate) type Parts = Box<[(&'static str, u64)]>;
 
-/// A word that is to be written.
+/// A report that is about to be written.
 #[derive(Clone, Debug)]
 pub(crate) struct Word {
     /// What was decided, times aside.
@@ -68,11 +68,11 @@ pub(crate) struct Left<'a> {
 pub(crate) struct Judged {
     /// Not before this much later.
     pub(crate) wait: Option<Duration>,
-    /// We said so before, and somebody else wrote something else since.
+    /// We wrote this report before, and another client has overwritten it since.
     pub(crate) again: bool,
     /// This has to be told, once.
     pub(crate) tell: bool,
-    /// Somebody else wrote since our last word: what that was of each condition type of the contract.
+    /// Our last report for each condition type of the contract; set if another client has written since.
     pub(crate) said: Option<Box<[Option<u64>]>>,
 }
 
@@ -106,7 +106,7 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// The pause before the next rewriting, after so many.
+/// The delay before the next rewrite, given the number of rewrites so far.
 fn pause(rewrites: u32) -> Duration {
     match rewrites.checked_sub(FREE_REWRITES) {
         None => Duration::ZERO,
@@ -148,7 +148,7 @@ pub(crate) fn parts(contract: &StatusContract, report: &Report, live: &LiveStatu
         .collect()
 }
 
-/// What is said of each condition type of the contract.
+/// Hashes the condition of each type in the contract.
 pub(crate) fn said(contract: &StatusContract, conditions: &[MetaCondition]) -> Box<[Option<u64>]> {
     let types = contract.conditions.iter();
     let said =
@@ -156,7 +156,7 @@ pub(crate) fn said(contract: &StatusContract, conditions: &[MetaCondition]) -> B
     said.collect()
 }
 
-/// Leaves only transitions from our own last word, not from what somebody else wrote over it.
+/// Keeps only transitions from our own last report, not those from another client's overwrite.
 pub(crate) fn keep_own(contract: &StatusContract, said: &[Option<u64>], transitions: &mut Vec<Transition>) {
     transitions.retain(|t| {
         let place = contract.conditions.iter().position(|type_| *type_ == t.type_);

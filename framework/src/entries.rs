@@ -1,6 +1,6 @@
-//! Lists in status whose entries belong to several writers (`HTTPRoute.status.parents`), or have conditions of their
-//! own (`Gateway.status.listeners`): what such a list should be, given the live one. Pure, and on raw JSON, so that
-//! what is somebody else's passes as it stands.
+//! Computes the desired value of a status list from the live one. Covers lists whose entries belong to several writers
+//! (`HTTPRoute.status.parents`) or have their own conditions (`Gateway.status.listeners`). Pure, and works on raw JSON, so
+//! that the data of other controllers passes through unchanged.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Map, Value, json};
@@ -223,8 +223,8 @@ impl Entries {
         Value::Array(own.collect())
     }
 
-    /// What of ours is still in the list that was answered though it is over, because an older manager holds a share
-    /// of it. Later items come first, so that removing one moves no other.
+    /// Finds our obsolete items that remain in the API server's response because an older field manager shares them. Later
+    /// items come first, so that removing one moves no other.
     pub(crate) fn leftovers(&self, field: &str, answered: &Value, types: &[&str]) -> Vec<String> {
         let list = items(Some(answered));
         let mut over = Vec::new();

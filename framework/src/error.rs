@@ -1,5 +1,5 @@
-//! One error type with a class: the class decides the retry, the message goes to people.
-//! The tables behind `classify` are measured, see apiserver facts §8 and prototype facts §4; never `is_*()` or `get_opt`.
+//! One error type with a class: the class decides the retry, and the message is for the user. The tables behind `classify`
+//! come from measured API server responses; never use `is_*()` or `get_opt` instead.
 
 use std::{borrow::Cow, fmt, time::Duration};
 
@@ -10,7 +10,7 @@ use kube::core::Status;
 pub enum ErrorClass {
     /// A fault that should pass: 5xx, connection lost, storage re-initialising, namespace terminating.
     Transient,
-    /// Our view is stale: somebody wrote in between.
+    /// Our view is stale: another client wrote in between.
     Conflict,
     /// The server asks for patience; its `Retry-After`, if it gave one.
     RateLimited(Option<Duration>),
@@ -18,7 +18,7 @@ pub enum ErrorClass {
     Forbidden,
     /// The server will not take this object or value, now or later.
     Invalid,
-    /// An object of somebody else stands in the way.
+    /// A foreign object blocks our object.
     Foreign,
     /// The kind is not served.
     NotServed,
@@ -30,7 +30,7 @@ pub enum ErrorClass {
     Panic,
     /// The process is stopping or has lost the lease.
     Shutdown,
-    /// A cache of ours is not complete yet.
+    /// One of our caches has not synced yet.
     NotReady,
 }
 
@@ -59,7 +59,7 @@ impl ErrorClass {
 pub struct ReconcileError {
     /// Decides the retry.
     pub class: ErrorClass,
-    /// What went wrong, naming the object and, where there is one, the way out.
+    /// Describes the failure. Names the object and the remedy, if one exists.
     pub message: String,
     /// The whole text behind the message, where that left out what changes from try to try. For the log only.
     pub detail: Option<Box<str>>,
@@ -281,7 +281,7 @@ pub fn classify(error: &kube::Error) -> (ErrorClass, String) {
     match error {
         kube::Error::Api(status) => (classify_status(status), status_text(status)),
         kube::Error::Service(inner) => {
-            // A layer of ours below the client (write guard) speaks through the boxed error.
+            // Our layer below the client (the write guard) passes its own error in the box.
             match inner.downcast_ref::<ReconcileError>() {
                 Some(own) => (own.class, own.message.clone()),
                 None => (
@@ -334,7 +334,7 @@ pub fn classify_status(status: &Status) -> ErrorClass {
     }
 }
 
-/// The server does not know a field of the body (500 without a reason; see apiserver facts §0).
+/// Whether the API server rejected an unknown field of the body. It answers 500 without a reason in that case.
 pub fn is_undeclared_field(status: &Status) -> bool {
     status.code == 500 && status.message.contains("failed to create typed patch object")
 }

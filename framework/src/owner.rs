@@ -102,7 +102,7 @@ impl OwnerWriter for KubeOwnerWriter {
     }
 }
 
-/// The owner after the patches of a run: what is said about it afterwards starts from here, not from the cache.
+/// The owner after the patches of a run. The status write that follows starts from this state, not from the cache.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Patched {
     /// Its resourceVersion.
@@ -111,8 +111,8 @@ pub struct Patched {
     pub status: Map<String, Value>,
 }
 
-/// The owner after the patches of one reconcile, if it made any. Clones share it: whoever stands outside of what patched
-/// knows it too, even if that was dropped or panicked.
+/// The owner after the patches of one reconcile, if it made any. Clones share the value, so outer layers see it even if the
+/// layer that patched was dropped or panicked.
 #[derive(Clone, Debug, Default)]
 pub struct Patches(Arc<Mutex<Option<Patched>>>);
 

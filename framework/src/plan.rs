@@ -106,7 +106,7 @@ pub enum HoldReason {
     ApiAbsent(ApiKind),
     /// Presence of a required API has not been determined yet.
     ApiUnknown(ApiKind),
-    /// The object is being deleted and nothing of ours hangs on it.
+    /// The object is being deleted, and the controller has nothing to clean up.
     Terminating,
 }
 
@@ -123,7 +123,8 @@ pub enum ChildPlan {
         namespace: String,
         /// Its name.
         name: String,
-        /// The cache may not show it (labels stripped while nobody watched): ask the API server once when it does not.
+        /// Ask the API server once if the cache lacks the child: its labels may have been stripped while no watch was
+        /// running.
         verify: bool,
     },
 }

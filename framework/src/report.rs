@@ -28,7 +28,7 @@ pub enum StatusField {
     Set(Value),
     /// Should not be there.
     Clear,
-    /// A list with entries of ours, each with conditions: merged into the live one.
+    /// A list of our entries, each with conditions, to merge into the live list.
     Entries(Entries),
 }
 
@@ -41,8 +41,8 @@ pub struct Entries {
     /// The key that tells our entries apart, e.g. `parentRef` or `name`. Its values are compared as they stand: spell
     /// out what the API server fills in.
     pub identity: &'static str,
-    /// Our entries. Live ones of ours that are not named here go (a second one of the same identity too), new ones are
-    /// put at the end, in this order. None of ours at all, now and before: nothing is written.
+    /// Our entries. Our live entries that are not named here are removed, as are duplicates of one identity. New entries are
+    /// appended in this order. If we have no entries and had no entries before, nothing is written.
     pub entries: Vec<Entry>,
     /// How much the API takes.
     pub limits: Limits,
@@ -68,15 +68,15 @@ impl Default for Limits {
     }
 }
 
-/// One entry of ours.
+/// One of our entries in a status list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
     /// Value under [`Entries::identity`].
     pub identity: Value,
     /// Every other key of the entry, besides its conditions. A live key that is not named here goes.
     pub rest: Map<String, Value>,
-    /// Its conditions. One of a type of the contract that is not named here goes; other types are somebody else's and
-    /// stay. Transitions are logged; events about them are the report's own, as notes.
+    /// The entry's conditions. A condition of a contract type that is not named here is removed; other types belong to other
+    /// controllers and stay. Transitions are logged; the report must add notes to publish events about them.
     pub conditions: Vec<Condition>,
 }
 

@@ -51,12 +51,12 @@ pub enum ChildState {
     Absent,
     /// It was ours, was not wanted, and its removal was asked for.
     Removed,
-    /// An object of somebody else has the name; it was not touched.
+    /// A foreign object has the name; it was not touched.
     Foreign {
-        /// Its controller as `Kind name`, or a note that nobody controls it.
+        /// The object's controller as `Kind name`, or a note that it has no controller.
         owner: String,
     },
-    /// Somebody reverts our fields as fast as we set them.
+    /// Another client keeps reverting our fields.
     Contested {
         /// The other field manager, where it could be told.
         manager: String,

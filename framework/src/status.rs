@@ -26,10 +26,10 @@ use crate::{
 /// What one status contract covers. Several controllers may share one contract, and then its field manager.
 #[derive(Clone, Debug)]
 pub struct StatusContract {
-    /// Field manager; constant for ever.
+    /// The field manager. It must never change.
     pub manager: &'static str,
-    /// Condition types that are ours: at the top of status, and inside the entries of lists ([`StatusField::Entries`]).
-    /// One that a report no longer names is removed; every other type is somebody else's.
+    /// The condition types that we own, at the top of status and inside list entries ([`StatusField::Entries`]). An owned
+    /// type that a report no longer names is removed; all other types belong to other controllers.
     pub conditions: &'static [&'static str],
     /// Top-level fields of `status`, conditions aside.
     pub fields: &'static [&'static str],
@@ -45,8 +45,8 @@ pub enum StatusMode {
     /// that the contract lists and the report drops is removed, whichever manager wrote it.
     #[default]
     Apply,
-    /// Server-side apply with force: the API says that these fields are ours, whoever wrote them before (defaults, an
-    /// older controller). Not for lists that the schema calls atomic and that others write too.
+    /// Server-side apply with force: the API assigns these fields to us, even if defaults or an older controller set them
+    /// before. Not for atomic lists that other controllers also write.
     Force,
     /// Merge patch of the contract's fields: for atomic lists that others write too, where apply would take the whole
     /// list over. If the contract has conditions at the top of status, the whole list of conditions is sent: use

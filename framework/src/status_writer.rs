@@ -21,7 +21,7 @@ use crate::{
 /// A status write that did not happen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatusError {
-    /// Somebody wrote the object in between.
+    /// Another client wrote the object in between.
     Stale,
     /// The object is gone.
     Gone,
@@ -74,7 +74,7 @@ pub trait StatusWriter: Send + Sync + 'static {
 #[derive(Clone)]
 pub struct KubeStatusWriter(pub Client);
 
-/// Tolerant: what somebody else wrote into status must not cost us the version.
+/// Decodes leniently, so that a status from another client cannot prevent reading the version.
 fn decode(mut answer: Value) -> Option<StatusAnswer> {
     let version = answer.pointer("/metadata/resourceVersion")?.as_str()?.to_owned();
     let mut fields = match answer.get_mut("status").map(Value::take) {

@@ -135,7 +135,7 @@ async fn life(kill: Option<Kill>, effects: bool) -> (ApiServer, Vec<usize>, Vec<
     let (mut writes, mut states) = (Vec::new(), Vec::new());
     for (_, act) in STEPS {
         act(&server);
-        // Whoever is dead asks for nothing, or in vain and ever less often.
+        // A killed operator sends no requests, or its requests fail and back off.
         tokio::time::sleep(Duration::from_secs(3)).await;
         if server.is_killed() {
             operator.kill().await;
@@ -151,7 +151,7 @@ async fn life(kill: Option<Kill>, effects: bool) -> (ApiServer, Vec<usize>, Vec<
         writes.push(done);
         states.push(state(&server, &outside));
     }
-    // And whoever comes next has nothing to do.
+    // And the next operator has nothing to do.
     operator.stop().await;
     let mark = server.mark();
     let operator = Operator::start_with(&server, with);
@@ -393,7 +393,7 @@ async fn who_deletes_a_child_as_fast_as_it_is_made_is_answered_every_five_minute
             .unwrap()
             .contains("another client that deletes it or changes its labels keeps undoing")
     );
-    // and whoever stops leaves it standing
+    // and once the other client stops, the child stays
     tokio::time::sleep(Duration::from_secs(301)).await;
     until_ready(&server, "a", "True/Placed").await;
     assert_eq!(text(&server), Some(json!("one")));

@@ -165,7 +165,7 @@ async fn a_child_that_somebody_deletes_is_created_again_by_one_apply() {
 
 #[tokio::test(start_paused = true)]
 async fn a_child_that_vanishes_in_the_moment_of_its_creation_is_created_again() {
-    // Given: the reconcile that created it has not ended (its status write hangs), so nobody has looked again.
+    // Given: the reconcile that created the child has not ended (its status write hangs), so no second reconcile has run.
     let server = server();
     let _operator = Operator::start(&server);
     quiet(&server).await;
@@ -325,7 +325,7 @@ async fn what_another_manager_wrote_for_our_owner_is_taken_over_once_and_pruned_
     let managers = map["metadata"]["managedFields"].as_array().unwrap();
     assert_eq!(managers.len(), 1, "{managers:#?}");
 
-    // From then on dropped keys go like any of ours.
+    // From then on, dropped keys are pruned like the keys that we wrote.
     change(&server, json!({"annotations": {"k": "v"}}));
     quiet(&server).await;
     change(&server, json!({"annotations": null}));
@@ -349,7 +349,7 @@ async fn labels_that_are_stripped_are_put_back() {
         server.edit("ConfigMap", "shop", "a", none);
     })
     .await;
-    // The cache does not show it any more, so that its name has to be asked about.
+    // The child has left the cache, so the operator must fetch it by name.
     assert_eq!(asked, [REFUSED, LOOKED, CHANGED]);
     let labels = &server.get("ConfigMap", "shop", "a").unwrap()["metadata"]["labels"];
     assert_eq!(labels["app.kubernetes.io/managed-by"], "lab");
@@ -589,9 +589,9 @@ async fn a_dropped_condition_and_field_in_which_an_older_manager_holds_a_share_a
     });
     apply_status(&server, "older", body).await;
     quiet(&server).await;
-    // When there is nothing to say any more.
+    // When the report becomes empty.
     let asked = cost(&server, || change(&server, json!({"serve": "none"}))).await;
-    // Then what is left of ours is taken away, and nothing of anybody else.
+    // Then the operator removes its remaining fields and keeps those of other managers.
     let remove = "PATCH(json) example.org/v1 sites/status shop/a by lab-status -> 200";
     assert_eq!(
         asked,

@@ -1,6 +1,6 @@
-//! Two operators that watch one object and disagree about its status, against the in-process API server: each writes
-//! ever more rarely, whatever the way of writing, and says once what is wrong. Mistakes are mended at once all the same,
-//! and a world that changes quickly is followed.
+//! Two operators watch one object on the in-process API server and disagree about its status. In every write mode, each
+//! operator backs off and reports the problem once. An operator still corrects one-off mistakes immediately and keeps up
+//! with rapid real changes.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -120,7 +120,7 @@ const SITE: StatusContract = StatusContract {
     fields: &["place"],
     mode: StatusMode::Apply,
 };
-/// An edit by somebody else is written over; without force it would be left alone.
+/// Overwrites another client's edit; without force the edit would stay.
 const FORCED: StatusContract = StatusContract {
     mode: StatusMode::Force,
     ..SITE
@@ -261,7 +261,7 @@ async fn two_that_disagree_write_ever_more_rarely_in_every_way_of_writing() {
         );
         assert!(note.contains("second installation"), "{note}");
         assert_eq!(us.rewrites() as usize, writes(&server, USER) - 1);
-        // And when the other one is stopped, then our word stands after a while and nothing is written any more
+        // And when the other operator stops, then our status is restored after a while and the writes end
         they.stop().await;
         let waits = tokio::time::Instant::now();
         while word(&server) != "Here" {
@@ -286,7 +286,7 @@ async fn two_that_disagree_about_one_entry_of_a_list_write_ever_more_rarely_too(
     let server = route_world();
     let us = Process::start(&server, USER, Entering(mind("Here")), ROUTE);
     let they = Process::start(&server, OTHER, Entering(mind("There")), ROUTE);
-    // A third writer's entry in the same list comes and goes all the time; that is nobody's contest.
+    // A third writer keeps adding and removing its entry in the same list; that does not count as an overwrite.
     for round in 0..60 {
         tokio::time::sleep(HOUR / 60).await;
         let mut parents = server.get("HTTPRoute", "shop", "r").unwrap()["status"]["parents"].clone();

@@ -1,5 +1,5 @@
-//! Lists in status that others write too, in the three ways of writing status, against the in-process API server:
-//! nobody's entry is lost, nothing is written twice, and bursts are paced.
+//! Status lists that other controllers also write, in all three write modes, against the in-process API server: no entry is
+//! lost, nothing is written twice, and bursts are paced.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -563,7 +563,7 @@ async fn force_takes_over_what_is_ours_by_the_api_and_leaves_the_conditions_of_o
     server.serve(ResourceDef::custom("example.org", "v1", "Site", "sites"));
     let made = server.create(common::site("s", "", ""));
     let condition = |type_: &str, status: &str| json!({"type": type_, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
-    // Somebody applied both before us.
+    // Another field manager applied both conditions before us.
     let theirs = json!([condition("Ready", "Unknown"), condition("Theirs", "True")]);
     let body = json!({
         "apiVersion": "example.org/v1", "kind": "Site", "metadata": {"name": "s"}, "status": {"conditions": theirs},

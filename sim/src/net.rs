@@ -446,7 +446,7 @@ impl Net {
             self.server.find(&asked.group, &asked.resource, namespace, name)
         };
         let before = look();
-        // A body that is an object: a list of JSON patch operations is none.
+        // Hooks apply only to a body that is an object, not to a list of JSON patch operations.
         let bytes = match self.hooks.of(&asked).filter(|_| sent.is_object()) {
             Some(added) => {
                 let mut sent = sent.clone();

@@ -191,7 +191,7 @@ fn inside(extension: &Value, faults: &mut Vec<String>) {
         }
     }
     let url = text(extension, "/upstream/url");
-    // A blank in the authority, or an escape that is none.
+    // A blank in the authority, or an invalid percent escape.
     let authority = url
         .split_once("://")
         .map_or("", |(_, rest)| rest.split('/').next().unwrap_or_default());

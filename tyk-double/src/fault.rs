@@ -15,7 +15,7 @@ pub(crate) enum Wrong {
     DropBefore,
     /// The request is done, then the connection is cut.
     DropAfter,
-    /// Status 200 with a page that is none of Tyk's, nothing is done.
+    /// Answers 200 with a page that does not come from Tyk, and does not execute the request.
     Garbage,
     /// The request is done, so much later.
     Slow(Duration),
@@ -45,13 +45,13 @@ impl Fault {
         }
     }
 
-    /// Lets so many matching requests pass before.
+    /// Lets `number` matching requests pass before the fault starts.
     pub fn skip(mut self, number: usize) -> Self {
         self.skip = number;
         self
     }
 
-    /// So many requests. One if not said.
+    /// Applies the fault to `number` requests. The default is one.
     pub fn times(mut self, number: usize) -> Self {
         self.times = number;
         self

@@ -242,7 +242,7 @@ fn key(shared: &Shared, body: &[u8]) -> Reply {
     };
     let apis = session.get("access_rights").and_then(Value::as_object);
     let apis: Vec<String> = apis.into_iter().flatten().map(|(id, _)| id.clone()).collect();
-    // A key for every API is a setting of Tyk's that is off unless somebody sets it.
+    // Tyk allows a key for every API only with a setting that is off by default.
     if apis.is_empty() {
         return Reply::error(500, "Failed to create key, ensure security settings are correct.");
     }

@@ -239,12 +239,12 @@ impl Handle {
         locked(&self.shared.faults).push(fault);
     }
 
-    /// Nothing goes wrong any more. What hangs, hangs.
+    /// Removes all faults. Requests that already hang keep hanging.
     pub fn clear_faults(&self) {
         locked(&self.shared.faults).clear();
     }
 
-    /// Nobody is answered until [`Handle::thaw`].
+    /// Stops answering requests until [`Handle::thaw`].
     pub fn freeze(&self) {
         self.shared.frozen.send_replace(true);
     }
@@ -299,7 +299,7 @@ impl Handle {
         self.change(|state| state.loaded.clear());
     }
 
-    /// Somebody changes a document, and it is loaded. `false`: there is none.
+    /// Changes and loads a document, as another client would. Returns `false` if the id is not found.
     pub fn edit(&self, id: &str, change: impl FnOnce(&mut Value)) -> bool {
         let mut found = false;
         self.change(|state| {
@@ -314,7 +314,7 @@ impl Handle {
         found
     }
 
-    /// Somebody creates a document (its id stands in it), and it is loaded.
+    /// Creates and loads a document, as another client would. The document names its id.
     pub fn create(&self, document: Value) {
         self.change(|state| {
             let id = Definition::of(&document).id;
@@ -324,7 +324,7 @@ impl Handle {
         });
     }
 
-    /// Somebody removes a document, and it is gone. `false`: there is none.
+    /// Removes and unloads a document, as another client would. Returns `false` if the id is not found.
     pub fn remove(&self, id: &str) -> bool {
         let mut found = false;
         self.change(|state| {
@@ -334,7 +334,8 @@ impl Handle {
         found
     }
 
-    /// A loaded API listens elsewhere, as after a collision: until its document changes. `false`: there is none.
+    /// Moves a loaded API to another listen path until its document changes, as a collision does. Returns `false` if no API
+    /// with this id is loaded.
     pub fn rename(&self, id: &str, path: &str) -> bool {
         let mut found = false;
         self.change(|state| {

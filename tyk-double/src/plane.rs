@@ -169,7 +169,7 @@ impl Plane {
         }
         look(&self.anywhere);
         let Some(place) = best else { return Found::Nothing };
-        // A longer word is not below the path, and nobody else is asked.
+        // A longer word is not below the path, and the router tries no other API.
         let exempt = place.template.is_some() || place.path.ends_with('/');
         let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
         let strictly = path.strip_prefix(place.path.as_str()).is_none_or(below);

@@ -141,7 +141,7 @@ pub(crate) async fn start(settings: Double) -> io::Result<Running> {
     })
 }
 
-/// Loads at the tick if somebody asked since the last one.
+/// Reloads at each tick if a client has requested a reload since the previous tick.
 async fn tick(shared: Arc<Shared>) {
     let mut every = tokio::time::interval(shared.settings.tick);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -425,6 +425,6 @@ pub(crate) fn whole(reply: Reply) -> Response<Bytes> {
         .status(reply.status)
         .header(CONTENT_TYPE, kind)
         .body(Bytes::from(text));
-    // Fails only for a status that is none.
+    // Fails only for an invalid status code.
     built.unwrap_or_else(|_| Response::new(Bytes::new()))
 }

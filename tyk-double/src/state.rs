@@ -84,7 +84,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// A number that nobody had.
+    /// Returns a number that has not been used yet.
     pub(crate) fn fresh(&mut self) -> u64 {
         self.made += 1;
         self.made

@@ -36,7 +36,7 @@ impl Pause {
         }
     }
 
-    /// Lets the connection go. [`Side::Before`]: the change never happens; [`Side::After`]: nobody hears of it.
+    /// Drops the connection. [`Side::Before`]: the change never happens; [`Side::After`]: the client gets no response.
     pub fn discard(self) {}
 }
 

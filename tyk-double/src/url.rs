@@ -16,7 +16,7 @@ pub(crate) fn encoded(path: &str) -> String {
     })
 }
 
-/// The rest of a path as sent behind so many bytes of the decoded path, with a slash at its start unless empty.
+/// Returns the rest of a raw path after the first `bytes` decoded bytes. The result is empty or starts with a slash.
 pub(crate) fn behind(raw: &str, bytes: usize) -> String {
     let (mut at, mut seen) = (0, 0);
     let text = raw.as_bytes();

@@ -300,7 +300,7 @@ async fn a_front_has_faults_and_stops_and_another_tyk_has_the_documents() {
     front.inject(Fault::on("", "/").status(503, "later"));
     assert_eq!(post(&front, "c", "/c").await, 503);
     assert_eq!(tyk.files().len(), 2);
-    // when it is gone, then nobody answers
+    // when the double is dropped, then requests fail
     drop(tyk);
     assert!(ask(&front, Method::GET, "/tyk/apis/oas", "").await.is_err());
 }

@@ -228,7 +228,7 @@ async fn pass(client: &Client, scope: &Api<GarageBucket>, freed: &mut usize) -> 
                 continue;
             }
             let rest: Vec<&String> = bucket.finalizers().iter().filter(|f| *f != FINALIZER).collect();
-            // With the version that was read: somebody else's finalizer must not be lost.
+            // Send the version that was read, so that the patch cannot drop another controller's finalizer.
             let patch =
                 json!({"metadata": {"resourceVersion": bucket.resource_version(), "finalizers": rest}});
             let namespace = bucket.namespace().unwrap_or_default();
@@ -249,7 +249,7 @@ async fn pass(client: &Client, scope: &Api<GarageBucket>, freed: &mut usize) -> 
                 Ok(_) => *freed += 1,
                 Err(error) => match classify(&error).0 {
                     ErrorClass::NotFound => {}
-                    // Somebody wrote in between; the others do not wait for this one.
+                    // Another client changed this bucket. Retry it later, so that the remaining buckets do not wait.
                     ErrorClass::Conflict => again = Some(error),
                     _ => return Err(error),
                 },
@@ -281,7 +281,7 @@ async fn way(args: &CleanupArgs, client: &Client) -> Result<tyk::Way, Failure> {
         client,
         Arc::new(pools),
         Arc::new(|| true),
-        // Nobody is left to tell.
+        // No controller runs during cleanup, so notifications are dropped.
         Arc::new(|_| {}),
         TykMeter::default(),
     );

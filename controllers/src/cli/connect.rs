@@ -1,5 +1,5 @@
-//! Where the API server is: `KUBECONFIG`, else `~/.kube/config`, else the Pod that this is. What is wrong is said in one
-//! line that names the file.
+//! Finds the API server: from `KUBECONFIG`, else `~/.kube/config`, else the Pod's environment. An error is one line that
+//! names the file.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,8 @@ use super::Failure;
 
 /// The configuration of the client.
 ///
-/// A `KUBECONFIG` that is set must be good: falling back to the Pod's account would act on a cluster that nobody asked for.
+/// If `KUBECONFIG` is set, it must be valid: falling back to the Pod's account would act on a cluster that the user did not
+/// choose.
 pub async fn config() -> Result<Config, Failure> {
     let set = std::env::var_os("KUBECONFIG").filter(|v| !v.is_empty());
     let home = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config"));

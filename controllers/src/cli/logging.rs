@@ -58,7 +58,7 @@ impl Level {
     /// Logs by this filter from now on.
     ///
     /// # Errors
-    /// It is none; the old one stays.
+    /// `text` is not a valid log level. The old level stays.
     pub fn set(&self, text: &str) -> Result<(), String> {
         let text = text.trim();
         let filter = filter(text)?;
@@ -105,7 +105,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 /// Starts logging and, if there are any, traces. `level` is a tracing filter: `info`, `debug`, `info,reconcile_kit=debug`.
 ///
 /// # Errors
-/// The level is none.
+/// `level` is not a valid log level.
 pub fn start(format: Format, level: &str, traces: Option<&Traces>) -> Result<Level, Failure> {
     let filter = filter(level).map_err(|why| Failure::usage(format!("--log-level {why}")))?;
     let (filter, handle) = reload::Layer::new(filter);

@@ -49,7 +49,7 @@ pub enum Command {
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// For people: what is wrong, and the way out.
+    /// Tells the user what is wrong and how to fix it.
     pub message: String,
     /// Exit code: 2 for usage and configuration, 1 for anything else.
     pub code: u8,

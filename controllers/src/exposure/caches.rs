@@ -245,7 +245,7 @@ impl ChildCache for Caches {
     }
 }
 
-/// Whether a change of a bucket's status concerns us: what we decide by, or what we wrote and somebody changed.
+/// Whether a bucket's status changed in a field that the planner reads, or another client changed a field that we wrote.
 pub fn status_matters(old: &GarageBucket, new: &GarageBucket) -> bool {
     let view = |bucket: &GarageBucket| {
         let status = bucket.status.clone().unwrap_or_default();

@@ -5,7 +5,7 @@ use routewright_crds::{GarageCluster, GarageClusterSpec, GarageClusterStatus, We
 
 use super::hostname::{HostnameProblem, RootDomain};
 
-/// Port of the web API when nothing else is said.
+/// Default port of the web API.
 pub const DEFAULT_WEB_PORT: u16 = 3902;
 
 /// Name of the web port on a cluster's Service.

@@ -207,8 +207,8 @@ pub enum HostnamesProblem {
 
 /// Hostnames for an exposure: the listed ones, or the canonical host when none is listed.
 ///
-/// `root` is `None` when nobody knows the root domain (a Garage that runs elsewhere and does not say). Then a hostname
-/// is certain to resolve as it is only if it is the alias and a single label: no root domain can be a part of it.
+/// `root` is `None` when the root domain is unknown (an external Garage that does not declare it). Then a hostname is
+/// certain to resolve unchanged only if it is the alias and a single label, which cannot contain a root domain.
 pub fn for_exposure(
     listed: &[String],
     alias: &str,

@@ -68,8 +68,8 @@ pub fn addresses(live: &Value) -> Vec<String> {
 /// Where cert-manager's HTTP-01 solver puts its path while it edits an Ingress in place.
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
-/// Takes out of the live rules what cert-manager adds for a while under hosts of ours, so that it is not reverted.
-/// `live` and `desired` are objects with a `spec`.
+/// Removes from the live rules the temporary paths that cert-manager adds under our hosts, so that they are not reverted as
+/// drift. `live` and `desired` are objects with a `spec`.
 pub fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
     let host = |rule: &Value| rule.get("host").and_then(Value::as_str).map(str::to_owned);
     let ours: Vec<String> = desired
@@ -99,9 +99,8 @@ pub fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
     });
 }
 
-/// Puts the solver paths that the live rules have under hosts of ours in front of our paths, so that a change of ours
-/// does not end a challenge: cert-manager does not look again at what it has presented. `body` and `live` are objects
-/// with a `spec`.
+/// Copies the live solver paths under our hosts in front of our paths, so that our update does not break a challenge:
+/// cert-manager does not check a presented challenge again. `body` and `live` are objects with a `spec`.
 pub fn keep_acme_solver(body: &mut Value, live: &Value) {
     let Some(ours) = body.pointer_mut("/spec/rules").and_then(Value::as_array_mut) else {
         return;
@@ -155,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_solver_path_is_kept_when_our_rules_change_and_nothing_else_is() {
-        // Given what we want now, and an Ingress of before, edited by a solver and by somebody
+        // Given the desired rules, and an older Ingress that a solver and a user have edited
         let desired = || {
             let mut desired = rules(&[("a.example.com", "/"), ("new.example.com", "/")]);
             desired["metadata"] = json!({ "name": "kept as it is" });

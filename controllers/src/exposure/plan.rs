@@ -1,5 +1,5 @@
-//! The two exposure controllers as planners: what one of them plans for a bucket, given what the caches hold and which
-//! of the two the bucket's spec selects. Reads caches; calls nothing. What is said about it is in `status`.
+//! The planners of the two exposure controllers. Each plans for a bucket from the cached objects and from the kind that the
+//! bucket's spec selects. Reads caches and makes no calls. `status` builds the report.
 
 use std::{collections::BTreeMap, marker::PhantomData, sync::Arc};
 
@@ -95,7 +95,7 @@ pub trait Facts: Send + Sync + 'static {
     fn ingress_classes(&self) -> IngressClasses {
         IngressClasses::default()
     }
-    /// The live child, whoever owns it.
+    /// The live child, regardless of its owner.
     fn child(&self, kind: ExposureKind, namespace: &str, name: &str) -> Option<Arc<Child>>;
     /// Why children of this kind cannot be seen in a namespace, if a right is missing for it.
     fn refused(&self, kind: ExposureKind, namespace: &str) -> Option<String>;
@@ -156,7 +156,7 @@ pub enum FoundCluster {
 pub enum Finding {
     /// Nothing to do and nothing to say: being deleted, or no bucket yet.
     Silent,
-    /// The other controller speaks. `leftover`: a child of ours that stays because its flag is off.
+    /// The other controller writes the status. `leftover` names our child that stays because its flag is off.
     Aside {
         /// `Ingress ns/name`.
         leftover: Option<String>,
@@ -351,7 +351,7 @@ fn removal(
 ) -> Result<(Vec<ChildPlan>, Option<String>), ReconcileError> {
     let recorded = status::recorded(bucket) == Some(kind);
     match reach {
-        // Whoever may not look at the kind has removed nothing; where nothing was recorded there is nothing to miss.
+        // A controller that may not read the kind cannot remove the child. That matters only if status records a child.
         Reach::Full if recorded || refused(kind, bucket, facts).is_none() => {
             Ok((vec![gone(kind, bucket, facts)?], None))
         }

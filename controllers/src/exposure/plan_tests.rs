@@ -323,8 +323,8 @@ fn every_cell_of_the_route_controller() {
     assert_eq!(grid::<HttpRouteExposer>(), rows(table));
 }
 
-/// Over all combinations of both flags, both APIs, what is selected and what was exposed before: exactly one controller
-/// speaks, and it is the one of the selected kind; nobody speaks only while it is not known whether that kind is served.
+/// Only the controller of the selected kind reports, in every combination of both flags, both APIs, the selected kind and
+/// the previous exposure. Both are silent only while it is unknown whether that kind is served.
 #[test]
 fn exactly_one_controller_speaks() {
     let mut cells = 0;

@@ -266,7 +266,7 @@ impl fmt::Display for InvalidField {
 pub enum ClusterProblem {
     /// The kind is not served.
     NotServed,
-    /// There is none of this name.
+    /// No cluster has this name.
     Missing,
     /// It may exist, and cannot be seen.
     Unseen(Unseen),
@@ -487,8 +487,8 @@ impl Blocked {
 
 /// Decides what exposes the website of a bucket.
 ///
-/// The order of the questions is the order of what a user can act on: first what the bucket says by itself, then
-/// whether it may use the cluster (before anything about the cluster is told), then the cluster, then both together.
+/// The checks run in the order in which a user can act on them: the bucket alone, then its permission to use the cluster
+/// (before a message reveals anything about the cluster), then the cluster, then both together.
 pub fn resolve(inputs: &Inputs<'_>) -> Result<Resolved, Blocked> {
     let bucket = inputs.bucket;
     let wanted = wanted(bucket)?;

@@ -1,4 +1,4 @@
-//! The decision, told as cases: given a bucket and its cluster, what is exposed or what is said.
+//! Test cases for the decision: a bucket and its cluster yield an exposure or a message.
 
 use super::super::tenancy::UNLIMITED;
 use super::*;

@@ -1,5 +1,5 @@
-//! Which buckets expose the same hostname: an index of what their status says is exposed, kept by the changes of the
-//! bucket cache. Pure; who is told about it is decided by the caller.
+//! Finds buckets that expose the same hostname. Indexes the hostnames in their status and follows the changes of the bucket
+//! cache. Pure; the caller decides which buckets to notify.
 
 use std::{
     collections::HashMap,
@@ -136,7 +136,7 @@ impl SharedIndex {
         index.older(&Exposing::of(bucket), hostnames)
     }
 
-    /// Keeps the index, and wakes whoever a change concerns.
+    /// Updates the index and enqueues the buckets that a change affects.
     pub fn follow(&self, triggers: Vec<Triggers<GarageBucket>>) -> Listener<GarageBucket> {
         let this = self.clone();
         Box::new(move |change| {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     proptest! {
-        /// After any steps: whoever would be told something else than before was among those to look at again.
+        /// After any sequence of steps, every bucket whose message would change was enqueued.
         #[test]
         fn nobody_whose_word_changes_is_missed(steps in proptest::collection::vec((0_i64..5, 0_u8..8), 1..30)) {
             let all = hosts(&["a", "b", "c"]);

@@ -1,5 +1,5 @@
-//! What an exposure controller says: the condition `WebsiteExposed`, `status.websiteExposure`, events, and when to look
-//! again. Pure: from a bucket, a finding and the settled children. The table of contract §4, row by row.
+//! Builds the report of an exposure controller: the condition `WebsiteExposed`, `status.websiteExposure`, events, and when
+//! to requeue. A pure function of a bucket, a finding and the settled children.
 
 use std::{fmt, time::Duration};
 

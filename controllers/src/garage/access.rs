@@ -28,8 +28,8 @@ const DEFAULT_ADMIN_PORT: u16 = 3903;
 /// A client is used for so long before its token is read anew.
 pub const TOKEN_FRESH: Duration = Duration::from_secs(55);
 
-/// Where the Admin API of a cluster is said to be. For a handle as its spec says; for a cluster with tiers the Service
-/// `<cluster>` and the static token of `spec.admin`.
+/// Returns the declared location of a cluster's Admin API. A handle gives it in its spec; a cluster with tiers uses the
+/// Service `<cluster>` and the static token of `spec.admin`.
 pub fn admin_spec(cluster: &GarageCluster, cluster_domain: &str) -> HandleSpec {
     HandleSpec::of(cluster).unwrap_or_else(|| {
         let admin = cluster.spec.admin.as_ref();
@@ -61,7 +61,7 @@ pub fn admin_spec(cluster: &GarageCluster, cluster_domain: &str) -> HandleSpec {
     })
 }
 
-/// Why there is no client for a cluster. The message names the field and the way out.
+/// The reason why a cluster has no client. The message names the field and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoAccess {
     /// Stable name.
@@ -190,7 +190,7 @@ impl Access for HttpAccess {
             read: Instant::now(),
         };
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        // Tokens of clusters that are gone, or that nobody asks for, are not kept.
+        // Drop the tokens of clusters that are deleted or no longer used.
         known.retain(|_, entry| entry.read.elapsed() < TOKEN_FRESH);
         known.insert(key, entry);
         Ok(admin)

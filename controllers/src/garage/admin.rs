@@ -800,7 +800,7 @@ impl AdminHttp {
         };
         let client = match base().tls_certs_merge(extra.clone()).build() {
             Ok(client) => client,
-            // An image without system certificates: http still has to work, https then trusts nobody.
+            // In an image without system certificates, http must still work; https then trusts no server.
             Err(_) if extra.is_empty() => base()
                 .tls_certs_only(Vec::new())
                 .build()
@@ -985,7 +985,7 @@ impl AdminClient {
         )
     }
 
-    /// As [`Self::read`], for calls about one bucket: an answer about another one is none of ours.
+    /// Like [`Self::read`], for calls about one bucket. Rejects a response that describes another bucket.
     async fn read_bucket(
         &self,
         call: Call,

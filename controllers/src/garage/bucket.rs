@@ -4,7 +4,7 @@
 //! between any two: a bucket in Garage is always either recorded in `status.bucketId` or carries the reservation
 //! alias that the next run looks for. No Kubernetes client and no clock lives here.
 //!
-//! In this file stand the words that the decision, the driver and the values of a bucket are told in.
+//! This file defines the types that the decision, the driver and the values of a bucket share.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ pub struct Wanted {
 pub struct Unsupported {
     /// Its path.
     pub field: &'static str,
-    /// Why, and the way out.
+    /// The cause and the remedy.
     pub why: &'static str,
 }
 
@@ -140,7 +140,7 @@ pub enum Creation {
     Settled,
     /// One was not answered and may still take effect.
     Open,
-    /// One was not answered, so long ago that it took effect by now or never will. Nobody has looked since.
+    /// An unanswered create is old enough that it has taken effect or never will. The controller has not checked since.
     Late,
 }
 
@@ -226,7 +226,7 @@ pub enum Lookup {
     /// Not asked yet.
     #[default]
     Unknown,
-    /// Garage says that there is none.
+    /// Garage reports that the bucket does not exist.
     Absent,
     /// Garage has it.
     Found(BucketInfo),
@@ -332,7 +332,7 @@ pub enum Step {
 pub enum End {
     /// Garage holds what is wanted.
     Done(Box<StatusProjection>),
-    /// It cannot be done until somebody changes something.
+    /// The work cannot proceed until the user changes something.
     Refuse(Refusal),
     /// Being deleted, and the bucket has to stay for now.
     Stay(Refusal),
@@ -354,7 +354,7 @@ pub struct Refusal {
 /// Stable names of what is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RefusalReason {
-    /// The wanted alias is none that Garage takes.
+    /// Garage does not accept the wanted alias.
     InvalidAlias,
     /// Another bucket has the wanted alias.
     AliasTaken,
@@ -424,7 +424,7 @@ pub enum Phase {
     Ready,
     /// Being deleted.
     Deleting,
-    /// Refused until somebody changes something.
+    /// Refused until the user changes something.
     Failed,
 }
 

@@ -1,5 +1,5 @@
-//! `garage-bucket`: planner, effects and report around the bucket state machine. What happens to a bucket in Garage is
-//! decided in `bucket`; here stands what has to be true before it is asked at all, and what is said afterwards.
+//! `garage-bucket`: planner, effects and report around the bucket state machine. `bucket` decides what happens to a bucket
+//! in Garage; this module checks the preconditions and reports the result.
 
 use std::{
     collections::HashMap,
@@ -208,7 +208,7 @@ pub fn plan(
         claimed_by,
         ..Known::of(bucket)
     };
-    // Retained, claimed, or never begun: whoever has nothing to ask of Garage does not wait for a cluster or a token.
+    // A retained, claimed or never created bucket needs no call to Garage, so it does not wait for a cluster or a token.
     if deleting
         && let Step::End(end @ End::Gone) = next(&Wanted::of(bucket, None), &known, &Observed::default())
     {
@@ -439,7 +439,7 @@ fn phase(report: Report, phase: Phase) -> Report {
     report.field("phase", StatusField::Set(phase.as_str().into()))
 }
 
-/// What is said about a bucket.
+/// Builds the status report of a bucket.
 pub fn report(bucket: &GarageBucket, finding: &Finding) -> Report {
     let deleting = bucket.metadata.deletion_timestamp.is_some();
     let ready = |yes: bool, reason: &'static str, message: &str| Condition::new(READY, yes, reason, message);
@@ -534,7 +534,7 @@ impl Drive {
         }
     }
 
-    /// Whoever goes takes along what is remembered of it.
+    /// Drops the per-bucket state once the bucket is released.
     fn forget_if(&self, released: bool, bucket: &GarageBucket) {
         if released {
             let uid = bucket.uid().unwrap_or_default();
@@ -588,7 +588,7 @@ impl Drive {
     }
 }
 
-/// Patches of a bucket object that record an id only if nobody else does at the same moment.
+/// Patches a bucket object, and records an id only if no other object is recording that id at the same time.
 struct Claiming<'a> {
     owner: &'a OwnerPatch,
     rivals: &'a Rivals,

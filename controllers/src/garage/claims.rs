@@ -88,8 +88,9 @@ impl Claims {
         });
     }
 
-    /// To whom this object, which is being deleted, leaves its bucket by the word of `holder`: for good, once that was
-    /// said. `holder` is told whom it must not name: who has left the bucket itself.
+    /// Returns the object that inherits the bucket from this object, which is being deleted. `holder` chooses the heir, and
+    /// the choice is final. `holder` receives a predicate for the objects that it must skip because they have left the
+    /// bucket too.
     pub fn leaving(
         &self,
         bucket: &GarageBucket,
@@ -164,7 +165,7 @@ impl Claims {
                     wake(&claims, old);
                 }
                 claims.add(new);
-                // It is in the index now, or is not about that id any more.
+                // The object is in the index now, or no longer refers to that id.
                 claims.untake(new);
                 wake(&claims, new);
             }
@@ -187,7 +188,8 @@ fn same(old: &GarageBucket, new: &GarageBucket) -> bool {
         && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
 }
 
-/// Who, among `others`, has the bucket that `bucket` records or wants to adopt; `None`: nobody but itself.
+/// Returns the object in `others` that holds the bucket that `bucket` records or wants to adopt, or `None` if no other
+/// object holds it.
 ///
 /// An object that only wants it yields to everybody who records it. Among those that record it the oldest living one has
 /// it. One that is being deleted leaves it to those that live on. Of those that are being deleted each removes the bucket
@@ -226,7 +228,7 @@ mod tests {
 
     const ID: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 
-    /// A bucket of this name, made in this year, which is also how it is told apart.
+    /// A bucket with this name and creation year. The name is also its uid.
     fn bucket(name: &str, year: u32, records: bool, deleting: bool) -> Arc<GarageBucket> {
         let mut object = json!({
             "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
@@ -381,7 +383,7 @@ mod tests {
         for first in [0, 1] {
             let claims = Claims::default();
             let all = [bucket("one", 2020, true, true), bucket("two", 2021, true, true)];
-            // whoever asks first is told that the other one lives; the cache lags
+            // the cache lags, so the first object to ask sees the other one as alive
             let leaves = |who: usize, other: &str| {
                 let has_left = |gone: &dyn Fn(&GarageBucket) -> bool| {
                     all.iter()

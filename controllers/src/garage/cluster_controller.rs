@@ -1,5 +1,5 @@
-//! `garage-cluster`: the phase of connect-only GarageClusters. Planner, effect (one probe) and report; clusters with
-//! tiers belong to whoever runs them and are not touched.
+//! `garage-cluster`: planner, effect (one probe) and report for the phase of connect-only GarageClusters. Clusters with
+//! tiers belong to the operator that runs them and are not touched.
 
 use std::sync::Arc;
 

@@ -30,7 +30,7 @@ use crate::{
 /// Name of the feature.
 pub const FEATURE: &str = "enable-garage-buckets";
 
-/// Puts both Garage controllers under supervision. `access` takes the place of HTTP, for tests.
+/// Puts both Garage controllers under supervision. Tests pass `access` to replace the HTTP client.
 ///
 /// # Errors
 /// The extra CA bundle cannot be used.

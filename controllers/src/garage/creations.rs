@@ -113,7 +113,7 @@ impl GarageAdmin for Noted<'_> {
         self.inner.bucket_by_alias(alias).await
     }
     async fn create_bucket(&self, alias: &str) -> Result<BucketInfo, AdminError> {
-        // Before the call: whoever drops it leaves it noted.
+        // Record the create first, so that the record stays if the caller drops this future.
         self.creations.sent(self.uid);
         let answer = self.inner.create_bucket(alias).await;
         if is_final(&answer) {

@@ -71,8 +71,8 @@ impl Rivals {
         holder(bucket, &others).map(|o| format!("{}/{}", o.namespace().unwrap_or_default(), o.name_any()))
     }
 
-    /// Right before `bucket` records this id: the object that has it, or records it at this moment. `None`: nobody, and
-    /// nobody else will until the cache shows the record.
+    /// Claims the id right before `bucket` records it. Returns the object that already has the id or is recording it. `None`
+    /// means that the id was free and is now reserved until the cache shows the record.
     pub fn take(&self, bucket: &GarageBucket, id: &BucketId) -> Option<String> {
         let store = self.buckets.store();
         let counts = |(namespace, name): &Key| {
@@ -91,7 +91,7 @@ impl Rivals {
         holder
     }
 
-    /// The record of an id was refused: nobody has taken anything.
+    /// Releases the claim after the write that records the id was refused.
     pub fn untake(&self, bucket: &GarageBucket) {
         self.claims.untake(bucket);
     }

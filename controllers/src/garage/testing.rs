@@ -411,7 +411,7 @@ impl FakeOwner {
         lock(&self.0).writes.clone()
     }
 
-    /// The next `count` writes find that somebody else wrote.
+    /// Makes the next `count` writes fail with a conflict.
     pub fn conflict(&self, count: usize) {
         lock(&self.0).conflicts = count;
     }
@@ -1016,7 +1016,7 @@ async fn crash_once(world: &dyn GarageWorld, story: &Story, at: usize) -> Suite<
     Ok(killed)
 }
 
-/// Right after a kill: each bucket is known to somebody, and those of others are as they were.
+/// Checks, right after a kill, that every bucket can be traced to an owner and that foreign buckets are unchanged.
 async fn accounted(
     world: &dyn GarageWorld,
     story: &Story,

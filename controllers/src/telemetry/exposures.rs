@@ -1,5 +1,5 @@
-//! A gauge of website exposures by kind and reason, counted from the buckets in the cache as they change. It shows what
-//! conditions say, whoever wrote them.
+//! A gauge of website exposures by kind and reason, counted from the cached buckets as they change. The gauge reflects the
+//! conditions, regardless of which controller wrote them.
 
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -22,7 +22,8 @@ use crate::exposure::{
 struct Label {
     /// `Ingress` or `HTTPRoute`.
     kind: &'static str,
-    /// Reason of the condition; `Pending` where there is none yet, `Other` where it is not one of ours.
+    /// Reason of the condition; `Pending` if the condition is still absent, `Other` if Routewright does not define the
+    /// reason.
     reason: &'static str,
 }
 
@@ -59,7 +60,7 @@ impl Exposures {
         }
     }
 
-    /// Counts what a cache of buckets is told.
+    /// Returns a listener that updates the gauge from the changes of a bucket cache.
     pub fn follow(&self) -> Listener<GarageBucket> {
         let this = self.clone();
         Box::new(move |change| {
@@ -94,7 +95,7 @@ fn label(bucket: &GarageBucket) -> Option<Label> {
             .iter()
             .map(|reason| reason.as_str())
             .find(|reason| *reason == condition.reason)
-            // Somebody else's word must not become a label.
+            // A reason that another controller wrote must not become a label.
             .unwrap_or(OTHER),
     };
     Some(Label {

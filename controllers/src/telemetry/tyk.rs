@@ -88,7 +88,7 @@ pub struct TykMeter {
 }
 
 impl Default for TykMeter {
-    /// Counts for nobody.
+    /// Creates metrics that no registry exports.
     fn default() -> Self {
         Self {
             requests: Family::default(),

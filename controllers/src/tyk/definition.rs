@@ -1,8 +1,8 @@
-//! `tyk-oas-definition`: the condition Accepted of TykOasApiDefinitions with targetRefs. What is said is decided by the
-//! model; while there is no Gateway API on Tyk, that is said instead. A definition without targetRefs is another
-//! operator's and never touched, but for an Accepted that this operator left there when it had some: that is withdrawn. An
-//! Accepted that another field manager owns is never touched either: the write is without force, and a refusal becomes an
-//! event.
+//! `tyk-oas-definition`: writes the condition Accepted of TykOasApiDefinitions with targetRefs. The model decides the
+//! condition; while Gateway API on Tyk is unavailable, the condition reports that instead. A definition without targetRefs
+//! belongs to another operator: this controller only withdraws an Accepted that it wrote while the definition had
+//! targetRefs. The controller never touches an Accepted that another field manager owns: it writes without force and reports
+//! a conflict as an event.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, ManagedFieldsEntry};
 use kube::{Api, Client, api::ListParams};
@@ -44,7 +44,7 @@ pub struct DefinitionPlanner {
 }
 
 impl DefinitionPlanner {
-    /// The answer; `Known(None)`: nothing is to be said any more.
+    /// Returns the condition for a definition; `Known(None)` if there is no longer a condition to report.
     fn find(&self, definition: &WatchedDefinition) -> Found<Option<Condition>> {
         let Some(world) = &self.world else {
             let why = "Gateway API on Tyk is switched off in this operator; tyk.enabled of its chart (--enable-tyk) switches it on";
@@ -91,7 +91,7 @@ impl DefinitionPlanner {
     }
 }
 
-/// The condition Accepted is this operator's and nobody else's, as `metadata.managedFields` tells.
+/// Whether this operator is the only owner of the condition Accepted, according to `metadata.managedFields`.
 pub fn owns_accepted(managed: &[ManagedFieldsEntry]) -> bool {
     let mut owners = managed
         .iter()

@@ -1,6 +1,6 @@
-//! `tyk-gateway`: status of Gateways whose class is ours: conditions, addresses, listeners with the number of attached
-//! routes. What is said is decided by the model. A Gateway of another class is never touched; one that leaves our classes
-//! keeps the status that it had, as Gateway API allows: whoever takes it over writes its own.
+//! `tyk-gateway`: writes the status of the Gateways of our classes: conditions, addresses, listeners with the number of
+//! attached routes. The model decides the status. The controller never touches a Gateway of another class. A Gateway that
+//! leaves our classes keeps its last status, as Gateway API allows: the next controller writes its own.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use reconcile_kit::{

@@ -1,5 +1,5 @@
-//! `tyk-gatewayclass`: status of GatewayClasses of our controllerName, and the finalizer that keeps one from going while
-//! Gateways use it. What is said is decided by the model; a class of another controller is never touched.
+//! `tyk-gatewayclass`: writes the status of GatewayClasses with our controllerName, and the finalizer that keeps a class
+//! while Gateways use it. The model decides the status. The controller never touches another controller's class.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use super::{
     world::{Answer, WatchedClass, World},
 };
 
-/// What is ours in the status of a class. With force: whoever stood here before does not manage the class any more, as
-/// its controllerName says.
+/// The status fields of a class that this controller owns. Writes use force: the controllerName shows that a previous field
+/// manager no longer manages the class.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-gatewayclass",
     conditions: &["Accepted", "SupportedVersion"],
@@ -30,13 +30,13 @@ pub const CONTRACT: StatusContract = StatusContract {
 /// The finalizer of Gateway API that a class has while a Gateway uses it.
 pub const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 
-/// When to look again at what waits for a read: it is told when the read is there, so this is a net only.
+/// Requeue delay for an object that waits for a read. Only a safety net: the finished read triggers a reconcile.
 pub(super) const NET: Duration = Duration::from_secs(300);
 
 /// What is known of an object that a controller looks at.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Found<V> {
-    /// Nothing of ours.
+    /// This installation does not manage the object.
     NotOurs,
     /// Something that it hangs on is not known yet.
     Waiting,

@@ -1,9 +1,9 @@
 //! Gateway API on Tyk. The pure half: objects as they are seen, what follows from them, and the Tyk OAS documents. The
 //! living half: what keeps model, Tyk and status in step.
 //!
-//! `objects` decodes, `model` decides, `translate` writes documents. Nothing in these three does I/O, reads a clock or
-//! knows a client; the controllers and `routewright translate` run the same code. `world` feeds the model from watches,
-//! `client` speaks to Tyk, `sync` keeps Tyk in step. Contract: design page on Tyk.
+//! `objects` decodes, `model` decides, `translate` writes documents. Nothing in these three does I/O, reads a clock or knows
+//! a client; the controllers and `routewright translate` run the same code. `world` feeds the model from watches, `client`
+//! speaks to Tyk, `sync` keeps Tyk in step.
 
 pub mod client;
 pub mod controllers;

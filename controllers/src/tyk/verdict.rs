@@ -107,7 +107,7 @@ pub(super) fn share_data_plane<T: PartialEq>(one: &[T], other: &[T]) -> bool {
     one.is_empty() || other.is_empty() || one.iter().any(|tag| other.contains(tag))
 }
 
-/// Answer for a Gateway of a class of ours.
+/// The verdict for a Gateway of one of our classes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayVerdict {
     /// Accepted, Programmed.
@@ -133,7 +133,7 @@ pub struct ListenerVerdict {
     pub conditions: Vec<Condition>,
 }
 
-/// Answer for an HTTPRoute with at least one parent of ours.
+/// The verdict for an HTTPRoute that has at least one of our Gateways as a parent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RouteVerdict {
     /// One per parentRef that is ours, in spec order.
@@ -161,7 +161,7 @@ pub struct ParentVerdict {
     pub conditions: Vec<Condition>,
 }
 
-/// What happens to the APIs of a route on one Gateway (design page on Tyk, §4, table).
+/// The action to take for the APIs of a route on one Gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disposition {
     /// The listed APIs should stand, and no others but those in [`RouteVerdict::keep`].
@@ -177,7 +177,7 @@ pub enum Disposition {
 pub struct DefinitionVerdict {
     /// Accepted.
     pub condition: Condition,
-    /// A target is ours: the condition is ours to write. Otherwise it is written only if nobody else owns it.
+    /// Whether a target is ours. If so, we write the condition; otherwise only if no other field manager owns it.
     pub ours: bool,
 }
 

@@ -239,7 +239,7 @@ async fn apis_that_are_kept_are_taken_up_by_the_next_operator() {
         // when everything but the APIs is cleaned up
         let output = cluster.cleanup(&["--keep-apis"]).await;
         assert_eq!(output.status.code(), Some(0), "{}", said(&output));
-        // then nobody asked Tyk, no finalizer holds the route, and it is known what is there
+        // then Tyk got no request, no finalizer holds the route, and the record of its APIs remains
         assert_eq!(tyk.handle().counts().requests, counts.requests);
         assert_eq!(
             (tyk.loaded(), cluster.traces("r")),

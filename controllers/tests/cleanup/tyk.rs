@@ -1,5 +1,5 @@
-//! `routewright cleanup --tyk`: APIs, finalizers, memory, entries and conditions go; what others wrote stays; what could
-//! not be deleted is told and holds nothing up.
+//! `routewright cleanup --tyk` removes APIs, finalizers, annotations, entries and conditions, and keeps the data of other
+//! clients. A failed delete is reported and does not block the rest.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -342,7 +342,7 @@ async fn with_keep_apis_only_what_holds_objects_goes() {
         .unwrap();
     // Then both finalizers are gone
     assert_eq!((report.routes, report.classes, report.deleted), (1, 1, 0));
-    // And the API, the memory of it and what is said of it stay, for an operator that comes back
+    // And the API, the annotation and the statuses stay, for an operator that comes back
     assert_eq!(tyk.ids().len(), 1);
     let one = get(&server, "one");
     assert_eq!(one["metadata"]["annotations"][ANNOTATION], json!(memory(&[A])));
@@ -355,7 +355,7 @@ async fn with_keep_apis_only_what_holds_objects_goes() {
 
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
-    // Given a route whose Tyk does not answer, one whose context is gone, one under whose id somebody else's API stands
+    // Given a route whose Tyk does not answer, one whose context is gone, and one whose id names another owner's API
     let server = server();
     let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (C, "web/somebody")]);
     *tyk.down.lock().unwrap() = usize::MAX;
@@ -405,7 +405,7 @@ async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
             .get(ANNOTATION)
             .is_none()
     );
-    // And somebody else's API is left alone, told, and no reason to fail: it is not ours, so it is forgotten
+    // And cleanup reports the other owner's API, leaves it alone, forgets its id and does not fail
     server.delete("HTTPRoute", "web", "lost");
     route(&server, "copy", &[FINALIZER], &memory(&[C]), &[]);
     let report = run(&server, &tyk).await;
@@ -451,7 +451,8 @@ async fn a_context_that_only_an_annotation_names_is_not_followed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_that_passes_is_outlived() {
-    // Given a Tyk that answers at the third time, an entry written by somebody else meanwhile, and a route being deleted
+    // Given a Tyk that answers the third attempt, an entry that another controller writes meanwhile, and a route being
+    // deleted
     let server = server();
     let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (B, "web/dying")]);
     *tyk.down.lock().unwrap() = 2;
@@ -539,7 +540,7 @@ async fn what_is_said_of_a_definition_goes_if_the_operator_said_it() {
     // When it runs
     let tyk = Tyk::new(&[], &[]);
     let report = run(&server, &tyk).await;
-    // Then the operator's word is gone, and nobody else's
+    // Then only the operator's conditions are gone
     assert_eq!((report.withdrawn, report.is_clean()), (1, true));
     assert_eq!(said_of(&server, "ours"), ["example.org/Seen True"]);
     assert_eq!(said_of(&server, "theirs"), ["Accepted True"]);
@@ -586,7 +587,8 @@ async fn a_definition_that_another_installation_speaks_for_is_left_alone() {
     route_on(&server, "one", &["public"]);
     route_on(&server, "two", &["far"]);
     route_on(&server, "both", &["far", "public"]);
-    // And definitions of which the first target that is anybody's is the other's or also the other's, or ours, or nobody's
+    // And definitions whose first owned target belongs to the other installation, to both or to us, or that have no owned
+    // target
     let theirs: [(&str, &[(&str, &str)]); 4] = [
         ("both", &[("HTTPRoute", "both")]),
         ("far", &[("Gateway", "far")]),

@@ -230,7 +230,7 @@ async fn a_child_without_our_labels_is_found_again_by_its_owner() {
         "routewright"
     );
 
-    // Stripped while nobody watched, and not wanted any more when the operator is back.
+    // The child is stripped while the operator is down, and is no longer wanted when the operator is back.
     story.stop().await;
     story
         .server
@@ -358,7 +358,7 @@ async fn a_contest_slows_down_and_names_the_other_side() {
     );
     assert_eq!(story.says(), "True/Exposed: Ingress web/blog-website");
 
-    // Half an hour of somebody who never gives up, every ten seconds.
+    // Another client repeats its change every ten seconds for half an hour.
     let (mut reverts, mut others) = (0, 0);
     for _ in 0..180 {
         edit(&story);

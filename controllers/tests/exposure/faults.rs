@@ -562,8 +562,8 @@ impl ChildCache for NoChildren {
     }
 }
 
-/// The stack of the ingress controller around a planner with a bug: the panic is said on the bucket, counted, and tried
-/// again with back-off.
+/// Runs the stack of the ingress controller around a planner with a bug. The stack reports the panic on the bucket, counts
+/// it, and retries with back-off.
 #[tokio::test(start_paused = true)]
 async fn a_panic_while_planning_is_a_condition_and_a_retry() {
     let server = server(false);

@@ -1,5 +1,5 @@
-//! An object of somebody else under our child's name: refused, named, never changed by a byte, and replaced by ours within
-//! seconds of its going.
+//! A foreign object has our child's name. The operator refuses the object, names it, never changes it, and creates the child
+//! within seconds of its deletion.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::support::*;
 
-/// An Ingress or HTTPRoute `web/blog-website` of somebody else.
+/// A foreign Ingress or HTTPRoute named `web/blog-website`.
 fn squatter(kind: &str, owner: Value, labels: Value) -> Value {
     let mut object = match kind {
         "Ingress" => json!({
@@ -99,7 +99,7 @@ async fn it_is_refused_by_name_and_not_changed_by_a_byte() {
         );
         assert_eq!(standing(&story, kind), theirs);
 
-        // The slow retry asks nobody: the watch on that name knows.
+        // The slow retry sends no request: the watch on that name has the answer.
         assert_eq!(lines(&story.pass(Duration::from_secs(3600)).await), NOTHING);
         assert_eq!(
             story.restart(&both()).await,

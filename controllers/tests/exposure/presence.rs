@@ -112,7 +112,7 @@ async fn an_upgrade_of_the_crds_in_place_loses_nothing() {
         json!({"metadata": {"annotations": {"bundle-version": "v2"}}}),
     );
     story.server.end_watches("httproutes");
-    // While the watch is away somebody edits the route.
+    // Another client edits the route while the watch is down.
     story.server.edit(
         "HTTPRoute",
         "web",
@@ -176,7 +176,7 @@ async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
     server.create(odd);
     let mut story = Story::on(server, &both()).await;
     assert_eq!(story.settle().await, ROUTE_CREATED);
-    // A route of ours that says something unheard of.
+    // One of our routes has unexpected content.
     let mut other = bucket(by_route());
     other["metadata"]["name"] = json!("other");
     put(&story.server, other);

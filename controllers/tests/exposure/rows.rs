@@ -1,4 +1,4 @@
-//! The rows of the table of conditions, one story each: what is written, what is said, what stays.
+//! One story per row of the table of conditions. Each checks the writes, the status and the objects that stay.
 
 use std::time::Duration;
 

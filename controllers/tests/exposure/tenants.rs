@@ -1,4 +1,5 @@
-//! Many tenants: what an installation does not allow is refused by name, and two buckets with one hostname are told.
+//! Many tenants: the operator refuses and names a value that the installation does not allow, and reports two buckets that
+//! share a hostname.
 
 use routewright::{app::Options, exposure::tenancy::Guards};
 use serde_json::{Value, json};
@@ -148,7 +149,7 @@ async fn two_buckets_with_one_hostname_are_told_once_on_the_younger_one() {
     // and: a restart writes nothing
     assert_eq!(story.restart(&both()).await, NOTHING);
     assert_eq!(told(&story).len(), 1);
-    // and: when the older one is not exposed any more, nothing is said any more
+    // and: when the older bucket is no longer exposed, the message disappears
     story.expose(Value::Null);
     story.settle().await;
     let (_, _, message) = condition(&story.server, "shop").unwrap();

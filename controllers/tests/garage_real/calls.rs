@@ -287,7 +287,7 @@ async fn the_phase_of_a_handle_follows_its_garage() {
         .unwrap_err();
     assert_eq!(lacking.class(), AdminErrorClass::Unauthorized, "{lacking}");
 
-    // The web port is not the Admin API, and nobody is nobody.
+    // The web port is not the Admin API, and a stopped Garage is unreachable.
     let (state, reason, message) = phase(TOKEN, garage.web_address).await;
     assert_eq!(
         (state, reason),

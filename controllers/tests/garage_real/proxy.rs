@@ -22,13 +22,13 @@ pub(crate) enum Cut {
     Late(Duration),
     /// Garage never hears of the call and the connection stays: for a process that dies here.
     Hold,
-    /// Garage carries the call out, and the answer waits for ever: for a process that dies here.
+    /// Garage executes the call, but the answer never arrives. Simulates a process that dies here.
     HoldAnswer,
 }
 
 #[derive(Default)]
 struct State {
-    /// The cut, after so many calls more.
+    /// The number of calls to let through, and the cut that follows them.
     armed: Option<(usize, Cut)>,
     calls: Vec<String>,
     late: usize,

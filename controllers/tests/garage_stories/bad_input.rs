@@ -29,7 +29,7 @@ impl Again {
         }
     }
 
-    /// Whoever waits for something that is expected to come says so in a low voice.
+    /// The event type: Normal while the controller waits for something that is expected to come, else Warning.
     fn event(self) -> &'static str {
         match self {
             Self::Every(60) | Self::Once(_) => "Normal",
@@ -464,7 +464,7 @@ async fn bucket_with(fault: &str) -> (World, Story) {
             story.phase("Degraded");
         }
         "the object's name is no alias, and none is given" => {
-            // A name that Kubernetes takes and Garage does not; the stories are about `blog`, so it is told here.
+            // Kubernetes accepts this name and Garage does not. The stories all use `blog`, so the case is tested here.
             let mut bucket = blog();
             bucket["metadata"]["name"] = json!("xn--blog");
             put(&story.server, bucket);

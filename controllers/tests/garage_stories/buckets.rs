@@ -420,7 +420,7 @@ async fn of_two_objects_that_record_one_bucket_the_older_has_it_and_the_other_ch
         "False/BucketClaimed: status.bucketId: the older GarageBucket web/blog has this bucket too and keeps it; this \
          object changes nothing in Garage. Delete it, which leaves the bucket alone, or delete the other one"
     );
-    // then it says so once, and nobody's settings are fought over
+    // then the controller reports it once and does not fight over the settings
     assert_eq!(after(&mut story, 1200).await, NOTHING);
     assert!(world.garage.writes().is_empty(), "{:?}", world.calls());
     let bucket = world.only().await;
@@ -468,7 +468,7 @@ async fn the_younger_of_two_goes_without_the_bucket_and_both_go_with_it() {
 async fn a_bucket_that_is_adopted_twice_at_once_is_worked_at_by_one_object_only() {
     // Whose record lands first is chance: none is slow, or the one of either is.
     for slow in [None, Some("blog"), Some("second")] {
-        // Given a bucket that nobody has
+        // Given a bucket that no object owns
         let world = World::new();
         let mut story = world.story([token(TOKEN), handle()]).await;
         story.settle().await;
@@ -490,7 +490,7 @@ async fn a_bucket_that_is_adopted_twice_at_once_is_worked_at_by_one_object_only(
             put(&story.server, bucket);
         }
         story.pass(Duration::from_secs(400)).await;
-        // then one of them has it, the other is told so and has left no trace on it
+        // then one object has the bucket; the other reports that and has not changed the bucket
         let says = |name: &str| ready_of(story.server.get("GarageBucket", "web", name).as_ref());
         let has = |name: &&str| says(name).starts_with("True/BucketReady: ");
         let (winner, loser) = if has(&"blog") {

@@ -266,7 +266,7 @@ async fn one_that_puts_whole_objects_drops_the_exposure_and_this_is_what_is_seen
     );
     assert_eq!(story.bucket()["spec"]["websiteExposure"], Value::Null);
     assert_eq!((story.says(), story.ingress()), ("–".to_owned(), None));
-    // and whoever sets it again sees it come and go
+    // and when the user sets it again, the exposure comes and goes
     story.expose(by_ingress());
     assert_eq!(story.settle().await, INGRESS_CREATED);
 
@@ -277,7 +277,7 @@ async fn one_that_puts_whole_objects_drops_the_exposure_and_this_is_what_is_seen
         assert_eq!(calls, ["APPLY garagebuckets/status blog -> 200"]);
         assert!(story.says().starts_with("True/Exposed: "), "{}", story.says());
     }
-    // and the third time within a minute it is said, and begins to wait
+    // and at the third overwrite within a minute, the operator publishes a warning and starts to back off
     script.put_status().await;
     let calls = story.settle().await;
     assert_eq!(
@@ -329,7 +329,7 @@ async fn two_installations_that_disagree_about_a_bucket_say_so_once_and_write_ev
         said[1].starts_with(contested) && said[2].starts_with(contested),
         "{said:#?}"
     );
-    // Once only one of them watches it, its word stands
+    // Once only one operator watches the bucket, that operator's status stays
     second.shutdown().await;
     story.pass(Duration::from_secs(601)).await;
     assert_eq!(story.says(), here);

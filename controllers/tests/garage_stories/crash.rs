@@ -98,7 +98,7 @@ async fn end(story: &Story, world: &World) -> Value {
 
 #[derive(Clone, Copy, Debug)]
 enum Point {
-    /// After so many writes to the API server; is the last one answered?
+    /// After this number of writes to the API server. The flag says whether the last write is answered.
     Api(usize, bool),
     /// At the n-th call to Garage.
     Garage(usize, Death),
@@ -183,7 +183,7 @@ async fn killed_while_creating_and_then_deleted_no_bucket_is_left() {
         let (world, mut story) = killed(tale, *point).await;
         delete(&story);
         story.restart(&flags()).await;
-        // Whoever finds no bucket where one may have been asked for looks a second time, later.
+        // If a create may have been sent and the controller finds no bucket, it checks again later.
         gone(&story).await;
         assert_eq!(
             story.server.list("GarageBucket", ""),

@@ -330,7 +330,7 @@ async fn a_token_is_seen_nowhere_whatever_goes_wrong_with_it() {
         .with_writer(move || sink.clone())
         .finish();
     let _logging = tracing::subscriber::set_default(subscriber);
-    // With a single subscriber, a thread without one would decide for all threads that nobody listens.
+    // With a single subscriber, a thread without one would disable the log call for all threads.
     let everything = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE);
     let _second = tracing::Dispatch::new(everything.with_writer(std::io::sink).finish());
 

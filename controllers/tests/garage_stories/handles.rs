@@ -49,7 +49,7 @@ async fn a_handle_that_answers_is_running_and_then_costs_one_look_a_minute() {
     assert!((9..=12).contains(&world.probes()), "{} probes", world.probes());
     assert_eq!(calls.len(), world.probes());
     assert_eq!(writes(calls), NOTHING);
-    // Its finalizer would be in the way of nothing, so there is none.
+    // The cluster has no finalizer, because a finalizer would protect nothing.
     assert_eq!(cluster(&story).unwrap()["metadata"]["finalizers"], Value::Null);
     assert_eq!(writes(story.restart(&flags()).await), NOTHING);
 }

@@ -1,4 +1,4 @@
-//! What is decided before Garage is asked, and what is said afterwards, row by row; plain values only.
+//! The decisions before a call to Garage and the reports after it, row by row; plain values only.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

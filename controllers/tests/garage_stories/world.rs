@@ -1,5 +1,5 @@
-//! A Garage in memory behind a door that checks the token in the Secret, can be shut, and can fall silent for ever at
-//! any call; and the objects that the stories are about. No assertion about the product.
+//! An in-memory Garage and the objects that the stories use. A wrapper around Garage checks the token in the Secret, can be
+//! shut, and can hang at any call. No assertion about the product.
 
 use std::{
     sync::{Arc, Mutex},
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// Nobody answers any more, or again.
+    /// Makes Garage unreachable, or reachable again.
     pub(crate) fn shut(&self, shut: bool) {
         self.door.lock().unwrap().shut = shut;
     }
@@ -307,7 +307,7 @@ pub(crate) fn token(token: &str) -> Value {
     })
 }
 
-/// The handle `web/garage`; nothing is said about it yet.
+/// The handle `web/garage`, without status.
 pub(crate) fn handle() -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
@@ -329,7 +329,7 @@ pub(crate) fn tiers() -> Value {
     cluster
 }
 
-/// The bucket `web/blog` with a website; nothing is said about it yet.
+/// The bucket `web/blog` with a website, without status.
 pub(crate) fn blog() -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",

@@ -83,7 +83,7 @@ pub(crate) fn authentication_of_a_definition(backends: &Backends) -> Case {
             let answer = gateway.ask_with("GET", path, &[("Authorization", &right)]);
             assert_eq!(answer.target(), path);
         }
-        // Methods that no rule matches: 404, whoever asks.
+        // Methods that no rule matches get 404, with or without a valid key.
         let right = key(gateway, &ids[1]);
         for method in ["POST", "HEAD", "PROPFIND"] {
             for token in ["", "wrong", &right] {
@@ -141,7 +141,7 @@ pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
             "{}",
             again.body
         );
-        // And a key that names no API is refused, also by whoever has the secret; nobody else makes any
+        // And a key that names no API is refused even with the secret; a client without the secret cannot create keys
         for (body, wanted) in [
             ("{}", 500),
             (r#"{"access_rights": {}}"#, 500),

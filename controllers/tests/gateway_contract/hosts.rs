@@ -116,7 +116,7 @@ pub(crate) fn strict_routes_match_by_segment(backends: &Backends) -> Case {
     })
 }
 
-/// The id that a document names is the one that the certificate store gives, so nobody has to be asked for it.
+/// A document names the same id that the certificate store assigns, so the operator need not ask Tyk for the id.
 pub(crate) fn certificate_ids_are_known_beforehand(backends: &Backends) -> Case {
     let signed = rcgen::generate_simple_self_signed(vec!["cert.example.test".to_owned()]).unwrap();
     let leaf = Sha256::digest(signed.cert.der())

@@ -86,7 +86,7 @@ pub(crate) fn awkward_paths_are_literal(backends: &Backends) -> Case {
         plans.push(both);
     }
     Case::new(plans, |gateway| {
-        // The gateway encodes some characters on the way out, which means the same.
+        // The gateway percent-encodes some characters when it forwards a request, which keeps the meaning.
         let decoded = |answer: crate::wire::Answer| {
             ["%28(", "%29)", "%2A*", "%27'", "%21!"]
                 .iter()

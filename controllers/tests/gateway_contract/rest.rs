@@ -176,7 +176,7 @@ pub(crate) fn put_and_delete_want_what_is_loaded(_: &Backends) -> Case {
     })
 }
 
-/// Accepted, not in memory, its file stays; the way out is a document that loads.
+/// Tyk accepts the document and keeps its file, but does not load it. The remedy is to write a document that loads.
 pub(crate) fn a_document_that_cannot_load(_: &Backends) -> Case {
     alone(|gateway| {
         let id = "rest-stuck";

@@ -1,4 +1,4 @@
-//! The whole operator on the in-process API server: what stories about exposure are told with.
+//! Test harness for exposure: runs the whole operator on the in-process API server.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -392,7 +392,7 @@ impl Story {
         story
     }
 
-    /// Waits until the operator asks for nothing any more; its requests since the last time, in order.
+    /// Waits until the operator stops sending requests. Returns its requests since the last call, in order.
     pub async fn settle(&mut self) -> Vec<String> {
         lines(&self.calls().await)
     }

@@ -1,4 +1,4 @@
-//! The program as a process, with the in-process API server behind a socket: what tests of the whole binary are told with.
+//! Test harness for the whole binary: runs it as a process, with the in-process API server behind a socket.
 #![allow(
     dead_code,
     unreachable_pub,
@@ -67,7 +67,7 @@ impl Drop for Folder {
     }
 }
 
-/// The program with nothing of the developer's environment, and ports that nobody else has.
+/// Builds the command for the program, with a clean environment and free ports.
 pub fn program(kubeconfig: Option<&Path>, words: &[&str]) -> Command {
     let mut c = Command::new(PROGRAM);
     c.env_clear().env("HOME", "/nonexistent");
@@ -137,7 +137,7 @@ impl Running {
                 log.lock().unwrap().append(&mut bytes);
             }
         });
-        // It takes ports of its own, and says which: one that was looked for before might be somebody else's by then.
+        // The program picks its ports and logs them: another process could take a port that the test chose beforehand.
         let Ok((probes, metrics)) = places.recv_timeout(LIMIT) else {
             let _ = child.kill();
             let _ = reader.join();

@@ -1,5 +1,4 @@
-//! TLS for servers of tests: a certificate for loopback that nobody vouches for but itself. What is served, and what
-//! comes of it, is the tests'.
+//! TLS for test servers: a self-signed certificate for loopback. Each test decides what to serve and what to assert.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use tokio_rustls::{
     },
 };
 
-/// Accepts TLS as `127.0.0.1`; and the certificate in PEM, for whoever is to trust it.
+/// Returns a TLS acceptor for `127.0.0.1`, and its certificate in PEM for clients to trust.
 pub(crate) fn self_signed() -> (TlsAcceptor, String) {
     let signed = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(signed.signing_key.serialize_der()));

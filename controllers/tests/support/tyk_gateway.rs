@@ -47,7 +47,7 @@ pub enum Given {
 }
 
 impl Given {
-    /// What the environment names, or why there is none.
+    /// Reads from the environment which Tyk Gateway to use. The error says why no gateway is available.
     pub fn from_environment() -> Result<Self, String> {
         let var = |name| {
             std::env::var(name)

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::support;
 
-/// Where the first Tyk is, as far as nobody is asked there.
+/// The URL of the first Tyk in tests that send it no requests.
 pub const URL: &str = "http://tyk.tyk.svc:8080";
 
 const GROUP: &str = "gateway.networking.k8s.io";

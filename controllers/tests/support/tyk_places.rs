@@ -52,7 +52,7 @@ pub struct Pool {
 }
 
 impl Kind {
-    /// A Tyk Gateway of the story's own, or a line that says why there is none.
+    /// Provides a separate Tyk Gateway for each test, or prints why that is not possible.
     pub fn given() -> Option<Self> {
         let given = Given::or_say()?;
         if matches!(given, Given::Url { .. }) {
@@ -175,7 +175,7 @@ impl Place {
         }
     }
 
-    /// Somebody puts a document there, which names its id, and it is loaded.
+    /// Creates and loads a document, as another client would. The document names its id.
     pub fn put(&self, document: Value) {
         match self.tyk() {
             Some(tyk) => {
@@ -186,7 +186,7 @@ impl Place {
         }
     }
 
-    /// Somebody gives a document another title.
+    /// Changes the title of a document, as another client would.
     pub fn retitle(&self, id: &str, title: &str) {
         match self.tyk() {
             Some(tyk) => {
@@ -199,7 +199,7 @@ impl Place {
         }
     }
 
-    /// Somebody removes a document.
+    /// Removes a document, as another client would.
     pub fn remove(&self, id: &str) {
         match self.tyk() {
             Some(tyk) => {

@@ -31,7 +31,7 @@ pub(crate) struct Collector(pub(crate) Arc<Mutex<Received>>);
 #[derive(Default)]
 pub(crate) struct Received {
     pub(crate) spans: Vec<Span>,
-    /// Attributes of whoever sent.
+    /// The sender's attributes.
     pub(crate) resource: BTreeMap<String, String>,
     /// Header `x-tenant` of the last request.
     pub(crate) tenant: Option<String>,
@@ -110,7 +110,7 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An address at which nobody listens yet, and that nobody else can take.
+/// Reserves an address without listening on it, so that no other process can take it.
 pub(crate) fn reserved() -> (TcpSocket, SocketAddr) {
     let place = TcpSocket::new_v4().unwrap();
     place.bind(nowhere()).unwrap();

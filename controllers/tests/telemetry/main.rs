@@ -264,7 +264,7 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
     let sent = format!("{spans:?}");
     assert!(!sent.contains(TOKEN), "the token is in a span");
 
-    // and: who sent is told, as the environment says
+    // and: the spans identify the sender as the environment specifies
     {
         let received = collector.0.lock().unwrap();
         for (attribute, value) in [
@@ -419,7 +419,7 @@ async fn traces_are_encrypted_for_a_collector_with_a_private_certificate() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collector_that_is_away_harms_nothing_and_is_said_once() {
     let folder = Folder::new();
-    // given: an address at which nobody listens yet, and a queue for two spans
+    // given: an address at which no collector listens yet, and a queue for two spans
     let collector = Collector::default();
     let (place, address) = reserved();
     let endpoint = format!("http://{address}");
@@ -568,7 +568,7 @@ async fn a_signal_that_comes_while_it_starts_ends_it_in_good_order() {
     let folder = Folder::new();
     let collector = Collector::default();
     let endpoint = format!("http://{}", collector.listen(nowhere()));
-    // given: nobody at the address of the API server
+    // given: no API server at the address
     let mut operator = Running::start_with(
         &folder,
         "http://127.0.0.1:9",

@@ -173,7 +173,7 @@ fn no_story_shows_a_secret() {
 #[test]
 fn the_order_of_files_and_documents_changes_nothing() {
     let pair = Pair::new();
-    // What stands twice is told with its place, and the later one counts: there the order matters.
+    // A duplicate is reported with its position and the later copy wins, so order matters for duplicates.
     for story in stories()
         .into_iter()
         .filter(|path| !path.ends_with("17-foreign-and-unhandled"))

@@ -101,8 +101,8 @@ async fn a_copied_annotation_ends_after_one_look_and_disturbs_nobody() {
 
 // ---- places ----
 
-/// A route that is to be deleted, with this annotation, and no Gateway of ours. (What is to be said of it is an event at the
-/// first look; of another one only what is new.)
+/// Creates and deletes a route with this annotation and none of our Gateways. (A route that is being deleted gets its events
+/// on the first reconcile; other routes get events only for new findings.)
 fn claim(server: &fake_apiserver::ApiServer, name: &str, annotation: &str) {
     server.create(claiming(name, annotation));
     server.delete("HTTPRoute", "shop", name);

@@ -1,4 +1,4 @@
-//! Somebody else writes the same routes: status entries, finalizers, annotations.
+//! Another controller writes the same routes: status entries, finalizers, annotations.
 
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ async fn who_drops_our_entry_gets_it_back_once_per_time() {
 async fn a_write_of_somebody_else_in_between_is_a_conflict_and_not_a_loss() {
     let mut bench = Bench::with([route(&["/a"])]).await;
     bench.edit(paths(&["/b"]));
-    // given a status that somebody writes between our look and our write
+    // given a status that another controller writes between our read and our write
     let mine = Matcher::writes().user(OPERATOR).resource("httproutes/status");
     bench.server.fault(mine, Fault::Conflict, Times::Count(1));
     bench.settle().await;

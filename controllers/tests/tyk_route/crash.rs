@@ -86,7 +86,7 @@ fn end(bench: &Bench) -> Value {
 
 #[derive(Clone, Copy, Debug)]
 enum Point {
-    /// After so many writes to the API server; is the last one answered?
+    /// After this number of writes to the API server. The flag says whether the last write gets its response.
     Api(usize, bool),
     /// At the n-th write to Tyk.
     Tyk(usize, Death),

@@ -1,4 +1,4 @@
-//! Deletion: in every order, with Tyk away, with nothing that leads there any more, and with what is not ours.
+//! Deletion: in every order, with Tyk down, with no connection left to Tyk, and with foreign APIs.
 
 use routewright::tyk::{
     client::TykErrorClass,
@@ -160,7 +160,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
         bench.tyk.at(URL)[theirs].clone(),
         bench.tyk.at(URL)[nobodys].clone(),
     );
-    // when somebody writes these ids into the annotation
+    // when a user writes these ids into the annotation
     let text = bench.annotation().unwrap();
     let place = text.split('=').next().unwrap().to_owned();
     let edited = format!("{text};{place}=00000000000000000001,00000000000000000002");
@@ -176,7 +176,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
     assert_eq!(told.len(), 1, "{told:?}");
     assert!(told[0].contains("2 APIs") && told[0].contains(theirs), "{told:?}");
     assert_eq!(bench.accepted(), "True/Accepted: 1 API");
-    // and the same while the route is deleted: it is told, and holds nothing back
+    // and the same while the route is deleted: the foreign ids are reported and do not block the deletion
     bench.edit(json!({"metadata": {"annotations": {"routewright.dev/tyk-apis": edited}}}));
     deleted(&mut bench).await;
     assert_eq!(bench.route(), None);
@@ -245,7 +245,7 @@ async fn other_finalizers_stay_and_hold_what_they_hold(place: Where) {
         json!(["example.org/theirs"])
     );
     assert_eq!(bench.tyk.ids(URL), NOTHING);
-    // and what waits for somebody else is left alone
+    // and a route that waits for another controller is left alone
     bench.restart();
     assert_eq!(bench.settle().await, NOTHING);
 }

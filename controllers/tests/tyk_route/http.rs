@@ -43,7 +43,7 @@ struct Inner {
 
 impl Drop for Http {
     fn drop(&mut self) {
-        // Whoever still writes for a process that is gone finds nobody.
+        // Late writes of a process that is gone reach no Tyk.
         self.0.started.lock().unwrap().clear();
     }
 }

@@ -89,7 +89,7 @@ async fn idle_costs_nothing_on_either_side() {
 #[tokio::test(start_paused = true)]
 async fn what_changed_while_no_process_ran_is_written_by_the_next() {
     let mut bench = Bench::with([route(&["/a"])]).await;
-    // given an edit that nobody has seen yet, when a new process begins
+    // given an edit that the operator has not seen yet, when a new process begins
     bench.edit(json!({"spec": {"rules": [{
         "matches": [{"path": {"type": "PathPrefix", "value": "/a"}}],
         "backendRefs": [{"name": "api", "port": 80}]}]}}));
@@ -130,7 +130,7 @@ async fn a_rejected_route_gets_no_finalizer_because_nothing_hangs_on_it() {
 #[tokio::test(start_paused = true)]
 async fn a_route_whose_parents_are_not_ours_any_more_is_let_go_without_a_trace() {
     let mut bench = Bench::with([route(&["/a"])]).await;
-    // given somebody else's entry beside ours
+    // given another controller's entry next to ours
     let theirs = json!({"controllerName": "example.org/theirs", "parentRef": {"name": "far"}, "conditions": [
         {"type": "Accepted", "status": "True", "reason": "Accepted", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]});
     let mut status = bench.route().unwrap()["status"].clone();

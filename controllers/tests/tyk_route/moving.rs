@@ -124,7 +124,7 @@ async fn a_tyk_that_never_answered_is_not_remembered_once_the_context_leads_else
 }
 
 async fn taking_a_place_out_of_the_annotation_leaves_what_stands_there(place: Where) {
-    // given a route whose old Tyk cannot be reached any more
+    // given a route whose old Tyk has become unreachable
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.server.edit(
         "OperatorContext",
@@ -133,7 +133,7 @@ async fn taking_a_place_out_of_the_annotation_leaves_what_stands_there(place: Wh
         json!({"spec": {"env": {"url": OTHER}}}),
     );
     bench.settle().await;
-    // when somebody takes the place that the event names out of the annotation, as it says
+    // when the user follows the event and removes the place that it names from the annotation
     let old = bench.remembers(&["/a"]).unwrap();
     let text = bench.annotation().unwrap();
     let rest: Vec<&str> = text.split(';').filter(|part| *part != old).collect();

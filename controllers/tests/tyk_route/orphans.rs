@@ -1,5 +1,5 @@
-//! Whatever takes a route's finalizer and memory away, its APIs go with it, and nobody else's: told by the whole operator
-//! with its own clients and actors before the stand-in.
+//! A deleted route's APIs are removed even if it lost its finalizer and annotation, and all other APIs stay. These tests run
+//! the whole operator, with its own clients and actors, against the stand-in.
 
 use routewright::tyk::translate::Owner;
 use routewright_tyk_double::Fault;
@@ -11,13 +11,13 @@ use super::{
     real::Real,
 };
 
-/// As somebody writes it who has a whole object at hand and knows of nobody else: no finalizer, no annotation, no status.
+/// Replaces the whole route, like a client that ignores other writers: no finalizer, no annotation, no status.
 fn overwrite(real: &Real, mut object: Value) {
     object["metadata"]["resourceVersion"] = real.route().unwrap()["metadata"]["resourceVersion"].clone();
     real.server.update(object);
 }
 
-/// Nothing can be deleted in Tyk until it is said otherwise.
+/// Makes every deletion of an API in Tyk fail until the test clears the fault.
 fn hold(real: &Real) {
     let apis = match real.kind {
         Kind::Gateway | Kind::Tyk(_) => "/tyk/apis",
@@ -27,7 +27,7 @@ fn hold(real: &Real) {
     real.tyk.handle().inject(fault);
 }
 
-/// Documents that are not ours: of another cluster's route of the same name, and of nobody. To be left to the last byte.
+/// Creates foreign documents: for another cluster's route of the same name, and without an owner. They must not change.
 fn foreign(real: &Real) -> Vec<(String, Value)> {
     let mut theirs = real.tyk.files()[&id("/a")].clone();
     let place = |document: &mut Value, n: u8| {
@@ -119,7 +119,7 @@ async fn one_that_is_overwritten_with_other_paths_keeps_none_of_the_old_ones() {
         real.until("both APIs", |r| r.stands(&["/a", "/b"])).await;
         overwrite(&real, route(&["/b", "/c"]));
         real.until("the new ones", |r| r.stands(&["/b", "/c"])).await;
-        // and what nobody wants any more
+        // and the APIs that the route no longer wants
         overwrite(&real, {
             let mut none = route(&["/b"]);
             none["spec"]["parentRefs"] = json!([{"name": "far", "namespace": "infra"}]);
@@ -170,7 +170,7 @@ async fn what_happened_while_no_operator_ran_is_found_by_the_next_one() {
         real.server.edit("HTTPRoute", "shop", "s", paths(&["/x"]));
         // when an operator starts
         real.start();
-        // then what nobody wants goes, and what is wanted or not ours stands
+        // then unwanted APIs are removed, and wanted or foreign APIs stay
         real.until("one of ours", |r| r.loaded().len() == 3).await;
         real.quiet().await;
         untouched(&real, &theirs);

@@ -194,9 +194,9 @@ impl Real {
         self.tyk.handle().steps()
     }
 
-    /// Waits until neither side was written to for longer than any timer of [`operator`], and nobody waits for an answer;
-    /// the operator's writes to Kubernetes, events aside. Time counts while the thread of the operator has its turns, and
-    /// this one, which answers for Tyk: where one stands still, nothing is at its end.
+    /// Waits until neither side was written to for longer than any timer of [`operator`], and no request is pending. Returns
+    /// the operator's writes to Kubernetes, except events. Time counts only while both the operator's thread and this one,
+    /// which answers for Tyk, get to run: a stalled thread may still have work to do.
     pub(crate) async fn quiet(&mut self) -> Vec<String> {
         let deadline = Instant::now() + LIMIT;
         let turns = |real: &Self| {

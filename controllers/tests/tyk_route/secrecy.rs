@@ -1,4 +1,4 @@
-//! Bad input with secrets in it: they are seen nowhere, nothing is half-applied, and nobody else is harmed.
+//! Bad input that contains secrets: the secrets appear nowhere, nothing is half-applied, and other routes keep working.
 
 use std::{cell::RefCell, sync::Once};
 

@@ -1,5 +1,5 @@
-//! Tyk says no, or something else than was asked: what is said, when it is tried again, and that one API's trouble is
-//! nobody else's.
+//! Tyk refuses a request or answers unexpectedly. These tests check the report, the time of the retry, and that one API's
+//! trouble affects no other API.
 
 use reconcile_kit::{ErrorClass, Outcome};
 use routewright::tyk::{
@@ -24,7 +24,7 @@ async fn translation_failed_gives_the_error_and_one_write_says_it_however_often_
     let mut bench = Bench::new().await;
     bench.tyk.breaks(Some(TykErrorClass::Unreachable));
     bench.server.create(route(&["/a", "/b"]));
-    // then status says it, and nothing is remembered where nobody has answered yet
+    // then the status reports it, and the route records no ids for a Tyk that has never answered
     const STATUS: &str = "PATCH(merge) httproutes/status r -> 200";
     assert_eq!(bench.settle().await, [STATUS]);
     assert!(!bench.has_finalizer() && bench.annotation().is_none());

@@ -93,7 +93,7 @@ impl Tyk {
         self.at(url).into_keys().collect()
     }
 
-    /// Puts a document there as somebody else.
+    /// Stores a document, as another client would.
     pub(crate) fn put(&self, url: &str, id: &str, document: Value) {
         self.lock()
             .documents

@@ -1,4 +1,4 @@
-//! The Tyks of a story: in memory, or over HTTP. The same words for both, so that a story is told before each.
+//! The Tyks of a test: in memory, or over HTTP. Both have the same interface, so that a test runs against each.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,7 +15,7 @@ use super::{
     tyk::{Actors, Death, Tyk},
 };
 
-/// Where a story is told.
+/// The kind of Tyk that a test runs against.
 #[derive(Clone, Debug)]
 pub(crate) enum Where {
     /// Before a Tyk that is a map, with a clock that stands still.
@@ -138,7 +138,7 @@ impl Tyks {
         self.at(url).into_keys().collect()
     }
 
-    /// Puts a document there as somebody else.
+    /// Stores a document, as another client would.
     pub(crate) fn put(&self, url: &str, id: &str, document: Value) {
         match self {
             Self::Memory(tyk) => tyk.put(url, id, document),
@@ -176,7 +176,7 @@ impl Tyks {
         }
     }
 
-    /// Another name of a Tyk that is there; in memory there is none.
+    /// Gives an existing Tyk another name. Returns `false` for the in-memory Tyk, which has no aliases.
     pub(crate) fn alias(&self, url: &str, name: &str) -> bool {
         match self {
             Self::Memory(_) => false,

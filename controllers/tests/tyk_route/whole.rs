@@ -281,7 +281,7 @@ async fn a_way_to_tyk_that_comes_back_wakes_whoever_waits_for_it() {
         whole.pass(Duration::from_secs(1_500)).await;
         assert!(whole.server.get("HTTPRoute", "shop", "r").is_some(), "{kind}");
         assert_eq!(whole.events("CleanupBlocked"), 1, "{kind}");
-        // when it is back, then nobody waits for a timer
+        // when it is back, then the route does not wait for a timer
         whole.server.create(back);
         whole.pass(Duration::from_secs(5)).await;
         assert!(whole.server.get("HTTPRoute", "shop", "r").is_none(), "{kind}");
@@ -325,7 +325,7 @@ async fn a_credential_that_is_replaced_wakes_a_route_that_it_kept_from_going() {
     whole.pass(Duration::from_secs(400)).await;
     assert!(whole.server.get("HTTPRoute", "shop", "r").is_some());
     assert_eq!(whole.events("DeletionFailed"), 1);
-    // when the credential is replaced, then nobody waits for a timer
+    // when the credential is replaced, then the route does not wait for a timer
     whole.tyk.breaks(None);
     let other = k8s_openapi::ByteString(b"another".to_vec());
     whole.server.edit(
@@ -385,7 +385,7 @@ async fn who_is_told_of_a_drift_looks_again() {
         whole.accepted("r")
     );
     assert_eq!(whole.attached(), json!(0));
-    // when the actor sees the connection come back and tells, then nobody waits for a timer
+    // when the actor reports that the connection is back, then the route does not wait for a timer
     whole.tyk.breaks(None);
     let drifted = whole.drifted.lock().unwrap().clone().unwrap();
     drifted(&Key::new("shop", "r"));

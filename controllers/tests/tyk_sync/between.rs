@@ -28,7 +28,7 @@ async fn what_a_gateway_that_is_starting_does_not_show_yet_is_not_taken_for_gone
     stage.tyk().inject(starting);
     // when its route goes in this moment
     let done = stage.submit(removal("a", &[1])).await;
-    // then it is gone for good, or is said to be there
+    // then the API is gone for good, or the result lists it as remaining
     assert!(
         stage.tyk().files().is_empty() || !done.remaining.is_empty(),
         "said to be gone, and served by the next reload: {:#?}",
@@ -124,7 +124,7 @@ async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
         });
         let done = actors.submit(&connection, job("a", vec![api(1, "/a")])).await;
         assert!(done.is_clean(), "{done:?}");
-        // then there comes a time when nobody tries the old one any more
+        // then the actor eventually stops trying the old credential
         let quiet = || connector.asked_with_the_old_one.lock().unwrap().elapsed() > Duration::from_secs(2);
         let end = Instant::now() + Duration::from_secs(10);
         while !quiet() {

@@ -90,7 +90,7 @@ async fn one_without_its_key_is_replaced() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
         let pair = pair("one");
-        // given somebody uploaded the certificate alone: it blocks the whole one
+        // given that another client uploaded the certificate without its key, which blocks the complete one
         let bare = routewright::tyk::client::Bundle(pair.pem.clone().into_bytes());
         let api = routewright::tyk::sync::Connector::connect(&*stage.given, &stage.connection)
             .await

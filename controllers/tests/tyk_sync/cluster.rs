@@ -277,7 +277,7 @@ async fn tls_is_trusted_by_the_extra_ca_or_when_it_need_not_be() {
         let cluster = Cluster::new(mode).await;
         let (url, pem) = tls_before(&cluster.tyk).await;
         cluster.context(json!({"spec": {"env": {"url": url}}}));
-        // given nobody who vouches for it
+        // given a certificate that no trusted CA has signed
         let error = cluster.ask(None).await.unwrap_err();
         assert_eq!(error.class, TykErrorClass::Unreachable, "{error}");
         assert!(error.message.contains("certificate"), "{error}");

@@ -156,7 +156,7 @@ async fn a_crowd_that_trickles_in_shares_one_reload() {
 async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
     // given routes that come for four seconds, none of them long after the one before
     let (answered, reloads) = crowd(400, Duration::from_millis(10)).await;
-    // then each tick serves some, and nobody waits for more than the rest of one, the gathering and another
+    // then each tick serves some jobs, and no job waits longer than the rest of a tick, the gathering and another tick
     assert!((4..=6).contains(&reloads), "{reloads} reloads");
     for one in &answered {
         let took = one.answered - one.handed_in;
@@ -164,7 +164,7 @@ async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
     }
 }
 
-/// Nobody there.
+/// A connector whose Tyk is always unreachable. Counts the attempts.
 struct Nobody(AtomicUsize);
 
 #[async_trait]
@@ -196,7 +196,7 @@ async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
     }
     let asked = nobody.0.load(Ordering::SeqCst);
     assert!(asked >= 40, "{asked} questions in 50 minutes");
-    // when its connection is mended, so that it does not come here any more, then the questions end
+    // when the route's connection is corrected and leads elsewhere, then the probes end
     sleep(Duration::from_secs(1800)).await;
     let asked = nobody.0.load(Ordering::SeqCst);
     sleep(Duration::from_secs(3600)).await;

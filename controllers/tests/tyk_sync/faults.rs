@@ -106,7 +106,7 @@ async fn while_tyk_is_away_requests_are_few_and_when_it_is_back_routes_are_told(
         let tyk = stage.tyk();
         stage.clean(job("first", vec![api(9999, "/first")])).await;
         tyk.freeze();
-        // when two hundred routes come while nobody answers
+        // when two hundred routes come while Tyk does not answer
         let jobs = (0..200).map(|n| stage.submit(job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])));
         let done = futures::future::join_all(jobs).await;
         assert!(done.iter().all(|done| done.troubled.len() == 1));
@@ -117,7 +117,7 @@ async fn while_tyk_is_away_requests_are_few_and_when_it_is_back_routes_are_told(
         assert!(before < 120, "{before} requests");
         // but what stands is known to stand
         stage.clean(job("first", vec![api(9999, "/first")])).await;
-        // when it is back, all that failed are told, and can stand
+        // when Tyk is back, all routes that failed are notified, and their jobs succeed
         tyk.thaw();
         stage.eventually("all told", || stage.told().len() >= 200).await;
         let jobs = (0..200).map(|n| stage.clean(job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])));
@@ -141,7 +141,7 @@ async fn whether_anybody_answers_is_asked_once_and_told_when_it_changes() {
         for answer in answers {
             assert_eq!(answer.unwrap_err().class, TykErrorClass::Unreachable);
         }
-        // when it is back, then each is told, and nobody asks again
+        // when Tyk is back, then each route is notified, and `reach` sends no further request
         tyk.thaw();
         stage.eventually("all told", || stage.told().len() >= 50).await;
         let before = tyk.requests().len();
@@ -163,7 +163,7 @@ async fn whether_anybody_answers_is_asked_once_and_told_when_it_changes() {
 
 #[tokio::test]
 async fn what_is_no_tyk_is_not_reached() {
-    // given somebody else's web server where Tyk should be
+    // given an unrelated web server where Tyk should be
     let app = axum::Router::new().fallback(|| async { (axum::http::StatusCode::NOT_FOUND, "no such page") });
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -191,7 +191,7 @@ async fn a_credential_that_was_rotated_is_read_again() {
         let error = failure(&done, 1);
         assert_eq!(error.class, TykErrorClass::Denied, "{error}");
         assert!(!error.message.contains("an old one"));
-        // when the Secret changes, so does the fingerprint, and nobody waits for a probe
+        // when the Secret changes, so does the fingerprint, and the job does not wait for a probe
         *stage.given.credential.lock().unwrap() = SECRET.to_owned();
         let connection = std::sync::Arc::new(Connection {
             fingerprint: Fingerprint("two".to_owned()),
@@ -202,7 +202,7 @@ async fn a_credential_that_was_rotated_is_read_again() {
             .submit(&connection, job("a", vec![api(1, "/a")]))
             .await;
         assert!(done.is_clean(), "{done:?}");
-        // when it changes behind a client that is in use, one more connection is made and nobody hears of it
+        // when it changes behind a client that is in use, the actor reconnects once and the caller sees no error
         let connects = stage.given.connects.load(Ordering::SeqCst);
         let denied = if mode == Mode::OpenSource {
             (

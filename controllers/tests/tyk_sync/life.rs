@@ -23,7 +23,7 @@ async fn an_api_is_created_updated_and_removed_and_costs_nothing_in_between() {
         // when a job comes, it stands
         stage.clean(job("a", vec![api(1, "/a")])).await;
         assert_eq!(tyk.listen_path(&id(1)).as_deref(), Some("/a"));
-        // when it comes again, nobody is asked
+        // when the job comes again, Tyk gets no request
         let before = tyk.counts().requests;
         stage.clean(job("a", vec![api(1, "/a")])).await;
         assert_eq!(tyk.counts().requests, before, "{mode:?}");
@@ -33,7 +33,7 @@ async fn an_api_is_created_updated_and_removed_and_costs_nothing_in_between() {
             .pointer("/x-tyk-api-gateway/upstream/url")
             .cloned();
         assert_eq!(url, Some(json!("http://backend-2.shop.svc.cluster.local:80/a")));
-        // when it is to go, it is gone; and asked again, nobody is asked
+        // when the API is removed, it is gone; a second removal sends no request
         stage.clean(removal("a", &[1])).await;
         assert!(tyk.loaded().is_empty() && tyk.files().is_empty());
         let before = tyk.counts().requests;
@@ -80,7 +80,7 @@ async fn another_owners_document_is_neither_overwritten_nor_deleted() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
         let tyk = stage.tyk();
-        // given a document of another cluster, and one that nobody signed
+        // given a document of another cluster, and one without an owner
         let mut other = owner("a");
         other.cluster = "cluster-2".to_owned();
         tyk.create(stamp(api(1, "/a"), &other).document);
@@ -140,14 +140,14 @@ async fn a_path_whose_holder_stays_is_not_taken_and_its_release_is_told() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
         stage.clean(job("old", vec![api(1, "/p")])).await;
-        // when nobody removes the old one in time
+        // when no job removes the old API in time
         let done = stage.submit(job("new", vec![api(2, "/p")])).await;
         let Trouble::Failed(error) = &done.troubled[&id(2)] else {
             panic!("{done:?}")
         };
         assert!(error.message.contains(&id(1)), "{error}");
         assert_eq!(stage.tyk().listen_path(&id(1)).as_deref(), Some("/p"));
-        // when it goes after all, the other one is told, and stands
+        // when the old API is removed after all, the new route is notified, and its job succeeds
         stage.clean(removal("old", &[1])).await;
         stage
             .eventually("told", || stage.told().contains(&Key::new("shop", "new")))
@@ -180,11 +180,11 @@ async fn two_routes_swap_their_paths() {
 async fn a_renamed_api_is_told_and_gets_its_path_back_when_the_other_one_goes() {
     let stage = Stage::new(BOTH[0]).await;
     let tyk = stage.tyk();
-    // given somebody else's API at the path
+    // given another client's API at the path
     tyk.create(document("theirs", "shop.example.com", "/p", "http://theirs"));
     // when ours wants it
     let done = stage.submit(job("a", vec![api(1, "/p")])).await;
-    // then Tyk gave it another path, and that is told; asked again at once, nothing is written
+    // then Tyk gives our API another path, and the result reports that; an immediate retry writes nothing
     assert!(
         matches!(done.troubled[&id(1)], Trouble::Renamed { .. }),
         "{done:?}"
@@ -276,7 +276,7 @@ async fn drift_is_told_once_and_mended() {
             *document.pointer_mut("/x-tyk-api-gateway/info/name").unwrap() = json!("mine");
         });
         tyk.remove(&id(2));
-        // then their routes are told, once each
+        // then the actor notifies their routes, once each
         let told = |n: u32| {
             stage
                 .told()
@@ -302,7 +302,7 @@ async fn a_gateway_that_lost_its_files_gets_all_of_them_again() {
     futures::future::join_all(jobs().map(|job| stage.clean(job))).await;
     // when a Pod without a volume starts again
     stage.tyk().lose_files();
-    // then all routes are told, each once, and all comes back
+    // then the actor notifies every route once, and all APIs come back
     stage.eventually("all told", || stage.told().len() == 40).await;
     futures::future::join_all(jobs().map(|job| stage.clean(job))).await;
     assert_eq!(stage.tyk().loaded().len(), 40);
@@ -416,7 +416,7 @@ async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wan
 async fn what_the_dashboard_holds_belongs_to_the_owners_of_the_context() {
     use routewright_tyk_double::Fault;
     let stage = Stage::new(BOTH[1]).await;
-    // given none, nothing is said of it
+    // given no owners, the client sets none
     stage.clean(job("a", vec![api(1, "/a")])).await;
     assert_eq!(stage.tyk().owners(&id(1)), None);
     // given some, then what is created and what is updated is theirs
@@ -428,7 +428,7 @@ async fn what_the_dashboard_holds_belongs_to_the_owners_of_the_context() {
     for n in [1, 2] {
         assert_eq!(stage.tyk().owners(&id(n)), Some(theirs.clone()));
     }
-    // when that is refused, then it is told, and nothing stands that is everybody's
+    // when Tyk refuses the owners, then the result reports that, and no API is left open to all users
     let refused = Fault::on("PUT", "/api/apis/")
         .status(403, "Ownership is off")
         .always();

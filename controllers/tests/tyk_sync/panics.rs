@@ -1,4 +1,4 @@
-//! A panic on the way to one Tyk is the trouble of those who wait for it, and of nobody else.
+//! A panic in a call to one Tyk affects only the jobs that wait for that Tyk.
 
 use std::sync::{
     Arc, Mutex,
@@ -154,7 +154,7 @@ async fn a_panic_of_the_question_whether_tyk_is_back_does_not_leave_it_away_for_
         .await;
     breaks.store(false, Ordering::SeqCst);
     stage.tyk().thaw();
-    // then that is found out, and the route is told
+    // then the actor detects that and notifies the route
     stage.eventually("told", || told.load(Ordering::SeqCst) > 0).await;
 }
 

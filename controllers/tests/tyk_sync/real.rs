@@ -36,7 +36,7 @@ async fn a_life_in_a_real_gateway() {
     stage
         .clean(job("a", vec![version(1, "/a", 2), api(2, "/b")]))
         .await;
-    // trusted by the next process, and looked at: equal, so that nothing is told
+    // the next process trusts and checks the documents: they are equal, so no route is notified
     let next = Stage::before(&url, &secret, Settings::default()).await;
     next.clean(trusted("a", vec![version(1, "/a", 2), api(2, "/b")]))
         .await;

@@ -39,7 +39,7 @@ pub(crate) struct Given {
     pub(crate) credential: Mutex<String>,
     pub(crate) bundles: Mutex<BTreeMap<Key, Vec<u8>>>,
     pub(crate) connects: AtomicUsize,
-    /// So many times, the API server does not answer for the context.
+    /// The number of reads of the context that the API server does not answer.
     pub(crate) unanswered: AtomicUsize,
     /// user_owners and user_group_owners of the context.
     pub(crate) owners: Mutex<(Vec<String>, Vec<String>)>,

@@ -134,7 +134,7 @@ async fn a_document_of_somebody_else_is_not_overwritten_while_a_gateway_starts()
         let before = stage.tyk().loaded();
         let starting = Fault::on("GET", "/tyk/apis/oas/").times(1 + usize::from(neighbour));
         stage.tyk().inject(starting.status(404, "API not found"));
-        // when a route of ours wants the same id in this moment
+        // when one of our routes wants the same id at this moment
         let done = stage.submit(job("a", vec![version(1, "/a", 2)])).await;
         // then the other one's stays, and is named
         assert_eq!(stage.tyk().loaded(), before, "{done:?} {:#?}", stage.log());

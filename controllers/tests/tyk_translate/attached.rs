@@ -315,7 +315,7 @@ fn global_headers_that_a_definition_switched_off_stay_off() {
     );
 }
 
-/// A definition cannot give an API to somebody else.
+/// A definition cannot change the owner of an API.
 #[test]
 fn a_definition_cannot_bring_an_owner() {
     let mut theirs = library();

@@ -367,7 +367,7 @@ proptest! {
     }
 }
 
-/// A key as somebody else spells it whom Tyk takes for the same: `how` is read letter by letter.
+/// Returns another spelling of a key that Tyk treats as the same key. `how` selects the change for each letter.
 fn respelled(key: &str, how: &[u8]) -> String {
     key.chars()
         .zip(how)
@@ -424,7 +424,7 @@ proptest! {
             .zip(&how)
             .map(|(key, how)| match *key {
                 "*" => "/Books".to_owned(),
-                // Without it the document is none of Tyk's.
+                // Without this key, the document is not a Tyk document.
                 EXTENSION => EXTENSION.to_owned(),
                 key => respelled(key, how),
             })

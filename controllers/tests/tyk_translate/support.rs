@@ -125,7 +125,7 @@ pub(crate) fn api(plan: &ApiPlan) -> TykApi {
     translate(plan, &Settings::default()).unwrap()
 }
 
-/// A part of the extension of the plan's document, by JSON pointer below `x-tyk-api-gateway`; null where there is none.
+/// Returns a part of the plan's document, by JSON pointer below `x-tyk-api-gateway`; null if the part is absent.
 pub(crate) fn extension(plan: &ApiPlan, pointer: &str) -> Value {
     api(plan).document[EXTENSION]
         .pointer(pointer)

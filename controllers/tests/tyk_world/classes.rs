@@ -131,7 +131,7 @@ async fn gatewayclass_accepted_false_invalid_parameters_reaches_status_and_heals
 
 #[tokio::test(start_paused = true)]
 async fn a_class_of_another_controller_is_never_touched_nor_are_its_gateways() {
-    // Given a class of somebody else, with a Gateway and a route
+    // Given another controller's class, with a Gateway and a route
     let server = ready();
     let mut other = class();
     other["metadata"]["name"] = json!("other");
@@ -165,7 +165,7 @@ async fn a_class_of_another_controller_is_never_touched_nor_are_its_gateways() {
 #[tokio::test(start_paused = true)]
 async fn an_unknown_bundle_is_said_and_the_class_stays_accepted() {
     let mut story = Story::begin().await;
-    // Given an upgrade to a bundle that nobody knows yet, when one CRD says so
+    // Given an upgrade to a bundle that the operator does not know yet, when one CRD says so
     let annotation =
         json!({"metadata": {"annotations": {"gateway.networking.k8s.io/bundle-version": "v1.99.0"}}});
     story.server.edit(

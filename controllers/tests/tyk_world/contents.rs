@@ -49,7 +49,7 @@ async fn a_secret_that_changes_is_read_once_and_nothing_is_written_unless_someth
         story.conditions("GatewayClass", "tyk")[0],
         "Accepted False/InvalidParameters"
     );
-    // A Secret that nobody names is never read.
+    // The operator never reads an unreferenced Secret.
     story.server.create(certificate("web", "unused"));
     assert_eq!(story.settle().await, support::NOTHING);
 }
@@ -76,7 +76,7 @@ async fn a_certificate_is_valid_as_long_as_it_is_there() {
     let rotated = certificate("web", "cert");
     story.edit("Secret", "cert", json!({"data": rotated["data"]}));
     assert_eq!(story.settle().await, ["GET secrets cert -> 200"]);
-    // a key that does not match is told
+    // the listener reports a key that does not match
     let other = certificate("web", "cert");
     story.edit(
         "Secret",
@@ -144,7 +144,7 @@ async fn a_secret_that_cannot_be_read_for_a_while_concludes_nothing() {
     );
     let mut story = Story::on(server, on()).await;
     let calls = story.pass(Duration::from_secs(120)).await;
-    // then neither class nor Gateway is told anything, and it is asked again at a bounded rate
+    // then neither class nor Gateway is written, and the read is retried at a bounded rate
     assert!(
         !calls
             .iter()
@@ -155,7 +155,7 @@ async fn a_secret_that_cannot_be_read_for_a_while_concludes_nothing() {
         .filter(|call| call.resource == "secrets" && call.verb == Verb::Get)
         .count();
     assert!((2..=20).contains(&reads), "{reads} reads");
-    // when it can be read, then all is said
+    // when the Secret can be read, then class and Gateway get their status
     story.server.unfault(failing);
     story.says("GatewayClass", "tyk", "Accepted True/Accepted").await;
     story

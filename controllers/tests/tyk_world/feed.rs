@@ -103,8 +103,7 @@ async fn slices_of_headless_services_are_followed_whoever_manages_them_and_no_ot
     );
     server.create(route("shop"));
     let kubernetes = "endpointslice-controller.k8s.io";
-    // Given a slice that Kubernetes made for the headless Service, one that somebody else manages, and one of another
-    // Service
+    // Given a slice that Kubernetes made for the headless Service, one that a user manages, and one of another Service
     server.create(slice(
         "made",
         json!({"kubernetes.io/service-name": "backend", "endpointslice.kubernetes.io/managed-by": kubernetes,
@@ -237,7 +236,7 @@ async fn a_start_is_one_word_and_reads_each_content_once() {
     let mark = server.mark();
     let fed = Fed::from(&server, None).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    // then all is told at once, and two reads were made
+    // then one notification carries all changes, and two reads were made
     let told = fed.told.lock().unwrap();
     assert_eq!(told.len(), 1, "{told:#?}");
     assert_eq!(told[0].routes.len(), 100);

@@ -48,7 +48,7 @@ async fn a_restart_with_nothing_changed_writes_nothing_and_an_idle_hour_asks_for
         support::put(&story.server, route(name));
     }
     story.settle().await;
-    // Given that all is said, when the operator starts again, then it reads the Secret once more and writes nothing
+    // Given up-to-date statuses, when the operator restarts, then it reads the Secret once more and writes nothing
     story.restart().await;
     assert_eq!(story.settle().await, ["GET secrets connection -> 200"]);
     // and while nothing happens, nothing is asked but that watches are opened anew
@@ -185,7 +185,7 @@ async fn a_change_of_the_service_is_a_change_of_the_gateway_and_of_nothing_else(
         json!([{"type": "Hostname", "value": "gateways.web.svc.cluster.local"}]),
         "of a headless Service"
     );
-    // A Service that nobody names is nobody's business.
+    // An unreferenced Service causes no request.
     story.server.create(service("unused"));
     assert_eq!(story.settle().await, support::NOTHING);
 }
@@ -194,7 +194,7 @@ async fn a_change_of_the_service_is_a_change_of_the_gateway_and_of_nothing_else(
 async fn times_stay_and_conditions_of_others_too() {
     let mut story = Story::begin().await;
     let before = story.get("Gateway", "public")["status"]["conditions"][0]["lastTransitionTime"].clone();
-    // Given somebody else's condition on the Gateway
+    // Given another controller's condition on the Gateway
     let mut status = story.get("Gateway", "public")["status"].clone();
     let theirs = json!({"type": "example.org/Scanned", "status": "True", "reason": "Fine", "message": "",
         "lastTransitionTime": "2026-01-01T00:00:00Z"});

@@ -35,12 +35,12 @@ async fn while_one_required_kind_is_gone_nothing_is_concluded_and_its_return_hea
     story.server.delete("CustomResourceDefinition", "", crd);
     story.server.unserve(GROUP, "referencegrants");
     tokio::time::sleep(Duration::from_secs(60)).await;
-    // and the Service goes too, then nothing is said
+    // and the Service goes too, then the operator writes nothing
     story.server.delete("Service", "web", "gateways");
     let calls = story.pass(Duration::from_secs(120)).await;
     assert!(!calls.iter().any(|call| call.verb.is_write()), "no write");
     assert_eq!(story.get("Gateway", "public")["status"], before);
-    // when it is back, then what happened meanwhile is said
+    // when the CRD is back, then the status reports what happened meanwhile
     story.server.create(bundle_crd("ReferenceGrant", "v1.6.1"));
     story.server.serve(served("ReferenceGrant"));
     story

@@ -1,4 +1,4 @@
-//! What the stories are told with: a cluster with Gateway API and Tyk's kinds, and the operator beside it.
+//! Test harness: a cluster with Gateway API and Tyk's kinds, and the operator that runs against it.
 
 use std::time::Duration;
 
@@ -200,7 +200,7 @@ impl Story {
         story
     }
 
-    /// Waits until the operator asks for nothing any more; its requests since the last time, in alphabetical order.
+    /// Waits until the operator stops sending requests. Returns its requests since the last call, in alphabetical order.
     pub(crate) async fn settle(&mut self) -> Vec<String> {
         let mut seen = usize::MAX;
         loop {

@@ -459,7 +459,7 @@ impl Tail {
         Ok(&self.seen)
     }
 
-    /// Reads until there are so many writes and then none for [`QUIET`].
+    /// Reads until the log has `writes` writes and then no further write for [`QUIET`].
     async fn until_quiet(&mut self, user: &str, writes: usize) -> Result<Seen> {
         let (end, mut since, mut last) = (Instant::now() + LIMIT, Instant::now(), self.seen.writes);
         loop {

@@ -183,7 +183,7 @@ async fn front(cluster: &'static Cluster, client: &kube::Client, ns: &str, class
     .await
 }
 
-/// Waits until the Gateway counts so many; the moment.
+/// Waits until the Gateway reports `wanted` attached routes, and returns that instant.
 async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> Result<Instant> {
     let gateways = api(client, ns, "Gateway", "gateways");
     let end = Instant::now() + LIMIT;

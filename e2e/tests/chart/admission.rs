@@ -348,7 +348,7 @@ async fn what_became_invalid_can_still_be_finished() {
                     "{refused}"
                 );
             }
-            // And it can be deleted, and whoever holds it can let go
+            // And the bucket can be deleted, and a controller can remove its finalizer
             stage.delete("GarageBucket", name).await?;
             let dying = stage.get("GarageBucket", name).await?.unwrap();
             assert!(dying["metadata"]["deletionTimestamp"].is_string(), "{dying}");

@@ -191,8 +191,8 @@ async fn finish(release: Release, toggles: Toggles, watch: &[&str]) -> Result<()
     release.uninstall().await
 }
 
-/// A life of buckets that needs every right: made, exposed either way, in the way of somebody, with clusters at home and
-/// away behind a grant that selects namespaces, switched off, gone.
+/// Runs a bucket life cycle that needs every permission: created, exposed by both kinds, in conflict with a foreign object,
+/// with clusters in the same namespace and in another behind a grant that selects namespaces, switched off, deleted.
 async fn live(
     s: &Scenario,
     release: &Release,

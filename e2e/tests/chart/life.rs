@@ -184,7 +184,7 @@ async fn a_newer_and_an_older_crd_do_not_stop_the_operator() {
         stage
             .bucket("old", &Kind::Ingress.exposure(&[], json!({})))
             .await?;
-        // Then the condition is said, without the block that the CRD does not know
+        // Then the operator writes the condition, without the block that the CRD does not know
         stage.reason("old", "Exposed").await?;
         stage.there("Ingress", "old-website").await?;
         let bucket = stage.there("GarageBucket", "old").await?;
@@ -313,7 +313,7 @@ async fn uninstall_leaves_nothing_stuck() {
                     "allowedHTTPRouteAnnotationPrefixes": ["external-dns.alpha.kubernetes.io/"],
                     "allowedLabelPrefixes": ["team.example.com/"],
                 },
-                // Nobody listens there, and that must do no harm.
+                // No collector listens there, and that must do no harm.
                 "otel": {"endpoint": "http://127.0.0.1:4317"},
             })
         };
@@ -367,7 +367,7 @@ async fn uninstall_leaves_nothing_stuck() {
             .filter(|r| !r.resource.starts_with('/') && r.code != 404)
             .map(|r| format!("{} {} {}", r.verb, r.resource, r.code))
             .collect();
-        // A merge patch that names its field manager is told from an apply by nothing in the log.
+        // In the audit log, a merge patch that names its field manager looks the same as an apply.
         let expected = ["list garagebuckets 200", "apply garagebuckets 200", "get deployments 200"];
         assert_eq!(used, expected.map(str::to_owned).into());
         // And what is in Garage is not touched

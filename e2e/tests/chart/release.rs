@@ -289,10 +289,10 @@ pub(crate) async fn load(cluster: &'static Cluster, tag: &'static str) -> Result
         .await
 }
 
-/// A cluster as if no release had ever been: without the product's CRDs and all their objects, whoever holds them, and
-/// without what a scenario that failed may have left.
+/// Resets the cluster to its state before any release. Removes the product's CRDs, all their objects regardless of
+/// finalizers, and the leftovers of failed scenarios.
 ///
-/// On a node of the test's own only: on a cluster that somebody uses this would delete their buckets.
+/// Runs only on the test's own node: on a cluster in real use this would delete the users' buckets.
 pub(crate) async fn without_crds(cluster: &'static Cluster) -> Result<()> {
     cluster.own_node()?;
     let wide = "clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding";
@@ -362,7 +362,7 @@ pub(crate) fn tyk_crds() -> Vec<Value> {
     of_group("tyk.")
 }
 
-/// Installs CRDs by hand, as somebody else does, and waits until they are served.
+/// Installs CRDs by hand, as an administrator would, and waits until they are served.
 pub(crate) fn apply_crds(s: &Scenario, crds: &[Value]) -> Result<()> {
     s.cluster
         .apply(&json!({"apiVersion": "v1", "kind": "List", "items": crds}).to_string())?;

@@ -690,7 +690,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
         find("Job")["spec"]["template"]["metadata"]["labels"]
     );
     assert!(policy["egress"].to_string().contains("3000"), "{policy}");
-    // And without the switch, or without the controller, there is none
+    // And without the switch, or without the controller, the chart renders no such hook
     for sets in [
         &["tyk.enabled=true", "tyk.cleanupOnUninstall=false", HOOKS][..],
         &[HOOKS],

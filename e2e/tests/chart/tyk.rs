@@ -178,7 +178,7 @@ async fn what_was_made_in_tyk_goes_with_the_release() {
             .filter(|r| !r.resource.starts_with('/') && r.code != 404)
             .map(|r| format!("{} {} {}", r.verb, r.resource, r.code))
             .collect();
-        // A merge patch that names its field manager is told from an apply by nothing in the log.
+        // In the audit log, a merge patch that names its field manager looks the same as an apply.
         let expected = [
             "apply gatewayclasses 200",
             "apply gatewayclasses/status 200",

@@ -1,4 +1,4 @@
-//! Somebody else's object under the name that a bucket wants.
+//! A foreign object has the name that a bucket wants.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ async fn foreign(s: &Scenario, kind: Kind) -> Result<()> {
     let operator = Operator::process(s.cluster, both(s.ns())).await?;
     stage.usual_garage().await?;
     let name = kind.name();
-    // Given an object of that name, controlled by somebody else
+    // Given an object of that name that another owner controls
     let owner = stage
         .apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "theirs"}}))
         .await?;

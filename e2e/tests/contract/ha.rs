@@ -89,8 +89,8 @@ fn caches(text: &str) -> Vec<&str> {
 
 const TABLE: &str = "routewright-e2e-cut";
 
-/// Packets between a Pod and the API server are lost from now on, or not any more. Both ways: what it still heard of would
-/// make it start writes, within its time, that arrive when the packets do.
+/// Drops the packets between a Pod and the API server; `None` restores them. Drops both directions: otherwise watch events
+/// would make the Pod start writes while its lease is valid, and those writes would arrive once packets flow again.
 fn cut(s: &Scenario, ip: Option<IpAddr>) -> Result<()> {
     let node = s.cluster.own_node()?;
     let nft = |words: &[&str]| {
@@ -245,7 +245,7 @@ async fn whatever_happens_to_the_leader_the_other_one_goes_on_and_nobody_writes_
     .await;
 }
 
-/// Whoever wrote was the last one to take or renew the lease, and had done so within the time that it gives itself.
+/// Checks that each write came from the replica that last took or renewed the lease, within that replica's own deadline.
 fn never_without_the_lease(requests: &[Request]) -> Result<()> {
     /// How long after sending a renewal a process acts, and a little for a request on its way.
     const FENCE: Duration = Duration::from_secs(10 + 2);

@@ -74,7 +74,7 @@ async fn without(s: &Scenario, off: Kind) -> Result<()> {
     } else {
         "GatewayAPIUnavailable"
     };
-    // Then one is served, and the other is told which switch it needs
+    // Then one bucket is served, and the other's condition names the switch that it needs
     on.settled(&stage, "on").await?;
     let said = stage.reason("off", reason).await?;
     assert!(said["message"].as_str().unwrap().contains("--enable-"), "{said}");

@@ -62,7 +62,7 @@ async fn a_route_says_what_its_gateway_says() {
                 "backendRef": {"name": "garage", "namespace": elsewhere.name(), "port": 3902},
             })
         };
-        // When its Gateway does not exist, then the condition says that nobody has answered
+        // When its Gateway does not exist, then the condition says that no gateway controller has answered
         stage.bucket("site", &exposure("absent")).await?;
         let said = stage.says("site", "NotReady", "absent").await?;
         say(format!("no such Gateway: {}", said["message"]));
@@ -143,7 +143,7 @@ async fn what_admission_lets_through_is_refused_with_the_field() {
                 assert!(stage.get(kind, &format!("{name}-website")).await?.is_none(), "{kind} of {name}");
             }
         }
-        // And nobody is asked again and again
+        // And the operator does not keep sending requests
         stage.calm(&operator).await
     })
     .await;

@@ -1,4 +1,4 @@
-//! Kinds that come after the start, go, are replaced in place, or hold what nobody can read.
+//! Kinds that are installed after the start, are removed, are replaced in place, or have undecodable objects.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -170,7 +170,7 @@ async fn the_gateway_api_comes_after_the_start_and_goes_again() {
                 }
             })
             .await?;
-            // And nobody asks for routes in vain, over and over
+            // And the operator does not keep repeating failed requests for routes
             let settled = stage.mark()?;
             wait::throughout("few requests", Duration::from_secs(15), || async {
                 let all = stage.everything(&operator, settled).map_err(|e| e.to_string())?;
@@ -223,7 +223,7 @@ async fn a_route_that_nobody_can_read_hurts_nobody() {
             .bucket("site", &Kind::Route.exposure(&[], json!({})))
             .await?;
         Kind::Route.settled(&stage, "site").await?;
-        // When a route with our labels holds what is no route, and one of ours is made unreadable
+        // When a route with our labels has invalid content, and one of our routes is made unreadable
         let nonsense = json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
             "metadata": {"name": "nonsense", "labels": {
@@ -310,7 +310,7 @@ async fn an_older_bucket_crd_costs_a_field_and_not_the_condition() {
             let address = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}});
             stage.merge_status("Ingress", "site-website", address).await?;
             stage.calm(&operator).await?;
-            // Then the condition stands, the field is left out, and nobody tries again and again
+            // Then the condition is set, the field is left out, and the operator does not keep retrying
             let bucket = stage.there("GarageBucket", "site").await?;
             assert_eq!(exposed(&bucket).unwrap()["reason"], "Exposed", "{bucket}");
             assert!(
@@ -355,7 +355,7 @@ async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes
         async |s| {
             route_served(&s).await?;
             let stage = Stage::new(&s).await?;
-            // Given an operator for all namespaces, and a bucket whose Ingress class nobody has made
+            // Given an operator for all namespaces, and a bucket whose Ingress class does not exist
             let values = json!({"ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}});
             let operator = Operator::process(s.cluster, values).await?;
             stage.usual_garage().await?;

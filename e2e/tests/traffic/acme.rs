@@ -1,4 +1,4 @@
-//! cert-manager proves a name by HTTP-01 through an Ingress of ours, which it edits in place.
+//! cert-manager proves a name by HTTP-01 through our Ingress, which it edits in place.
 
 use routewright_e2e::stage::{Stage, restart};
 use routewright_e2e::tools::Part;
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::gateway::{gateway_as, gateway_with};
 use crate::world::{GATEWAY, World, by_ingress};
 
-/// A Secret with a certificate that nobody looks at.
+/// Creates a Secret with a certificate that no client verifies.
 async fn certificate(stage: &Stage, name: &str) -> Result<()> {
     let made = rcgen::generate_simple_self_signed(vec!["some.test".to_owned()]).unwrap();
     stage
@@ -68,7 +68,7 @@ async fn cert_managers_solver_edit_is_tolerated() {
         world.stage.reason("site", "Exposed").await?;
         world.answers(host, "/", 200, "the page").await?;
         world.stage.calm(&world.operator).await?;
-        // When it puts the path of its solver in front of ours, by PUT as it does
+        // When cert-manager puts its solver's path in front of our path, with its usual PUT
         let challenge = "/.well-known/acme-challenge/token-1";
         let path = json!({"path": challenge, "pathType": "ImplementationSpecific", "backend": {"service": {
             "name": "cm-acme-http-solver", "port": {"number": 8089}}}});
@@ -107,7 +107,7 @@ async fn cert_managers_solver_edit_is_tolerated() {
         world.stage.costs("the solver's path is gone", &world.operator, mark, &[]).await?;
         world.answers(host, challenge, 404, "").await?;
         world.answers(host, "/", 200, "the page").await?;
-        // When somebody adds a path that is no challenge, then it is taken out again, once
+        // When a user adds a path that is not a challenge, then the operator removes it, once
         let mut foreign = world.stage.there("Ingress", "site-website").await?;
         foreign["metadata"]["managedFields"].take();
         let paths = foreign["spec"]["rules"][0]["http"]["paths"].as_array_mut().unwrap();

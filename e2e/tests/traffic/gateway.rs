@@ -50,7 +50,7 @@ async fn readiness_is_the_gateways_own_word() {
         let cluster = json!({"name": "garage", "namespace": store.name()});
         let objects = [("index.html", "from the other namespace")];
         world.bucket_in("site", "site", &objects, &exposure, cluster).await?;
-        // Then the route stands, and waits for whoever should answer for it
+        // Then the route exists and waits for a gateway controller to report on it
         let said = world.stage.says("site", "NotReady", contour::GATEWAY).await?;
         say(format!("Gateway absent: {}", said["message"]));
         let waiting = said["message"].as_str().unwrap().to_owned();

@@ -1,4 +1,4 @@
-//! An Ingress that somebody wrote by hand becomes one of ours while people look at the page.
+//! The operator adopts a hand-written Ingress while visitors request the page.
 
 use routewright_e2e::net::Answer;
 use routewright_e2e::{contour, scenario};
@@ -46,7 +46,7 @@ async fn a_hand_written_ingress_is_handed_over_while_its_page_is_served() {
             }
             let visitors =
                 ["same.hand.test", "other.hand.test"].map(|host| Visitor::of(&world, host, not_the_page));
-            // When the bucket asks for the first name, then the Ingress is somebody's and is left alone
+            // When the bucket asks for the first name, then the operator leaves the foreign Ingress alone
             world.ask("same", &by_ingress(&["same.hand.test"])).await?;
             let before = world.stage.there("Ingress", "same-website").await?;
             world
@@ -78,7 +78,7 @@ async fn a_hand_written_ingress_is_handed_over_while_its_page_is_served() {
             world.stage.delete("Ingress", "mine").await?;
             world.stage.gone("Ingress", "mine").await?;
             world.answers("other.hand.test", "/", 200, "the page").await?;
-            // Then nobody who looked saw anything but the page
+            // Then every visitor got the page every time
             for visitor in visitors {
                 visitor.content().await;
             }

@@ -47,7 +47,7 @@ async fn rewritten_and_bare_names_serve_index_and_error_documents() {
                 .await?;
             world.stage.reason("bare", "Exposed").await?;
             world.answers("www.bare.example", "/", 200, "bare").await?;
-            // Given an alias that ends in the root domain, which Garage reads as the shorter alias of somebody else
+            // Given an alias that ends in the root domain, which Garage reads as another bucket's shorter alias
             world
                 .bucket(
                     "short",

@@ -14,7 +14,7 @@ async fn a_second_bucket_is_never_served_under_the_first_ones_name() {
             let _shared = GATEWAY.read().await;
             let world = World::new(&s, "pair.test", None).await?;
             let (host, other) = ("first.pair.test", "second.pair.test");
-            // Given a bucket that is served under its name, and somebody who asks for that name all the time
+            // Given a bucket that is served under its name, and a visitor that requests that name continuously
             world
                 .bucket(
                     "first",
@@ -62,7 +62,7 @@ async fn a_second_bucket_is_never_served_under_the_first_ones_name() {
                 world.stage.reason("second", "Exposed").await?;
                 world.answers(other, "/", 200, "page of second").await?;
             }
-            // When the first one changes its kind and then gives its name up, then nobody is served under it
+            // When the first bucket changes its kind and then gives up its name, then no bucket is served under that name
             world.ask("first", &by_ingress(&[host])).await?;
             world.stage.reason("first", "Exposed").await?;
             world.answers(host, "/", 200, "page of first").await?;

@@ -1,4 +1,4 @@
-//! What the scenarios stand on: a gateway, a Garage, an operator, and somebody who asks for pages.
+//! The setup of the scenarios: a gateway, a Garage, an operator, and a client that requests pages.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -160,7 +160,7 @@ pub(crate) fn by_ingress(hostnames: &[&str]) -> Value {
     json!({"hostnames": hostnames, "ingress": {"ingressClassName": contour::INGRESS_CLASS}})
 }
 
-/// Somebody who asks for a host without a pause, until the end is asked for.
+/// A client that requests a host continuously until the test stops it.
 pub(crate) struct Visitor {
     stop: Arc<AtomicBool>,
     count: Arc<AtomicUsize>,

@@ -1,4 +1,4 @@
-//! What the other scenarios stand on: the Tyk in its Pod serves a document that somebody posts by hand.
+//! Checks the basis of the other scenarios: the Tyk in its Pod serves a document that the test posts directly.
 
 use routewright_e2e::tools::Part;
 use routewright_e2e::tyk::{ORG, Tyk};

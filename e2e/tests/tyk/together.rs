@@ -1,4 +1,4 @@
-//! Another controller writes status on the same routes: nobody's entry is lost, and nobody goes round in circles.
+//! Another controller writes status on the same routes: no entry is lost, and neither controller loops.
 
 use routewright_e2e::stage::{SOON, Stage};
 use routewright_e2e::{Result, contour, scenario, wait};
@@ -102,7 +102,7 @@ async fn contours_word(stage: &Stage, name: &str) -> Result<()> {
         .await
 }
 
-/// The entry of a controller that writes what no type of ours knows.
+/// Another controller's entry, with content that our types do not know.
 fn theirs(n: usize, generation: &Value) -> Value {
     json!({"parentRef": {"name": "elsewhere"}, "controllerName": OTHER, "conditions": [{
         "type": "Accepted", "status": "True", "reason": "Accepted", "message": format!("word {n}"),

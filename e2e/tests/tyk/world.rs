@@ -137,7 +137,7 @@ impl World {
         .await
     }
 
-    /// Waits until the Gateway counts so many routes on its listener.
+    /// Waits until the Gateway reports `count` routes on its listener.
     pub(crate) async fn attached(&self, count: usize) -> Result<()> {
         self.stage
             .until(
@@ -149,7 +149,7 @@ impl World {
             .await
     }
 
-    /// Waits until the ids of the documents in Tyk number so many.
+    /// Waits until Tyk has `count` document ids.
     pub(crate) async fn documents(&self, count: usize) -> Result<()> {
         wait::eventually(&format!("{count} documents in Tyk"), SOON, || async {
             let apis = self.tyk.apis().await.map_err(|e| e.to_string())?;

@@ -102,7 +102,7 @@ impl Failure {
         StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
-    /// The `Status` object; for the text answer there is none.
+    /// Returns the `Status` object, or `None` for the plain-text answer.
     pub(crate) fn json(&self) -> Option<Value> {
         let Failure::Status(body) = self else { return None };
         let mut status = json!({

@@ -150,7 +150,7 @@ pub enum Fault {
     ConnectionError,
     /// The server does it; the client sees a broken connection.
     AnswerLost,
-    /// The server does it; the client waits for ever.
+    /// The server executes the request, but the client never gets the answer.
     AnswerHangs,
     /// The request waits this long (tokio time) before the server does it.
     Delay(Duration),
@@ -167,7 +167,7 @@ pub enum Fault {
 /// How long a fault stays.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Times {
-    /// For so many matching requests.
+    /// For this number of matching requests.
     Count(usize),
     /// Until it is removed.
     Always,
@@ -194,7 +194,7 @@ pub enum Crash {
     Error,
 }
 
-/// After so many more successful writes, nothing works any more.
+/// Makes all requests fail after a given number of further successful writes.
 #[derive(Clone, Debug)]
 pub(crate) struct KillPoint {
     pub(crate) matcher: Matcher,

@@ -152,7 +152,7 @@ pub(crate) struct Writer<'a> {
     pub(crate) manager: &'a str,
     pub(crate) api_version: &'a str,
     pub(crate) subresource: &'a str,
-    /// Fields that this endpoint does not write; nobody comes to own them through it.
+    /// Fields that this endpoint does not write; no field manager gains ownership of them through it.
     pub(crate) ignored: &'a FieldSet,
 }
 
@@ -344,7 +344,7 @@ pub(crate) fn apply(
     Ok((new, owners))
 }
 
-/// Removes what the manager applied last time, not this time, and nobody else owns.
+/// Removes the fields that the manager applied last time but not this time, unless another manager owns them.
 fn prune(schema: &Schema, merged: &Value, owners: &Owners, last: &FieldSet) -> Value {
     let named = |set: &FieldSet| set.with_named_parents(schema);
     let owned = owners

@@ -454,7 +454,7 @@ fn direct_access_is_seen_but_not_logged() {
         .into_iter()
         .map(|m| m.manager.unwrap())
         .collect();
-    // The creator keeps the map itself: nobody took that away.
+    // The creator still owns the map itself: no other manager took it over.
     assert_eq!(managers, ["rw", "test", "user"]);
     server.update(config_map("a", json!({ "k": "3" })));
     assert_eq!(server.get("ConfigMap", "shop", "a").unwrap()["data"]["k"], "3");

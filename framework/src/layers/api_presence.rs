@@ -56,7 +56,7 @@ impl<P, S> Layer<S> for ApiPresenceLayer<P> {
     }
 }
 
-/// See the module.
+/// Holds the plan when the object needs an API that is not served.
 pub struct ApiPresence<P, S> {
     inner: S,
     snapshot: Arc<dyn PresenceSnapshot>,

@@ -23,7 +23,7 @@ impl<S> Layer<S> for CatchPanicLayer {
     }
 }
 
-/// See the module.
+/// Turns a panic in the inner service into an error of class Panic.
 #[derive(Clone, Debug)]
 pub struct CatchPanic<S>(S);
 

@@ -1,6 +1,6 @@
-//! Settled or error → Outcome: asks the planner for the report and makes the object say it, once. The only writer of
-//! own status; publishes events on transitions. A failure is said on the object and passed on to Policy. What somebody else
-//! overwrites again and again is written ever more rarely.
+//! Settled or error → Outcome: asks the planner for the report and writes it to the object, once. This layer is the only
+//! writer of own status, and publishes events on transitions. It reports a failure on the object and passes the failure on
+//! to Policy. Writes back off when another client keeps overwriting the status.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -170,7 +170,7 @@ impl<P> ConditionsLayer<P> {
         }
     }
 
-    /// Counts there how often a status was written again because somebody else had changed it.
+    /// Counts in `metrics` how often a status is rewritten because another client changed it.
     #[must_use]
     pub fn counting(mut self, metrics: &Metrics) -> Self
     where
@@ -196,7 +196,7 @@ impl<P, S> Layer<S> for ConditionsLayer<P> {
     }
 }
 
-/// See the module.
+/// Writes the planner's report to the object's status and publishes events on transitions.
 pub struct Conditions<P, S> {
     inner: S,
     reporting: Arc<Reporting>,
@@ -221,7 +221,7 @@ impl<P, S: fmt::Debug> fmt::Debug for Conditions<P, S> {
     }
 }
 
-/// So many conflicts in a row before one is said on the object: the next look usually mends it.
+/// The number of consecutive conflicts before the status reports one. The next reconcile usually resolves a conflict.
 const QUIET_CONFLICTS: u32 = 3;
 /// A failure that usually passes appears on the object after this time: a hiccup of an API server is no status write, no
 /// event and no alert, least of all while the server is overloaded.
@@ -280,7 +280,7 @@ where
             }
             let outcome = report.outcome.clone();
             let paced = failure.is_none();
-            // However the run ended: what is said must find the version that its own patches led to.
+            // However the run ended, the status write must use the version that the run's own patches produced.
             let patched = patches.latest();
             let said = reporting.say::<P>(&object, report, patched, paced).await?;
             if said.rewrote {
@@ -368,8 +368,8 @@ impl Pace {
 }
 
 impl Reporting {
-    /// Makes the object say it, unless that is held back: `paced` and said too recently, or said again and again while
-    /// somebody else says otherwise.
+    /// Writes the report to the object. Postpones the write if it is `paced` and the last one was too recent, or if another
+    /// client keeps overwriting the status.
     async fn say<P: Planner>(
         &self,
         object: &P::Object,
@@ -636,7 +636,7 @@ impl Reporting {
         change(known)
     }
 
-    /// Says once that somebody else writes the same status.
+    /// Warns once that another client writes the same status.
     async fn tell<K: Resource<DynamicType = ()>>(
         &self,
         object: &K,
@@ -664,7 +664,7 @@ impl Reporting {
         self.events.publish(&reference(object), &note).await;
     }
 
-    /// Entries of ours in live lists that are over.
+    /// Finds our obsolete entries in the live lists.
     fn held_back(&self, report: &Report, live: &LiveStatus) -> Vec<String> {
         if self.contract.mode == StatusMode::Patch {
             return Vec::new();
@@ -730,13 +730,14 @@ impl Reporting {
                 Some(before) => {
                     let is_new = |note: &&Note| !before.notes.contains(*note);
                     let fresh = notes.iter().filter(is_new).cloned().collect();
-                    // Nothing is built where nothing is said: the common case.
+                    // Build nothing in the common case, which has no notes.
                     if !notes.is_empty() || !before.notes.is_empty() {
                         before.notes = notes.into_iter().collect();
                     }
                     fresh
                 }
-                // Also with nothing to say: what is said next is news, and not the first look.
+                // Remember the object even without notes, so that its next note counts as new, not as part of a first
+                // reconcile.
                 None => {
                     let told = written || meta.deletion_timestamp.is_some();
                     let fresh = if told { notes.clone() } else { Vec::new() };
@@ -822,7 +823,7 @@ fn learnt(target: Target<'_>, paths: &[String], what: &str, is_new: bool) -> Res
     Ok(())
 }
 
-/// Reason of the event about a status that somebody else writes too.
+/// Reason of the event about a status that another client also writes.
 const CONTESTED: &str = "StatusContested";
 
 /// What stands against what we would write: the first thing that differs.
@@ -890,7 +891,7 @@ fn refusal(target: Target<'_>, error: StatusError) -> ReconcileError {
     }
 }
 
-/// What a transition says; a condition without a message still is one, and nobody should read an empty line.
+/// Returns the text of a transition. A condition without a message gets a text too, so that the user sees no empty line.
 fn words(transition: &Transition) -> String {
     match (&transition.status, transition.message.is_empty()) {
         (Some(status), true) => format!("condition {} is {status}", transition.type_),

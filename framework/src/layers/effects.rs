@@ -60,7 +60,7 @@ impl<P, E, S> Layer<S> for EffectsLayer<P, E> {
     }
 }
 
-/// See the module.
+/// Runs a controller's effects on external systems after the children are settled.
 pub struct EffectsService<P, E, S> {
     planner: PhantomData<fn() -> P>,
     inner: S,

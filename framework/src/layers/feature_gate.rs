@@ -36,7 +36,7 @@ impl<P, S> Layer<S> for FeatureGateLayer<P> {
     }
 }
 
-/// See the module.
+/// Holds the plan when the object needs a feature that is off.
 pub struct FeatureGate<P, S> {
     inner: S,
     on: Features,

@@ -55,7 +55,7 @@ impl<K, S> Layer<S> for FinalizerLayer<K> {
     }
 }
 
-/// See the module.
+/// Adds a finalizer before the first external effect, and removes it once the effects have cleaned up.
 pub struct Finalizer<K, S> {
     inner: S,
     name: Arc<str>,
@@ -97,7 +97,7 @@ where
         let has = list.iter().any(|f| **f == *self.name);
         let deleting = meta.deletion_timestamp.is_some();
         if deleting && !has {
-            // Nothing of ours hangs on it; whoever holds it back is not our business.
+            // We have nothing to clean up; the remaining finalizers belong to other controllers.
             let settled = Settled {
                 verdict: Verdict::Hold(HoldReason::Terminating),
                 children: Children::default(),
@@ -129,7 +129,7 @@ where
             if deleting && settled.released {
                 let finalizers = list.into_iter().filter(|f| **f != *name).collect();
                 match owner.write(&OwnerWrite::Finalizers(finalizers)).await {
-                    // Gone already: somebody else took the last finalizer and ours off.
+                    // The object is already gone: another client removed all finalizers, including ours.
                     Err(error) if error.class == ErrorClass::NotFound => {}
                     other => drop(other?),
                 }

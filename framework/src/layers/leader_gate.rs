@@ -39,7 +39,7 @@ impl<S> Layer<S> for LeaderGateLayer {
     }
 }
 
-/// See the module.
+/// Runs the inner service only while this replica holds a recently renewed lease.
 #[derive(Clone)]
 pub struct LeaderGate<S> {
     inner: S,

@@ -1,5 +1,5 @@
-//! Merges labels and annotations on every wanted child: the operator's keys win over those that the plan brings.
-//! Foreign keys on the live object are nobody's business here; server-side apply leaves them alone.
+//! Merges labels and annotations on every wanted child: the operator's keys win over the plan's. This layer ignores foreign
+//! keys on the live object; server-side apply leaves them alone.
 
 use std::{
     collections::BTreeMap,
@@ -58,7 +58,7 @@ impl<S> Layer<S> for MetadataLayer {
     }
 }
 
-/// See the module.
+/// Merges the operator's labels and annotations into every wanted child.
 #[derive(Clone, Debug)]
 pub struct Metadata<S> {
     inner: S,

@@ -72,7 +72,7 @@ impl<S> Layer<S> for MetricsLayer {
     }
 }
 
-/// See the module.
+/// Records active reconciles, durations, outcomes, error classes and panics.
 #[derive(Clone)]
 pub struct Metrics<S> {
     inner: S,

@@ -15,7 +15,7 @@
     .layer(FeatureGateLayer::<P>::new(Arc::from([])))")]
 //! # Removed
 //!
-//! Without `Conditions` nobody turns what was settled into an outcome:
+//! Without `Conditions`, no layer turns the settled result into an outcome:
 #![doc = story!("compile_fail", "Outcome", "
     .layer(PolicyLayer(Backoff::default()))
     .layer(OwnedChildrenLayer(owned))

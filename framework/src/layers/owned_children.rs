@@ -30,7 +30,7 @@ use crate::{
 /// Everything that applying children needs besides the plan.
 #[derive(Clone)]
 pub struct Owned {
-    /// Field manager; constant for ever.
+    /// The field manager. It must never change.
     pub manager: Arc<str>,
     /// Prefix of our annotations on children, e.g. `example.org` for `example.org/applied-hash`.
     pub prefix: Arc<str>,
@@ -323,7 +323,7 @@ impl Owned {
                 if known.removed.is_some() {
                     return settled(key, ChildState::Removed, Some(child));
                 }
-                // A write of ours that the cache has not shown yet is newer than the cache.
+                // Our last write is newer than the cache until the cache shows it.
                 Some(known.written.map_or(child, |w| w.live))
             }
             Lookup::Absent => {
@@ -359,7 +359,7 @@ impl Owned {
             return settled(key, ChildState::Absent, None);
         };
         if ownership(&live, stamp) != Ownership::Ours {
-            // Somebody else's object of this name is none of ours to remove.
+            // The object of this name is foreign, so we must not remove it.
             return settled(key, ChildState::Absent, None);
         }
         if live.terminating() {

@@ -188,7 +188,7 @@ impl<S> Layer<S> for PolicyLayer {
     }
 }
 
-/// See the module.
+/// Schedules retries by error class, and counts failures per object to back off.
 #[derive(Clone, Debug)]
 pub struct Policy<S> {
     inner: S,

@@ -22,7 +22,7 @@ impl<S> Layer<S> for TimeoutLayer {
     }
 }
 
-/// See the module.
+/// Ends the inner service's call after a fixed time with an error of class Timeout.
 #[derive(Clone, Debug)]
 pub struct Timeout<S> {
     inner: S,

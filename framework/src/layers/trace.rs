@@ -26,7 +26,7 @@ impl<S> Layer<S> for TraceLayer {
     }
 }
 
-/// See the module.
+/// Opens one root span per reconcile.
 #[derive(Clone, Debug)]
 pub struct Trace<S> {
     inner: S,

@@ -77,8 +77,8 @@ pub struct Intent {
 }
 
 impl Intent {
-    /// Stamps owner and hash on what the plan wants. Empty maps are left out: the API server would count them as a
-    /// change at every apply (apiserver facts §3).
+    /// Stamps owner and hash on the desired object. Omits empty maps: the API server would count them as a change at every
+    /// apply.
     pub fn new(desired: &Desired, stamp: &Stamp) -> Self {
         let mut metadata = Map::new();
         metadata.insert("name".into(), desired.name.clone().into());
@@ -162,7 +162,7 @@ pub enum Decision {
     Update {
         /// As it stands.
         live: Arc<Child>,
-        /// Our own intent is unchanged: somebody else edited a field of ours.
+        /// The desired state is unchanged: another client edited one of our fields.
         outside_edit: bool,
     },
     /// Ours, but written by another field manager: take over its fields first, or dropped keys would never go.
@@ -235,7 +235,7 @@ fn compare(
     cached: Option<&Arc<Child>>,
     known: &Remembered,
 ) -> Decision {
-    // A write of ours that the cache has not shown yet is newer than the cache.
+    // Our last write is newer than the cache until the cache shows it.
     let (live, written) = match (&known.written, cached) {
         (Some(Written { live, hash, .. }), _) => (live, Some(hash)),
         (None, Some(live)) => (live, None),
@@ -401,9 +401,9 @@ fn kept(desired: &Desired, live: &Child) -> Value {
 pub enum Ownership {
     /// Its controller is our owner.
     Ours,
-    /// Nobody controls it and its annotation names our owner's uid.
+    /// The object has no controller, and its annotation names our owner's uid.
     Adoptable,
-    /// Anybody else's, or nobody's.
+    /// The object has another owner, or no owner.
     Foreign(String),
 }
 

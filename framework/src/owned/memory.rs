@@ -47,7 +47,7 @@ pub struct ChildKey {
 /// What is remembered of one child.
 #[derive(Clone, Debug, Default)]
 pub struct Remembered {
-    /// The last answer to a write of ours, until the cache has caught up.
+    /// The response to our last write, kept until the cache has caught up.
     pub written: Option<Written>,
     /// The uid that was deleted by us, while the cache still shows it, and for a while after.
     pub removed: Option<Removed>,
@@ -256,7 +256,8 @@ impl WriteMemory {
         None
     }
 
-    /// An outside edit or deletion was reverted. A write that failed is none: an API server that is down is no opponent.
+    /// Records that an outside edit or deletion was reverted. A failed write does not count: an API server outage is not a
+    /// competing writer.
     pub fn reverted(&self, key: &ChildKey) {
         let mut map = self.lock();
         let entry = entry(&mut map, key);
@@ -335,9 +336,9 @@ impl WriteMemory {
                 return memory.share_cached(&key, child);
             }
             let mut map = memory.lock();
-            // A later incarnation of ours stays; the cache is behind.
+            // Keep the record of a child that we have recreated since; the cache is behind.
             let later = |e: &Remembered| e.written.as_ref().is_some_and(|w| w.live.uid() != child.uid());
-            // Our own delete has come to its end: nobody need ask whether it did.
+            // Our own delete has completed, so the controller need not confirm it with the API server.
             let ours = |e: &Remembered| e.removed.as_ref().is_some_and(|r| r.uid == child.uid());
             if let Some(entry) = find(&mut map, &key).filter(|e| !later(e) && !ours(e)) {
                 // Another owner of the same name has no part in what befell the one before.

@@ -82,20 +82,20 @@ impl Squatters {
         true
     }
 
-    /// What is known to have the name: while its watch works, nobody need ask the API server again.
+    /// Returns the object known to have the name. While its watch works, the caller need not ask the API server again.
     pub fn seen(&self, key: &ChildKey) -> Option<Arc<Child>> {
         let watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = &watched.get(key)?.seen;
         seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Nothing foreign has the name any more. Idempotent.
+    /// Stops the watch once no foreign object has the name. Idempotent.
     pub fn release(&self, key: &ChildKey) {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
         watched.remove(key);
     }
 
-    /// The owner is gone: nobody waits for its names any more.
+    /// Stops watching the names that a deleted owner was waiting for.
     pub fn forget_owner(&self, namespace: &str, owner: &str) {
         let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
         watched.retain(|key, _| key.namespace != namespace || key.owner != owner);

@@ -31,8 +31,8 @@ pub trait ChildWriter: Send + Sync + 'static {
         uid: &str,
         version: &str,
     ) -> Result<Child, WriteError>;
-    /// Turns the fields of whoever wrote our ownerReference into ours, so that dropped keys are pruned from now on.
-    /// Returns the resourceVersion that the object has then.
+    /// Takes over the fields of the managers that wrote our ownerReference, so that dropped keys are pruned from now on.
+    /// Returns the object's resulting resourceVersion.
     async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<String, WriteError>;
     /// Changes exactly this version of the object by JSON patch operations.
     async fn patch(
@@ -91,7 +91,7 @@ fn failed(doing: &str, target: Target<'_>, error: &kube::Error) -> WriteError {
     }
 }
 
-/// A resourceVersion below the first that a server ever gives: an apply with it can only create (apiserver facts §1).
+/// A resourceVersion lower than any that an API server assigns: an apply with it can only create.
 const NEVER: &str = "1";
 
 #[async_trait]
@@ -159,8 +159,8 @@ impl ChildWriter for KubeChildWriter {
     }
 }
 
-/// managedFields in which one `Apply` entry of `manager` holds what the writers of our ownerReference held; everybody
-/// else's entries stay. `None` if nobody but us wrote it.
+/// Returns managedFields in which one `Apply` entry of `manager` holds the fields of the managers that wrote our
+/// ownerReference. All other entries stay. `None` if no other manager wrote the reference.
 fn rewritten(meta: &ObjectMeta, manager: &str) -> Option<Vec<Value>> {
     let owner = meta
         .owner_references

@@ -35,8 +35,7 @@ pub const CONCURRENCY: u16 = 16;
 /// How long running reconciles may go on after the stop, by default.
 pub const DRAIN: Duration = Duration::from_secs(25);
 
-/// Called with namespace (empty for cluster-scoped kinds) and name of an object that was triggered and is not in the
-/// cache any more.
+/// Called with the namespace (empty for cluster-scoped kinds) and name of a triggered object that has left the cache.
 pub type Forget = Arc<dyn Fn(&str, &str) + Send + Sync>;
 
 /// What a controller consists of.
@@ -145,8 +144,8 @@ where
         tracing::warn!(controller = %name, "the watch was stopped before its controller");
         return Ended::BeforeSync;
     };
-    // What an earlier run of this controller was stopped in (the lease went) or meant to look at again by timer has no
-    // trigger any more.
+    // Enqueue every object: an earlier run of this controller leaves no triggers for its interrupted reconciles (the lease
+    // was lost) or its timed requeues.
     let queue = Arc::new(triggers.running());
     triggers.push_all(&objects.store());
     let counters = queue.counters();

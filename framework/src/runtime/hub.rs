@@ -2,8 +2,8 @@
 //! leadership (followers keep their caches warm) and never concludes from an error, an end or a 404 that something is
 //! absent: what is known stays until the API server says otherwise, or until the watch is stopped.
 //!
-//! The loop is our own on kube's `watcher` events: `reflect`/`subscribe` lose deletes, block on a slow reader and say
-//! nothing about objects that vanished while nobody watched.
+//! The hub runs its own loop on kube's `watcher` events: `reflect`/`subscribe` lose deletes, block on a slow reader, and do
+//! not report objects that were deleted while the watch was down.
 
 use std::{
     any::{Any, TypeId},
@@ -123,7 +123,7 @@ impl Selector {
     }
 }
 
-/// What listeners are told. Between two `Ready` of one start nothing is told twice.
+/// A change that listeners receive. Between two `Ready` of one start, no change is delivered twice.
 #[derive(Debug)]
 pub enum Change<K> {
     /// An object is new (`old` is `None`) or differs by resourceVersion. Under a new uid it is a `Deleted` first.
@@ -140,7 +140,7 @@ pub enum Change<K> {
     },
     /// The first full list is in the store (and was told).
     Ready,
-    /// The watch was stopped and its store dropped: nothing is known any more, and nothing may be concluded.
+    /// The watch was stopped and its store dropped. Listeners must draw no conclusions about the objects.
     Stopped,
 }
 
@@ -262,7 +262,7 @@ pub struct WatchStatus {
     pub kind: String,
     /// Selector; empty for everything.
     pub selector: String,
-    /// Somebody wants it.
+    /// At least one caller wants the watch to run.
     pub running: bool,
     /// Its first full list is in the store.
     pub ready: bool,
@@ -467,7 +467,7 @@ impl<K: Cached> Debug for Handle<K> {
     }
 }
 
-/// What is told of changes, see [`Handle::listen`].
+/// A callback that receives changes, see [`Handle::listen`].
 pub type Listener<K> = Box<dyn Fn(&Change<K>) + Send + Sync>;
 
 type SharedListener<K> = Arc<dyn Fn(&Change<K>) + Send + Sync>;
@@ -783,7 +783,7 @@ impl<K: Cached> Handle<K> {
     /// Completes when the first full list is in the store, of whichever start. Owns what it needs.
     pub fn ready(&self) -> impl Future<Output = ()> + Send + 'static {
         let mut ready = self.0.ready.subscribe();
-        // A watch that nobody can start any more never becomes ready.
+        // A watch that can no longer be started never becomes ready.
         async move {
             if ready.wait_for(|r| *r).await.is_err() {
                 std::future::pending::<()>().await;
@@ -791,9 +791,9 @@ impl<K: Cached> Handle<K> {
         }
     }
 
-    /// Adds a listener. It is told the present state first (`Applied` for each object, and `Ready` if it is), then every
-    /// change; `Ready` comes again when a namespace that was refused has been listed. It is called with a lock held: it must be
-    /// quick and must not start, stop or listen to the same watch. It may ask the watch everything.
+    /// Adds a listener. The listener first receives the present state (`Applied` for each object, and `Ready` if the cache
+    /// has synced), then every change. `Ready` comes again when a refused namespace has been listed. The listener runs with
+    /// a lock held: it must be quick and must not start, stop or listen to the same watch. It may query the watch freely.
     pub fn listen(&self, listener: Listener<K>) -> ListenGuard {
         let listener: SharedListener<K> = Arc::from(listener);
         let mut gate = lock(&self.0.gate);
@@ -986,7 +986,7 @@ impl<K: Cached> Shared<K> {
         drop(state);
     }
 
-    /// Runs the loop of one namespace for ever; a panic in it is a bug, counted, and means a new list.
+    /// Keeps the loop of one namespace running. A panic in the loop is a bug; it is counted and causes a relist.
     async fn supervise(self: Arc<Self>, epoch: u64, source: usize, namespace: Option<String>) {
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, Jitter::random());
         loop {

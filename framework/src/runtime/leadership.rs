@@ -291,8 +291,8 @@ impl Leadership {
         self.0.always || (self.0.held.load(Ordering::Acquire) && self.0.clock.fresh())
     }
 
-    /// The same, asked by who would act now. A "no" is counted and wakes whoever waits for a change: what was refused
-    /// must be looked at again, even if leadership comes back before anybody noticed that it was gone.
+    /// Whether this replica leads, for a caller that is about to act. A refusal is counted and wakes the tasks that wait for
+    /// a change: refused work must be requeued, even if leadership returns before those tasks notice the loss.
     pub fn may_act(&self) -> bool {
         let yes = self.is_leader();
         if !yes {

@@ -140,7 +140,7 @@ pub struct Metrics {
     requests: Family<CodeLabel, Counter>,
     /// API requests.
     pub api_requests: Family<RequestLabel, Counter>,
-    /// Statuses that were written again over what somebody else had written.
+    /// Statuses that were rewritten after another client overwrote them.
     pub status_rewrites: Family<ControllerLabel, Counter>,
     /// Children applied.
     pub child_apply: Family<ApplyLabel, Counter>,
@@ -417,7 +417,7 @@ pub struct Queue {
 }
 
 impl Default for Queue {
-    /// Counts for nobody.
+    /// Creates metrics that no registry exports.
     fn default() -> Self {
         Self {
             depth: Gauge::default(),

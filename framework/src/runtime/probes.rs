@@ -27,7 +27,7 @@ const TOO_OFTEN: u32 = 10;
 /// An endpoint could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
-    /// Somebody else has the port.
+    /// Another process uses the port.
     #[error("{what}: the address {address} is in use; choose another one or stop the process that has it")]
     InUse {
         /// What it was for.
@@ -182,8 +182,8 @@ async fn readyz(Extract(probes): Extract<Arc<Probes>>, RawQuery(query): RawQuery
     let units = probes.supervisor.status();
     let watches = probes.hub.status();
     let running = watches.iter().filter(|w| w.running);
-    // A watch that was ready once keeps its store over failures; one that never was holds its readers back.
-    // A missing right is told, not waited for: whoever cannot do without that cache is itself not ready.
+    // A watch that has synced once keeps its store through failures; a watch that never synced blocks its readers. The probe
+    // reports a missing permission and does not wait for it: a controller that needs that cache is itself not ready.
     let cold = running
         .clone()
         .filter(|w| !w.ready)

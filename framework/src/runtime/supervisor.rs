@@ -530,7 +530,7 @@ async fn supervise(board: Arc<Board>, mut conditions: Conditions) {
                 return;
             }
             Allowed::WaitForApi => {
-                // Nothing is known any more of a kind that is gone.
+                // The kind is gone, so its cached state is no longer valid.
                 drop(warm.take());
                 board.set(State::WaitingForApi);
                 let now = conditions.absent(&unit);

@@ -172,7 +172,7 @@ impl<K: Resource<DynamicType = ()>> Triggers<K> {
         self.len() == 0
     }
 
-    /// A controller begins to take: what waits, waits from now on. The queue is none any more when the guard goes.
+    /// Marks the queue as running until the guard is dropped. The waiting time of items that are already queued starts now.
     pub(super) fn running(&self) -> RunningQueue<K> {
         let mut inner = lock(&self.0);
         let Inner { waiting, counts, .. } = &mut *inner;
@@ -440,7 +440,7 @@ mod tests {
     async fn an_object_waits_from_its_push_to_its_reconcile_and_only_while_a_controller_takes() {
         let triggers = Triggers::<Ingress>::default();
         let depth = |running: &RunningQueue<Ingress>| running.counters().depth.get();
-        // given: pushed while nobody takes, e.g. on a follower
+        // given: an item pushed while no controller reads the queue, e.g. on a follower
         triggers.push_name(Some("ns"), "a");
         let running = triggers.running();
         assert_eq!(depth(&running), 1);

@@ -253,7 +253,7 @@ impl Effects<Lab> for Outside {
             settled.released = true;
             return Ok(settled);
         }
-        // Said before it is done, so that whoever comes after a crash knows.
+        // Record the effect before performing it, so that the next process knows about it after a crash.
         if request.object.annotations().get(FINALIZER) != Some(&text) {
             owner.annotate(FINALIZER, Some(&text)).await?;
         }

@@ -16,7 +16,7 @@ use crate::tyk::{
     },
 };
 
-/// Gathers objects, then says of which definitions somebody else speaks. Pure.
+/// Collects objects, then finds the definitions on which another installation reports status. Pure.
 pub(super) struct Speakers<'a> {
     controller: &'a str,
     /// Other controllerNames of classes that lead to an OperatorContext and are answered for.
@@ -27,8 +27,8 @@ pub(super) struct Speakers<'a> {
 }
 
 impl<'a> Speakers<'a> {
-    /// Of these definitions, for the installation with this controllerName. For one that nobody can read, or without
-    /// targetRefs, nobody speaks.
+    /// Starts from these definitions, for the installation with this controllerName. A definition that cannot be decoded or
+    /// has no targetRefs belongs to no installation.
     pub(super) fn new(controller: &'a str, definitions: &[DynamicObject]) -> Self {
         let mut speakers = Self {
             controller,
@@ -100,8 +100,8 @@ impl<'a> Speakers<'a> {
             .extend(read(&page, HttpRoute::decode).map(Object::HttpRoute));
     }
 
-    /// The definitions that another installation speaks for. Of those whose targets are nobody's all say the same, and none
-    /// more than another.
+    /// Returns the definitions on which another installation reports status. A definition whose targets belong to no
+    /// installation does not count: every installation reports the same on it.
     pub(super) fn elsewhere(self) -> BTreeSet<Key> {
         let mut theirs = BTreeSet::new();
         for controller_name in self.others {
@@ -118,8 +118,8 @@ impl<'a> Speakers<'a> {
     }
 }
 
-/// Whether somebody answers for a class: one that was cleaned up reads as before anybody looked, and an installation that is
-/// gone speaks for nothing.
+/// Whether an installation has reported on the class. Cleanup resets a class to its initial status, so a removed
+/// installation claims no definitions.
 fn answered(class: &DynamicObject) -> bool {
     let conditions = class.data.pointer("/status/conditions").and_then(Value::as_array);
     let text = |condition: &Value, field: &str| {
@@ -134,7 +134,7 @@ fn value(object: &DynamicObject) -> Value {
     serde_json::to_value(object).unwrap_or_default()
 }
 
-/// What nobody can read serves nobody.
+/// Decodes a page of objects. Skips undecodable objects, because no installation can serve them.
 fn read<T>(page: &[DynamicObject], decode: fn(&Value) -> Result<T, DecodeError>) -> impl Iterator<Item = T> {
     page.iter().filter_map(move |found| decode(&value(found)).ok())
 }

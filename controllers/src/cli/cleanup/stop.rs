@@ -167,7 +167,7 @@ pub async fn scale_down(client: &Client, namespace: &str, name: &str) -> Result<
     }
 }
 
-/// Waits until no Pod with these labels runs any more.
+/// Waits until all Pods with these labels have stopped.
 ///
 /// # Errors
 /// Some still do after a while; or the API server cannot be asked.

@@ -95,7 +95,7 @@ pub struct Report {
     pub deleted: usize,
     /// APIs that may still be there.
     pub left: Vec<Left>,
-    /// Remembered ids under which somebody else's API stands, with its owner.
+    /// Recorded ids under which Tyk has an API of another owner, each with that owner.
     pub foreign: Vec<Left>,
     /// HTTPRoutes without the finalizer now.
     pub routes: usize,
@@ -478,7 +478,8 @@ impl Cleaner<'_> {
         .await
     }
 
-    /// Definitions whose Accepted is the operator's say nothing any more, unless another installation speaks for them.
+    /// Withdraws the operator's conditions from definitions whose Accepted it wrote, unless another installation reports on
+    /// them.
     async fn definitions(&self, report: &mut Report) -> Result<(), kube::Error> {
         let resource = kind(TYK_GROUP, "v1alpha1", "TykOasApiDefinition");
         let ours = |definition: &DynamicObject| {

@@ -340,7 +340,8 @@ impl Answer {
         }));
     }
 
-    /// An object that nothing is said about: whether it is somebody else's, or nobody's for what the input lacks.
+    /// Explains why an object gets no status: it belongs to another controller, or the input lacks the objects that would
+    /// assign it to a controller.
     fn unanswered(
         &mut self,
         kind: Kind,

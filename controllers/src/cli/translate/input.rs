@@ -59,7 +59,7 @@ const MAX_BYTES: u64 = 64 << 20;
 /// Deepest folder that is looked into: a bound, should links go round.
 const MAX_DEPTH: usize = 32;
 
-/// Reads what `-f` names, in the order given; the files of a folder by name. Every error is told, not only the first.
+/// Reads the paths from `-f` in the order given, and the files of a folder by name. Reports every error, not only the first.
 pub fn read(names: &[PathBuf]) -> Result<Vec<Source>, Vec<String>> {
     let mut sources = Vec::new();
     let mut errors = Vec::new();
@@ -228,7 +228,7 @@ fn yaml(source: &Source, number: usize, first: usize, text: &str) -> Option<(Pla
     Some((place, value))
 }
 
-/// The first line of a parser's message, without the place that is told in front of it.
+/// The first line of a parser's message, without the position, which is printed before the message.
 fn plain(message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
     let line = line.strip_prefix("error: ").unwrap_or(line);

@@ -177,7 +177,7 @@ fn table(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Option<Strin
     Some(text)
 }
 
-/// What one condition says; empty where there is none.
+/// The content of one condition; empty if the condition is absent.
 #[derive(Default)]
 struct Said {
     status: String,

@@ -397,7 +397,7 @@ async fn a_server_that_is_slow_or_half_dead_times_out() {
 
 #[tokio::test]
 async fn a_connection_that_fails_or_breaks_is_said_so() {
-    // Nobody listens, nor can anybody else begin to.
+    // Bind without listening: the port refuses connections, and no other process can take it.
     let held = tokio::net::TcpSocket::new_v4().unwrap();
     held.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let closed = held.local_addr().unwrap();

@@ -215,7 +215,7 @@ fn next_recorded(
     if known.creation == Creation::Late {
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
-            // A second bucket for one object, made by a creation that nobody waited for any more.
+            // The object has a second bucket, from a create that finished after the controller stopped waiting.
             Lookup::Found(stray) if stray.id != id && !observed.not_empty => {
                 return Ok(Step::DiscardReserved { id: stray.id.clone() });
             }

@@ -345,7 +345,7 @@ fn adopting_after_a_bucket_was_made_removes_the_made_one() {
         next(&adopt, &reserved(), &made),
         Step::DiscardReserved { id: id(ID) }
     );
-    // unless somebody put something in
+    // unless a client has stored objects in it
     let full = Observed {
         not_empty: true,
         ..made
@@ -575,7 +575,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
             reservation(found(&[&own()])),
             Step::Delete { id: id(ID) },
         ),
-        // the reservation of somebody else
+        // another object's reservation
         (
             Known {
                 reservation: Some(reservation_alias("team", "other", "1")),
@@ -584,7 +584,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
             Observed::default(),
             gone.clone(),
         ),
-        // somebody else has the bucket too
+        // another object also has the bucket
         (
             Known {
                 claimed_by: Some("other/shop".into()),

@@ -127,7 +127,7 @@ pub fn website_documents(index: Option<&str>, error: Option<&str>) -> WebsiteDoc
     }
 }
 
-/// Address of the website inside Garage's own naming, without port. Empty when there is none.
+/// The website's address in Garage's own naming, without port. Empty if the bucket has no such address.
 pub(super) fn website_url(info: &BucketInfo, alias: &str, web_root: Option<&str>) -> String {
     match web_root.map(|root| root.trim_start_matches('.')) {
         Some(root) if info.website_access && !root.is_empty() => format!("http://{alias}.{root}"),

@@ -37,7 +37,7 @@ async fn no_kill_leaks_or_steals_a_bucket() {
 
 #[tokio::test]
 async fn the_sweep_notices_a_run_that_records_nothing() {
-    // Given an owner that forgets what it is told,
+    // Given an owner that discards its patches,
     struct Forgetful;
     #[async_trait]
     impl OwnerPatch for Forgetful {

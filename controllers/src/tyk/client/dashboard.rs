@@ -270,7 +270,7 @@ impl TykApi for Dashboard {
     async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         let until = self.http.deadline();
         if exists {
-            // First: an update that nobody sees to the end is made again.
+            // Set the owners first: an interrupted update is retried.
             self.hand_over(id, until).await?;
             return self.update(id, document, until).await;
         }

@@ -114,7 +114,7 @@ pub(super) fn bad_certificate(http: &Http, call: &Call<'_>, answer: &Answer) -> 
     http.answered(Refused, call, answer, hint)
 }
 
-/// A document as it was answered; anything else but an object is none.
+/// Parses the document in a response. Anything but a JSON object is an error.
 pub(super) fn document(http: &Http, call: &Call<'_>, answer: &Answer) -> Result<Value, TykError> {
     let value = http.json(call, answer)?;
     if value.is_object() {
@@ -226,8 +226,8 @@ impl TykApi for Gateway {
         !answer.is_ok_and(|answer| answer.status == 503)
     }
 
-    /// First the other nodes are told through Redis, which answers at once, then this one is told and waited for: it
-    /// gathers what it is told within its tick of a second, so that it reloads once.
+    /// Notifies the other nodes through Redis, which answers at once, then asks this node to reload and waits for it. The
+    /// node merges the requests within its one-second tick, so it reloads once.
     async fn reload(&self) -> Result<(), TykError> {
         let mut group = Call::new("reload_group", Method::GET, "/tyk/reload/group");
         group.writes = true;
@@ -290,7 +290,7 @@ impl TykApi for Gateway {
             if !again {
                 return Err(self.http.refused(&call, &answer));
             }
-            // Uploaded once without its key: it blocks the whole one and serves nobody.
+            // The stored certificate has no key: it is useless and blocks the upload of the complete one.
             self.unstore(id, until).await?;
         }
         Ok(id.to_owned())

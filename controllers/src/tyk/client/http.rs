@@ -171,7 +171,7 @@ impl Pools {
         };
         let client = match base().tls_certs_merge(self.extra_ca.clone()).build() {
             Ok(client) => client,
-            // An image without system certificates: http still has to work, https then trusts nobody else.
+            // In an image without system certificates, http must still work; https then trusts only the extra CAs.
             Err(_) => base()
                 .tls_certs_only(self.extra_ca.clone())
                 .build()
@@ -597,7 +597,7 @@ impl Http {
         self.answered(Refused, call, answer, "")
     }
 
-    /// The body as JSON; what is none is no answer of Tyk.
+    /// Parses the body as JSON. A body that is not JSON does not come from Tyk.
     pub(super) fn json(&self, call: &Call<'_>, answer: &Answer) -> Result<serde_json::Value, TykError> {
         serde_json::from_slice(&answer.body).map_err(|_| {
             let hint = "; this is no JSON, so not Tyk's API: check url (TYK_URL) and mode (TYK_MODE)";

@@ -28,7 +28,7 @@ pub struct StoredCertificate {
 pub enum Signed {
     /// This owner's.
     By(Owner),
-    /// It has no owner of ours.
+    /// The document has no Routewright owner.
     Not,
     /// A list does not say; the document itself does.
     NotShown,
@@ -58,7 +58,7 @@ impl fmt::Debug for Bundle {
 pub enum TykErrorClass {
     /// No answer: refused, reset, DNS, time-out. What a write did is not known.
     Unreachable,
-    /// 5xx or an answer that is none of Tyk's: passes, mostly.
+    /// A 5xx status, or a response that does not come from Tyk. Usually temporary.
     Failing,
     /// 429, or another request for patience.
     Busy,
@@ -68,7 +68,7 @@ pub enum TykErrorClass {
     Refused,
     /// No connection can be made: context, Secret, URL or certificate authority do not allow one.
     NoConnection,
-    /// This process may not write any more: the lease is gone.
+    /// This process has lost the lease and must not write.
     Fenced,
 }
 
@@ -87,7 +87,7 @@ impl TykErrorClass {
     }
 }
 
-/// A failed call. The message is stable between tries and names the way out; it may stand in a condition.
+/// A failed call. The message is stable between retries and names the remedy, so a condition can show it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TykError {
     /// Decides what comes next.
@@ -154,7 +154,7 @@ pub trait TykApi: Send + Sync + 'static {
         true
     }
 
-    /// A certificate of the store; `None` if there is none under this id.
+    /// Reads a certificate from the store; `None` if the id is not found.
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError>;
 
     /// Uploads a certificate with its key; the id that Tyk gave it. A duplicate counts as success only if the stored one

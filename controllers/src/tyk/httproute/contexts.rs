@@ -1,5 +1,5 @@
-//! Where an OperatorContext leads today, asked of the API server: two GETs, for what a route remembers there and no
-//! Gateway leads to any more. Nothing is kept.
+//! Resolves an OperatorContext to its current connection, with two uncached GETs to the API server. A route needs this for
+//! the APIs that it recorded in a Tyk that its Gateways no longer lead to.
 
 use std::sync::Arc;
 

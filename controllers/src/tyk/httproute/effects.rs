@@ -156,9 +156,9 @@ impl Drive {
         }
     }
 
-    /// What the route remembers, and what is known to stand though nothing on the route says so any more: whoever writes a
-    /// route whole, or takes the annotation away, does not leave its APIs behind. What nothing leads to any more is not
-    /// taken up again: whoever took that out of the annotation wants it left there.
+    /// Returns the ids in the route's annotation, plus those of its APIs that are known to exist but are not listed there.
+    /// So a user who replaces the whole route or removes the annotation leaves no APIs behind. Ids in a Tyk that nothing
+    /// leads to now are not restored: a user who removed those from the annotation wants the APIs left there.
     async fn recalled(&self, work: &Work) -> Memory {
         let mut memory = work.memory.clone();
         for (connection, ids) in self.sync.known(&work.owner.route) {
@@ -191,8 +191,8 @@ impl Drive {
         memory
     }
 
-    /// Nothing is remembered at a place where nobody has ever answered: if its URL was mistyped, what was remembered there
-    /// would hold the route back once it is mended. Why not, for the tasks that are not begun.
+    /// Keeps a route from recording ids for a Tyk that has never answered: ids recorded under a mistyped URL would block the
+    /// route after the user corrects the URL. Returns the error for each task that is skipped.
     async fn reach(&self, route: &Key, intent: &mut Intent, known: &Memory) -> BTreeMap<usize, TykError> {
         let mut unreached = BTreeMap::new();
         for (number, task) in intent.tasks.iter().enumerate() {

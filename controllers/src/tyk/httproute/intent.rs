@@ -1,5 +1,5 @@
-//! What is to be done for one route, Tyk by Tyk: which APIs should stand, which should go, which stay untouched, and what
-//! must be remembered before the first of it. Pure: the table of the design page on Tyk, §4, row by row.
+//! Plans the work for one route, Tyk by Tyk: which APIs to write, which to remove, which to leave untouched, and which ids
+//! to record before the first write. Pure.
 //!
 //! The model has decided which APIs are wanted and which may stay; here this meets what was written before.
 
@@ -31,7 +31,7 @@ pub struct Made {
     pub label: String,
     /// Where it is written to.
     pub connection: Arc<Connection>,
-    /// Its document, or why there is none.
+    /// The API's document, or the reason why it was refused.
     pub document: Result<Arc<PackedApi>, Refused>,
     /// Certificates that it names.
     pub certificates: Vec<CertificateUse>,
@@ -185,7 +185,7 @@ impl fmt::Debug for Standing {
     }
 }
 
-/// What is remembered at a Tyk that no Gateway of the route leads to any more. It is looked at when the tasks are done.
+/// Recorded APIs in a Tyk that the route's Gateways no longer lead to. They are handled after the tasks.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Leftover {
     /// Which Tyk.
@@ -449,7 +449,7 @@ mod tests {
         assert_eq!(intent.before, memory(&[(&tyk, &[2, 3])]));
         assert!(intent.tasks.is_empty(), "no Gateway leads there now");
         assert_eq!(goes(&intent), [(vec!["main".to_owned()], vec![id(3)])]);
-        // and with nothing to go, nobody is asked where the context leads
+        // and with nothing to remove, the context is not resolved
         let intent = super::intent(&wanted(vec![], &[1, 2]), memory(&[(&tyk, &[2])]));
         assert_eq!((intent.tasks.len(), intent.leftovers.len()), (0, 0));
     }

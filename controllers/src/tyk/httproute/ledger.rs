@@ -1,5 +1,5 @@
-//! What follows from what came of an intent: what is remembered from now on, which parents are told of trouble, which
-//! events are due, and when to look again. Pure.
+//! Evaluates the results of an intent: which ids to record, which parents report trouble, which events are due, and when to
+//! requeue. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ pub struct Ledger {
     /// Contexts that must lead somewhere, or with another credential, before this can end.
     pub blocked_on: BTreeSet<Key>,
     failures: Vec<ErrorClass>,
-    /// This process may not write any more.
+    /// This process has lost the right to write.
     pub fenced: bool,
 }
 
@@ -75,7 +75,7 @@ impl Ledger {
             .troubles
             .entry(gateway.clone())
             .or_insert_with(|| (reason, Vec::new()));
-        // The order of reasons on the design page: a conflict comes before a failure.
+        // As a reason, a conflict takes precedence over a failure.
         if reason == "AttachmentConflict" {
             known.0 = reason;
         }
@@ -316,7 +316,7 @@ impl Ledger {
         self.failures.iter().copied().min_by_key(soon)
     }
 
-    /// What is said of a parent: what the model says, unless its APIs do not stand.
+    /// Returns the conditions of a parent: those of the model, unless its APIs have trouble in Tyk.
     pub fn conditions(&self, parent: &ParentVerdict) -> Vec<Condition> {
         let accepted = |c: &&Condition| c.type_ == "Accepted" && c.status == true.into();
         let Some((reason, troubles)) = self.troubles.get(&parent.gateway) else {

@@ -1,5 +1,5 @@
-//! The planner of `tyk-httproute`: asks the model, makes the documents, and puts beside them what the route remembers.
-//! What is to be done with it is decided in `intent`; what is said at the end is said here.
+//! The planner of `tyk-httproute`: asks the model, builds the documents, and adds the ids that the route has recorded.
+//! `intent` decides what to do with them; this module builds the final report.
 
 use std::{fmt, sync::Arc};
 
@@ -71,7 +71,7 @@ impl Known for World {
     }
 }
 
-/// The routes of the cluster, for whoever looks for what has none.
+/// The routes of the cluster, used to find APIs whose route is gone.
 pub struct Present {
     /// Shows them.
     pub world: World,
@@ -112,7 +112,7 @@ pub struct Work {
     pub memory: Memory,
     /// The digest of the documents that stood when the annotation was written.
     pub digest: Option<String>,
-    /// What is said of each parent of ours, if everything stands.
+    /// The verdict for each of our parents, provided that Tyk serves all APIs.
     pub parents: Vec<ParentVerdict>,
     /// Events that hold while the route is like this.
     pub notices: Vec<Notice>,
@@ -136,7 +136,7 @@ impl fmt::Debug for Work {
     }
 }
 
-/// What is said of a route.
+/// The status and events to report for a route.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Said {
     /// Value of controllerName in own entries.
@@ -173,7 +173,7 @@ impl RoutePlanner {
             .cluster()
             .ok_or_else(|| ReconcileError::new(ErrorClass::NotReady, "the cluster's id is not known yet"))?;
         let verdict = match deleting {
-            // What goes needs nobody's opinion.
+            // A route that is being deleted needs no verdict.
             true => None,
             false => match self.world.route(&key) {
                 Answer::None => None,
@@ -259,7 +259,7 @@ impl Planner for RoutePlanner {
             Verdict::Report(Finding::Work(_)) | Verdict::Hold(_) => return Report::untouched(Outcome::Done),
         };
         let mut report = match route.meta().deletion_timestamp.is_some() {
-            // Nobody waits for the status of what goes; what holds it back is an event.
+            // A route that is being deleted needs no status; an event reports what blocks the deletion.
             true => Report::untouched(said.outcome.clone()),
             false => Report::new(said.outcome.clone()).field(
                 FIELD,

@@ -60,12 +60,12 @@ pub(super) fn condition(resolved: &[Vec<Resolved>]) -> Condition {
 
 fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
     if backend.is_unreadable() {
-        // The rule is not served, and its problem is told in Accepted.
+        // The rule is not served, and the condition Accepted reports its problem.
         return Ok(Vec::new());
     }
     let target = backend.namespace.as_deref().unwrap_or(namespace);
     let key = Key::new(target, &backend.name);
-    // Before anything about the target is said.
+    // Check the grant before a message reveals anything about the target.
     let reference = Reference {
         from_group: GATEWAY_GROUP,
         from_kind: "HTTPRoute",

@@ -1,5 +1,5 @@
-//! What other implementations got wrong, as properties: each test is named after its row in the catalogue of bugs
-//! (facts on Gateway API, §5) that a pure function can violate.
+//! Property tests for bugs of other Gateway API implementations. Each test is named after a bug that a pure function can
+//! have.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,7 +52,7 @@ fn page() -> String {
     std::fs::read_to_string(root.join("docs/src/tyk/conditions.md")).unwrap()
 }
 
-/// Gateways of classes of ours, found the long way.
+/// Finds the Gateways of our classes without using the model.
 fn own_gateways(objects: &[Object]) -> BTreeSet<Key> {
     let classes: BTreeSet<&str> = objects
         .iter()
@@ -155,7 +155,7 @@ proptest! {
                     prop_assert!(route.parents.contains(&parent));
                 }
             }
-            // then in the end nothing is said, and nothing is to be served
+            // then in the end the route has no verdict, and nothing is to be served
             prop_assert!(model.route(&route.meta.key).is_none());
         }
     }
@@ -294,7 +294,7 @@ proptest! {
 
     #[test]
     fn row_33_counts_do_not_look_at_the_validity_of_listeners(seed in any::<u64>()) {
-        // given one route with one parent: nobody wins or loses a place by what happens
+        // given one route with one parent, so that no change makes a route win or lose a place
         let mut objects = world(seed);
         objects.retain(|o| o.id().0 != Kind::HttpRoute || *o.id().1 == key("shop", "a"));
         for object in &mut objects {

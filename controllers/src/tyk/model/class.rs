@@ -71,7 +71,7 @@ impl Plane {
 /// What Gateways need to know of their class.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClassFacts {
-    /// The connection, or why there is none.
+    /// The connection, or the reason why it is unusable.
     pub(super) connection: Result<Arc<Connection>, Unusable>,
     /// Defaults of the data plane.
     pub(super) plane: Option<Plane>,
@@ -109,7 +109,7 @@ fn valid(field: &str, context: &Key, problems: &[Problem]) -> Result<(), String>
     ))
 }
 
-/// Answer and facts of a class of ours.
+/// Computes the verdict and facts of one of our classes.
 pub(super) fn class(
     view: &View<'_>,
     class: &GatewayClass,
@@ -155,13 +155,13 @@ fn class_context<'a>(view: &View<'a>, class: &GatewayClass) -> Result<&'a Operat
     let parameters = class.parameters.as_ref().ok_or(
         "spec.parametersRef: missing; it must refer to an OperatorContext with the connection to Tyk",
     )?;
-    // The kind is named before the namespace: without the right kind, a namespace helps nobody.
+    // Report a wrong kind before a missing namespace: adding a namespace does not help while the kind is wrong.
     let namespace = parameters.namespace.as_deref().unwrap_or_default();
     if namespace.is_empty() && parameters.group == TYK_GROUP && parameters.kind == "OperatorContext" {
         return Err("spec.parametersRef.namespace: missing; an OperatorContext has a namespace".to_owned());
     }
     let context = context(view, "spec.parametersRef", parameters, namespace)?;
-    // A Gateway's own context has a connection that nobody reads, so this is asked here only.
+    // Only a class needs this check: the connection of a Gateway's own context is never used.
     valid("spec.parametersRef", &context.key, &context.connection_problems)?;
     Ok(context)
 }
@@ -249,8 +249,8 @@ fn connection(view: &View<'_>, context: &OperatorContext) -> Result<Connection, 
     })
 }
 
-/// The connection that a context stands for, whether or not a class names it; or why there is none. `secret`: the one
-/// that its secretRef names, if it exists.
+/// Resolves the connection of a context, whether or not a class names the context. `secret` is the Secret that its secretRef
+/// names, if that exists.
 ///
 /// # Errors
 ///

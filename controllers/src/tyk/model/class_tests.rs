@@ -91,7 +91,7 @@ fn gatewayclass_accepted_false_invalid_parameters() {
         ),
         (in_context(|c| c.env.as_mut().unwrap().mode = None), "TYK_MODE"),
     ] {
-        // then it is said, with the place
+        // then the condition reports the problem and its location
         let (status, message) = accepted(&world);
         assert_eq!(status, "False InvalidParameters", "{words}");
         assert!(message.contains(words), "{message}");

@@ -177,8 +177,8 @@ pub(super) fn definition(view: &View<'_>, definition: &TykOasApiDefinition) -> O
     })
 }
 
-/// Whether a target is this installation's (`true`) or another one's (`false`); `None`: nobody's. A route of several is
-/// that of its first parent's, so that each installation comes to the same.
+/// Whether a target belongs to this installation (`true`), to another (`false`) or to no installation (`None`). A route
+/// shared by several belongs to the installation of its first parent, so that all installations agree.
 fn speaker(view: &View<'_>, target: Target, key: &Key) -> Option<bool> {
     let of = |gateway: &Key| match view.gateway(gateway) {
         Some(_) => Some(true),

@@ -42,9 +42,9 @@ fn definition_false_not_attached() {
     let mut world = on_route();
     world.gone(Kind::HttpRoute, "shop", "r");
     assert_eq!(status(&world, "d"), "False NotAttached");
-    // it is not ours to say, if nobody's target is ours
+    // the condition is not ours to write if no target is ours
     assert!(!world.definition("shop", "d").ours);
-    // and the same for a route without a Gateway of ours
+    // and the same for a route that has none of our Gateways as a parent
     let mut foreign = route("r", &[]);
     foreign.parents = vec![parent("infra", "absent")];
     world.put(foreign);
@@ -87,7 +87,7 @@ fn of_two_installations_the_one_speaks_whose_the_first_target_is() {
     assert_eq!(status(&world, "d"), "False NotAttached");
 }
 
-/// Both would speak otherwise, each of what it knows, for ever.
+/// Otherwise both installations would keep overwriting the condition, each with its own view.
 #[test]
 fn a_route_of_two_installations_is_that_of_its_first_parent() {
     let mut beside = class();
@@ -105,7 +105,7 @@ fn a_route_of_two_installations_is_that_of_its_first_parent() {
     let changes = world.put(shared(["far", "edge"]));
     assert!(changes.definitions.contains(&key("shop", "d")));
     assert_eq!(world.0.definition(&key("shop", "d")), None);
-    // a Gateway that is nobody's is passed over
+    // a Gateway that belongs to no installation is skipped
     world.put(shared(["absent", "edge"]));
     assert_eq!(status(&world, "d"), "True Attached");
 }

@@ -121,7 +121,7 @@ fn refuse(reason: &'static str, message: String, disposition: Disposition) -> Sa
     }
 }
 
-/// What is said of one parent.
+/// Decides what to report for one parent.
 fn judge(parent: &DraftParent, gateway: Option<&DraftGateway>, lost: &[Option<&Claimant>]) -> Said {
     if let Some(refusal) = &parent.refusal {
         return refuse(refusal.reason, refusal.message.clone(), refusal.disposition);

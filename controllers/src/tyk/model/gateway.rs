@@ -21,7 +21,7 @@ use super::{
 /// The most addresses that status.addresses may hold.
 const MOST_ADDRESSES: usize = 16;
 
-/// What routes need to know of a Gateway of ours.
+/// The facts that routes need about one of our Gateways.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct GatewayFacts {
     pub(super) key: Key,
@@ -36,13 +36,13 @@ pub(super) struct GatewayFacts {
 
 /// Where the gateways are.
 enum Reach<'a> {
-    /// Nobody says.
+    /// The address is unknown; the text says why.
     Unknown(String),
     /// The Service that says.
     At(&'a Service),
 }
 
-/// Answer (without counts of routes) and facts of a Gateway of ours.
+/// Computes the verdict (without route counts) and facts of one of our Gateways.
 pub(super) fn gateway(
     view: &View<'_>,
     gateway: &Gateway,
@@ -290,7 +290,7 @@ fn conditions(
         ),
         (None, true, Ok(_), None) => Condition::new("Programmed", true, "Programmed", ""),
     };
-    // What was asked for and is not to be had is said, in the condition that speaks of addresses.
+    // The condition that covers addresses reports requested addresses that are unavailable.
     let unmet: Vec<String> = gateway
         .addresses
         .iter()

@@ -80,7 +80,7 @@ fn an_address_is_spelled_as_gateway_api_takes_it_or_left_out() {
         addresses(external("Tyk.Example.com.")),
         (vec![good.clone()], "True Programmed".into())
     );
-    // given a balancer with an address that is none beside a good one, then the good one counts
+    // given a balancer with invalid addresses and a valid one, then the valid one counts
     let odd = || {
         vec![
             IngressAddress::Ip("010.0.0.1".into()),
@@ -90,7 +90,7 @@ fn an_address_is_spelled_as_gateway_api_takes_it_or_left_out() {
     let mut mixed = odd();
     mixed.push(IngressAddress::Hostname("tyk.example.com".into()));
     assert_eq!(addresses(balancer(mixed)), (vec![good], "True Programmed".into()));
-    // and without a good one there is none, and the message names what there is
+    // and without a valid one the Gateway has no address, and the message names the invalid one
     for (service, wrong) in [(balancer(odd()), "010.0.0.1"), (external("a_b"), "a_b")] {
         let world = World::new().with(service);
         assert!(world.edge().addresses.is_empty());
@@ -468,7 +468,7 @@ fn the_gateways_own_context_overrides_the_data_plane_only() {
     assert_eq!(api.tags, ["blue"]);
     assert_eq!(api.connection.url, "http://dashboard.tyk.svc:3000");
     assert_eq!(world.edge().addresses, [("IPAddress", "10.0.0.1".into())]);
-    // and so they are when the connection that nobody reads does not decode
+    // and so they are when the context's unused connection does not decode
     let world = own_context(|own| {
         own.connection_problems
             .push(Problem::new("spec.env.org", "must not hold \"$secret_\""));
@@ -484,7 +484,7 @@ fn the_gateways_own_context_overrides_the_data_plane_only() {
     assert_eq!(world.route("r").apis[0].tags, ["edge"]);
 }
 
-/// The way out is in the object that a message names.
+/// A message names the object that the user has to correct.
 #[test]
 fn what_is_wrong_with_a_data_plane_names_the_context_that_says_it() {
     // given an own context with tags, and a Service that the class names and that does not exist

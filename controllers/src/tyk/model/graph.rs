@@ -29,7 +29,7 @@ pub(super) enum What {
     Gateway,
     /// The definition that counts for a target.
     Attachment(Target),
-    /// Whether a route has a parent of ours.
+    /// Whether one of our Gateways is a parent of a route.
     RouteOurs,
     /// The answer for a route.
     Route,
@@ -61,7 +61,7 @@ struct Slot {
     readers: BTreeSet<u32>,
 }
 
-/// Cells in use, by number. A cell that nobody reads and that reads nothing is forgotten.
+/// Cells in use, by number. The graph drops a cell that has no readers and reads nothing.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
     ids: HashMap<Arc<Cell>, u32>,
@@ -167,7 +167,7 @@ impl Graph {
             .filter_map(|id| self.slots.get(index(*id))?.cell.as_deref())
     }
 
-    /// Every cell that somebody reads.
+    /// Returns every cell that has a reader.
     pub(super) fn read(&self) -> impl Iterator<Item = &Cell> {
         self.slots
             .iter()

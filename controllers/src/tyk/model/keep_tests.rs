@@ -95,7 +95,7 @@ fn what_only_an_invalid_listener_would_serve_is_not_kept() {
     assert_eq!(kept(&world), [id("/a"), id("/b")].into());
     world.gone(Kind::Secret, "infra", "cert");
     assert_eq!(kept(&world), [].into());
-    // then nobody else is kept from the place
+    // then another route can take the place
     world.put(gateway("infra", "second", vec![http("web", 80)]));
     let mut young = paths("young", 20, &["/a"]);
     young.parents = vec![parent("infra", "second")];
@@ -115,12 +115,12 @@ fn without_a_connection_only_what_the_route_still_has_is_kept() {
     // a path goes
     world.put(paths("r", 10, &["/b"]));
     assert_eq!(kept(&world), [id("/b")].into());
-    // a rule is not supported any more
+    // a rule becomes unsupported
     let mut bad = paths("r", 10, &["/a"]);
     bad.rules.push(broken_rule(1, "/b", "retry"));
     world.put(bad);
     assert_eq!(kept(&world), [id("/a")].into());
-    // the listener admits the route no more; that is said once the connection is back
+    // the listener stops admitting the route; the status reports that once the connection is back
     let mut closed = http("web", 80);
     closed.namespaces = AllowedNamespaces::Same;
     world.put(gateway("infra", "edge", vec![closed]));
@@ -240,7 +240,7 @@ fn a_route_with_too_many_apis_is_unsupported_and_told_the_way_out() {
         world.route("r").gateways[&key("infra", "edge")],
         Disposition::Remove
     );
-    // then it is in nobody's way
+    // then it blocks no other route
     let mut young = with_rules("young", &["h1.example.com"], vec![rule("/1", vec![])]);
     young.meta.created = 500;
     world.put(young);

@@ -28,7 +28,7 @@ pub(super) struct ListenerFacts {
     /// HTTPS, else HTTP.
     pub(super) secure: bool,
     pub(super) hostname: Option<String>,
-    /// A hostname is written that is none: no host is meant by it, least of all any host.
+    /// The hostname is set but invalid: the listener matches no host, rather than every host.
     pub(super) nameless: bool,
     pub(super) namespaces: AllowedNamespaces,
     /// HTTPRoutes are among its kinds.
@@ -158,7 +158,7 @@ fn certificate(view: &View<'_>, gateway: &Key, reference: &CertificateRef) -> Re
     }
     let namespace = reference.namespace.as_ref().unwrap_or(&gateway.namespace);
     let key = Key::new(namespace, &reference.name);
-    // Before anything about the target is said.
+    // Check the grant before a message reveals anything about the target.
     let permitted = grants::permitted(
         view,
         &Reference {

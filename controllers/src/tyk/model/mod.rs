@@ -278,7 +278,7 @@ impl Model {
         self.answers.gateways.get(key).map(|answer| &answer.verdict)
     }
 
-    /// Answer for an HTTPRoute; `None` if it is not there or has no parent of ours.
+    /// Returns the verdict for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Option<&RouteVerdict> {
         self.answers.routes.get(key).map(|answer| &answer.verdict)
     }
@@ -347,7 +347,7 @@ impl Model {
         missing
     }
 
-    /// The Tyks that classes of ours lead to.
+    /// Returns the Tyk connections of our classes.
     pub fn connections(&self) -> impl Iterator<Item = &Arc<super::verdict::Connection>> {
         let classes = self.answers.classes.values();
         classes.filter_map(|answer| answer.facts.connection.as_ref().ok())

@@ -54,7 +54,7 @@ impl Refusal {
     }
 }
 
-/// One parentRef of ours.
+/// A parentRef that names one of our Gateways.
 #[derive(Debug)]
 pub(super) struct DraftParent {
     pub(super) parent: ParentRef,

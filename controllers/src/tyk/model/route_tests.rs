@@ -635,8 +635,8 @@ fn httproute_accepted_true_accepted() {
     assert_eq!(disposition(&world, "r"), Disposition::Serve);
 }
 
-/// The source writes NoMatchingParent for a Gateway that is not there or not ours. Gateway API forbids entries there:
-/// there is none.
+/// The source writes NoMatchingParent for a Gateway that is missing or not ours. Gateway API forbids entries for such
+/// parents, so Routewright writes no entry.
 #[test]
 fn a_gateway_that_is_not_there_or_not_ours_gets_no_entry() {
     let mut object = route("r", &[]);
@@ -887,7 +887,7 @@ fn reasons_come_in_their_order() {
         ..HeaderEdit::default()
     };
     world.put(object.clone());
-    // beside an older route that serves the same, which refuses nobody
+    // an older route that serves the same does not cause a refusal
     assert_eq!(last(&world), "False BaseDocumentUnresolved");
     world.gone(Kind::HttpRoute, "shop", "older");
     assert_eq!(last(&world), "False BaseDocumentUnresolved");
@@ -1101,7 +1101,7 @@ fn sharing_a_data_plane_is_a_test_of_pairs() {
         .with(through("a", 1, "edge"))
         .with(through("b", 2, "both"))
         .with(through("c", 3, "blue"));
-    // then the middle one loses to the first, and as a loser is in nobody's way
+    // then the middle route loses to the first, and so blocks no other route
     let all = |world: &World| ["a", "b", "c"].map(|name| outdone(world, name));
     assert_eq!(all(&world), [false, true, false]);
     world.gone(Kind::HttpRoute, "shop", "a");
@@ -1120,7 +1120,7 @@ fn a_deleted_route_holds_its_claim_until_it_is_gone_and_wants_no_apis() {
     assert!(outdone(&world, "young"));
 }
 
-/// Somebody else's finalizer may hold a route for ever.
+/// Another controller's finalizer may hold a route indefinitely.
 #[test]
 fn a_deleted_route_that_only_others_hold_back_holds_no_claim() {
     // given a route that is being deleted and has its APIs in Tyk, as its finalizer says
@@ -1136,7 +1136,7 @@ fn a_deleted_route_that_only_others_hold_back_holds_no_claim() {
     assert!(changes.routes.contains(&key("shop", "young")));
     assert_eq!(world.places("young"), ["a.example.com /"]);
     assert!(!outdone(&world, "young"));
-    // and another installation's finalizer is somebody else's
+    // and another installation's finalizer counts as foreign
     old.held_by = vec![format!("{FINALIZER}-157e5edb")];
     world.put(old);
     assert!(!outdone(&world, "young"));

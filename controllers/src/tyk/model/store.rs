@@ -139,7 +139,7 @@ impl Store {
         touched
     }
 
-    /// Nothing stands in the way of reading it any more; who must look again if that is news.
+    /// Marks an object as readable. If it was unreadable, returns the cell whose readers must be recomputed.
     fn readable(&mut self, kind: Kind, key: &Key) -> Option<Cell> {
         if self.unreadable.is_empty() {
             return None;

@@ -138,7 +138,7 @@ impl<'a> View<'a> {
         self.answers.attached.get(&(target, key.clone()))
     }
 
-    /// Whether a route has a parent of ours.
+    /// Whether one of our Gateways is a parent of a route.
     pub(super) fn route_ours(&self, key: &Key) -> bool {
         self.note(What::RouteOurs, key);
         self.answers.routes.contains_key(key)

@@ -40,7 +40,7 @@ pub struct ParametersRef {
 }
 
 impl GatewayClass {
-    /// Reads a GatewayClass. What does not decode counts as absent: an empty controllerName is nobody's.
+    /// Reads a GatewayClass. A field that does not decode counts as absent; an empty controllerName matches no controller.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let mut class = Self {
             meta: Meta::decode(value, Scope::Cluster)?,

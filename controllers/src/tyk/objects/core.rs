@@ -73,7 +73,7 @@ pub struct Secret {
     pub key: Key,
     /// type, e.g. `kubernetes.io/tls`.
     pub type_: String,
-    /// The certificate in it, if the type is `kubernetes.io/tls`; or why it is none, without quoting content.
+    /// The certificate, if the type is `kubernetes.io/tls`, or why it is invalid. The error quotes no content.
     pub tls: Option<Result<Certificate, String>>,
     /// Its `TYK_…` keys.
     pub connection: ConnectionFields,
@@ -116,7 +116,7 @@ fn certifies(name: &str, host: &str) -> bool {
 pub struct ConfigMap {
     /// Namespace and name.
     pub key: Key,
-    /// Every key whose value is a JSON or YAML document, or why it is none. Values are shared, not copied.
+    /// The JSON or YAML document under each key, or why the value is not a document. Values are shared, not copied.
     pub documents: BTreeMap<String, Result<Document, String>>,
 }
 

@@ -7,7 +7,7 @@ use super::{
     walk::{Node, Place},
 };
 
-/// A TykOasApiDefinition. Without `targets` it is another operator's business and nothing is said about it.
+/// A TykOasApiDefinition. Without `targets` it belongs to another operator, and Routewright reports nothing about it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TykOasApiDefinition {
     /// Metadata.
@@ -74,7 +74,7 @@ impl TykOasApiDefinition {
                     name: target.required("name", problems)?.to_owned(),
                 })
             });
-            // Without targets it is another operator's, and nothing is said about it.
+            // A definition without targets belongs to another operator, so its problems are not reported.
             if !definition.targets.is_empty() || !problems.is_empty() {
                 definition.read(&spec, problems);
             }

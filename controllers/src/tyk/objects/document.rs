@@ -95,7 +95,7 @@ fn depth(value: &Value) -> usize {
 /// The key that makes an OpenAPI document a Tyk OAS document.
 pub const EXTENSION: &str = "x-tyk-api-gateway";
 
-/// The document in a text, or why it is none.
+/// Parses a text as a document. The error says why the text is not a document.
 pub(super) fn parse(text: &str) -> Result<Document, String> {
     if !text.contains(EXTENSION) {
         return Err(format!("has no {EXTENSION} object"));

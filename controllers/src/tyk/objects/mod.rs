@@ -76,8 +76,8 @@ pub struct Meta {
     pub uid: String,
     /// metadata.generation; 0 in a manifest.
     pub generation: i64,
-    /// metadata.creationTimestamp in seconds since 1970; `i64::MAX` when there is none, so that a manifest without one
-    /// is younger than what the cluster has.
+    /// metadata.creationTimestamp in seconds since 1970; `i64::MAX` if absent, so that a manifest without a timestamp is
+    /// younger than the objects in the cluster.
     pub created: i64,
     /// metadata.deletionTimestamp is set.
     pub deleting: bool,
@@ -95,7 +95,7 @@ impl Meta {
 pub struct Problem {
     /// Field path from the object's root, e.g. `spec.rules[1].retry`.
     pub path: String,
-    /// Why, and the way out. Never repeats a value that may be a secret.
+    /// The cause and the remedy. Never repeats a value that may be a secret.
     pub message: String,
 }
 

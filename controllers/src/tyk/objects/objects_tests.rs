@@ -458,7 +458,7 @@ fn a_definition_that_would_be_weaker_than_written_has_a_problem() {
     ] {
         assert_eq!(spec(missing).config_map, None);
     }
-    // Without targets nothing is said, whatever it holds.
+    // A definition without targets reports no problems, regardless of its content.
     let foreign = decoded!(
         TykOasApiDefinition,
         "tyk.tyk.io/v1alpha1",

@@ -80,7 +80,7 @@ pub(in crate::tyk) fn is_object_name(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(label)
 }
 
-/// The canonical spelling of a header name (`X-Request-Id`), as Go's `net/http` gives it; `None` if it is none.
+/// Returns the canonical spelling of a header name (`X-Request-Id`), as in Go's `net/http`; `None` for an invalid name.
 pub(super) fn header_name(text: &str) -> Option<String> {
     if !(1..=256).contains(&text.len()) {
         return None;

@@ -150,7 +150,7 @@ struct Ran {
     /// `None`: it broke off.
     done: Option<Vec<Done>>,
     jobs: Vec<Job>,
-    /// The last so many of `jobs` nobody waits for.
+    /// The number of orphan jobs at the end of `jobs`. No reconcile waits for them.
     orphans: usize,
 }
 
@@ -161,7 +161,7 @@ enum Look {
     Certificate(bool),
     /// A client that is answered.
     Client(Arc<dyn TykApi>),
-    /// Documents of this installation that nobody has spoken of, and the client that was asked.
+    /// Documents of this installation that no job has named, and the client that listed them.
     Swept(Vec<(String, Owner)>, Arc<dyn TykApi>),
 }
 
@@ -261,7 +261,7 @@ impl Actor {
     /// Two jobs of one route that wait become one: the later.
     fn take(&mut self, job: Queued) {
         let route = &job.job.owner.route;
-        // Whoever waited for the earlier one has gone away: a route has one reconcile at a time.
+        // The reconcile that waited for the earlier job has ended: a route has one reconcile at a time.
         self.queue
             .retain(|other| other.job.owner.route != *route || !other.reply.is_closed());
         self.queue.push_back(job);
@@ -282,8 +282,8 @@ impl Actor {
         }
     }
 
-    /// The same context with another credential: the earlier one is of no use any more, and is neither used nor asked whether
-    /// it works again.
+    /// Drops the clients and links whose context now has another credential. The old credential is neither used nor probed
+    /// again.
     fn retire(&mut self) {
         let shared = &self.shared;
         self.clients
@@ -392,7 +392,7 @@ impl Actor {
         ready
     }
 
-    /// Whether a job writes to a place that another API holds, whose removal nobody has handed in yet.
+    /// Whether a job writes to a place that another API holds, and no job removes that API yet.
     fn held(&self, queued: &Queued) -> bool {
         if queued.since.elapsed() >= self.seams.settings.hold {
             return false;
@@ -430,12 +430,12 @@ impl Actor {
     /// Begins a batch if one is due.
     fn start(&mut self) {
         let now = Instant::now();
-        // Whoever does not wait any more has nothing sent.
+        // Drop the jobs whose caller has stopped waiting.
         self.queue.retain(|queued| !queued.reply.is_closed());
         if self.batch.is_some() {
             return;
         }
-        // Orphans go with any batch, and make one if there is none.
+        // Orphans join any batch, and start their own if no job is queued.
         let alone = self.queue.is_empty();
         if alone && !(self.led && self.orphans_at().is_some_and(|at| at <= now)) {
             return;
@@ -584,7 +584,7 @@ impl Actor {
         }
     }
 
-    /// What came of the jobs that nobody waits for; their answers stand behind the first `before`.
+    /// Records the results of the orphan jobs, which start at index `before` of `done`.
     fn orphans_ran(&self, jobs: &[Job], before: usize, done: Option<&[Done]>) {
         let (settings, now) = (&self.seams.settings, Instant::now());
         for (number, job) in jobs.iter().enumerate() {
@@ -895,8 +895,8 @@ impl Actor {
             None => Some("lost"),
             Some(document) if !marks::owned(document, &entry.owner) => Some("foreign"),
             Some(document) if marks::nonce(document) != entry.nonce && trusted => {
-                // An earlier process changed it for a path that Tyk had renamed, and the mark tells of both: whether it is
-                // what is wanted is known to whoever hands in the document.
+                // An earlier process changed the document for a path that Tyk had renamed, and the mark covers both. Only
+                // the reconcile that submits the document knows whether this is the wanted version.
                 book.hit();
                 book.doubted(id);
                 return;
@@ -980,7 +980,7 @@ async fn connect(seams: &Seams, connection: &Connection) -> Result<Arc<dyn TykAp
     }
 }
 
-/// The answers of jobs, and behind them of those that nobody waits for, when there is no client.
+/// Builds the results of a batch that has no client: first for the jobs of reconciles, then for the orphan jobs.
 fn vain(shared: &Shared, org: &str, jobs: &[Job], orphans: &[Found], error: &TykError) -> Vec<Done> {
     let (waited, unwaited) = jobs.split_at(jobs.len().saturating_sub(orphans.len()));
     let mut done = refused(shared, org, waited, error);

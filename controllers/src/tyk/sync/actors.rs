@@ -51,7 +51,7 @@ pub struct Settings {
     pub parallel: usize,
     /// First and longest wait between two questions to a Tyk that is down.
     pub backoff: (Duration, Duration),
-    /// So many routes are told at once, and the pause after it.
+    /// The number of routes that are notified at once, and the pause after each such burst.
     pub burst: (usize, Duration),
     /// Waits before what does not show after a reload is asked for again.
     pub settle: Vec<Duration>,
@@ -60,8 +60,8 @@ pub struct Settings {
     pub recheck: Duration,
     /// A gateway that has shown a document within this time has loaded its files.
     pub proof: Duration,
-    /// Documents of routes that are gone are looked for so long after a start, give or take a fifth: by then routes have
-    /// come back that somebody restores together with the operator, and what they have is known.
+    /// Delay between a start and the sweep for documents of deleted routes, give or take a fifth. By then, routes that the
+    /// user restores together with the operator are back, and their documents are known.
     pub sweep_after: Duration,
     /// An actor that has nothing to do and knows nothing ends after this.
     pub idle: Duration,
@@ -189,7 +189,7 @@ impl Actors {
         Ok(answer)
     }
 
-    /// The actor of a connection, started if there is none.
+    /// Returns the actor of a connection, and starts it if needed.
     fn actor<'a>(
         &self,
         actors: &'a mut HashMap<Place, Running>,

@@ -35,7 +35,7 @@ pub(super) struct Batch<'a> {
     pub(super) connector: &'a Arc<dyn Connector>,
     pub(super) settings: &'a Settings,
     pub(super) jobs: Vec<Job>,
-    /// How those jobs came about that nobody waits for; they are the last of `jobs`.
+    /// The origin of each orphan job. These jobs are the last of `jobs`, and no reconcile waits for them.
     orphans: Vec<Orphaned>,
     done: Vec<Done>,
     wrote: bool,
@@ -88,7 +88,7 @@ impl<'a> Batch<'a> {
         self.jobs.get(job).map(|job| &job.owner)
     }
 
-    /// How a job came about that nobody waits for.
+    /// Returns the origin of an orphan job; `None` for the job of a reconcile.
     fn orphaned(&self, job: usize) -> Option<Orphaned> {
         let first = self.jobs.len() - self.orphans.len();
         self.orphans.get(job.checked_sub(first)?).copied()
@@ -618,7 +618,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// A document that loads, serves nobody and can be deleted.
+    /// Builds a document that loads, serves no requests and can be deleted.
     fn placeholder(&self, removal: &Removal) -> Option<Value> {
         if !removal.unloadable || self.mode() == Mode::Dashboard {
             return None;

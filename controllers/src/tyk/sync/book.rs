@@ -48,7 +48,7 @@ pub(super) enum State {
     NotRemoved,
     /// Known to be gone.
     Gone,
-    /// A list showed it as its route's; nobody has spoken of it.
+    /// A list showed the document as its route's, but no job has named it.
     Found,
     /// Its route is gone, and it follows.
     Leaving,
@@ -193,7 +193,7 @@ pub(super) struct Ailing {
     again: Instant,
 }
 
-/// See the module.
+/// An actor's state for one connection: documents, certificates, links, scheduled checks and routes to notify.
 #[derive(Debug)]
 pub(super) struct Book {
     pub(super) mode: Mode,
@@ -236,7 +236,7 @@ pub(super) struct Book {
     version: u64,
 }
 
-/// So many misses in a row mean that everything is lost.
+/// After this many consecutive missing documents, assume that Tyk lost them all.
 const LOST: u32 = 3;
 /// So often a document is written again that is edited in place, before only its mark is watched.
 const EDITS: u8 = 3;
@@ -278,7 +278,7 @@ impl Book {
         }
     }
 
-    /// Nothing is known and nobody waits.
+    /// Whether the book tracks nothing and has no waiting route or pending sweep.
     pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty()
             && self.failed.is_empty()
@@ -288,7 +288,7 @@ impl Book {
             && matches!(self.sweep, Sweep::Done | Sweep::GivenUp)
     }
 
-    /// Another process may write from now on: nothing is known any more.
+    /// Forgets all state, because another process may write from now on.
     pub(super) fn clear(&mut self) {
         let here = std::mem::take(&mut self.here);
         *self = Self::new(self.mode, &here);
@@ -588,7 +588,7 @@ impl Book {
         self.checks.retain(|(_, other)| *other != check);
     }
 
-    /// The route is gone, and nobody is told of it any more; the ids that it had.
+    /// Forgets a deleted route and stops its notifications. Returns the ids that the route had.
     pub(super) fn forget_route(&mut self, route: &Key) -> Option<BTreeSet<Arc<str>>> {
         let gone = self.routes.remove(route)?;
         for id in gone.certificates {
@@ -615,7 +615,7 @@ impl Book {
         self.schedule(&write.id, Some(next));
     }
 
-    /// It is gone; whoever waited for its place is told.
+    /// Records that a document is gone, and notifies the routes that waited for its place.
     pub(super) fn gone(&mut self, id: &Arc<str>, owner: &Owner) {
         self.record_own(id, owner, State::Gone);
         if !self.belongs(id, &owner.route) {
@@ -644,8 +644,8 @@ impl Book {
         }
     }
 
-    /// Whether the Secret that the stored chain is of holds another one by now, behind the same leaf. Another Secret's chain
-    /// of that leaf is as good: two of them must not replace one another for ever.
+    /// Whether the Secret that supplied the stored chain now holds another chain for the same leaf. Another Secret's chain
+    /// for that leaf counts as current: two Secrets must not keep replacing each other's chain.
     pub(super) fn outdated(&self, id: &str, used: &CertificateUse) -> bool {
         let chain = self.chains.get(id);
         chain.is_some_and(|(secret, bundle)| *secret == used.secret && *bundle != used.certificate.bundle)
@@ -684,14 +684,14 @@ impl Book {
         routes
     }
 
-    /// A certificate is not in the store any more: who needs it is told.
+    /// Records that a certificate is missing from the store, and notifies the routes that need it.
     pub(super) fn certificate_lost(&mut self, id: &Arc<str>) {
         for route in self.uncertified(id) {
             self.tell(&route);
         }
     }
 
-    /// A document is not as it was written: its route is told.
+    /// Records that a document has drifted, and notifies its route.
     pub(super) fn drifted(&mut self, id: &Arc<str>) {
         self.schedule(id, None);
         let Some(entry) = self.entries.get_mut(id) else {
@@ -713,7 +713,7 @@ impl Book {
         self.tell(&route);
     }
 
-    /// Whether it is as it should be can only be said with the document at hand: its route is told.
+    /// Marks a document as unsure and notifies its route: only a comparison with the wanted document can show drift.
     pub(super) fn doubted(&mut self, id: &Arc<str>) {
         self.schedule(id, None);
         let Some(entry) = self.entries.get(id) else {
@@ -886,7 +886,7 @@ impl Book {
         Some(if self.hurry > 0 { now } else { *due })
     }
 
-    /// Whether nothing is left of a batch that broke off.
+    /// Marks the documents that an interrupted batch touched as unsure.
     pub(super) fn unsettle(&mut self) {
         let touched: Vec<(Arc<str>, bool)> = self
             .entries
@@ -918,12 +918,12 @@ impl Book {
         routes
     }
 
-    /// Whether somebody is to be told.
+    /// Whether a route is waiting to be notified.
     pub(super) fn tells(&self) -> bool {
         !self.told.is_empty()
     }
 
-    /// The answer of a link that is known to be down. The route is told when it is up again.
+    /// Returns the error of a link that is known to be down. The route is notified when the link is up again.
     pub(super) fn down(&mut self, link: &Fingerprint, route: &Key) -> Option<TykError> {
         let error = self.links.get(link)?.down.clone()?;
         self.fail(route);
@@ -959,7 +959,8 @@ impl Book {
         true
     }
 
-    /// A link works. Whether that is news; then those that failed are told, and some of what stood is looked at.
+    /// Records that a link works, and returns whether it was down. If so, notifies the routes that failed and schedules
+    /// checks of some documents.
     pub(super) fn works(&mut self, connection: &Arc<Connection>) -> bool {
         let health = self.links.entry(connection.fingerprint.clone()).or_default();
         let news = health.down.is_some();

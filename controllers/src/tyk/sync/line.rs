@@ -17,7 +17,7 @@ use crate::tyk::{
     verdict::Connection,
 };
 
-/// So many documents in a row that failed with 5xx mean that Tyk fails, not the documents.
+/// After this many consecutive documents fail with 5xx, assume that the fault is in Tyk, not in the documents.
 const FAILING: u32 = 3;
 
 /// No API has this id: identities are digests of something.
@@ -85,7 +85,7 @@ impl Line {
         Arc::clone(&lock(&self.api))
     }
 
-    /// Why nothing is asked any more.
+    /// Returns the error that stopped further calls, if any.
     pub(super) fn broken(&self) -> Option<TykError> {
         lock(&self.broken).clone()
     }
@@ -152,7 +152,7 @@ impl Line {
         answer
     }
 
-    /// Nothing is asked any more.
+    /// Stops all further calls.
     pub(super) fn break_off(&self, error: &TykError) {
         lock(&self.broken).get_or_insert_with(|| error.clone());
     }

@@ -1,5 +1,5 @@
-//! Keeps Tyk in step: one actor per connection owns batching, order and reloads; a reconcile hands in what should stand
-//! and awaits what came of it. Contract: design page on Tyk, §4.
+//! Keeps Tyk in step: one actor per connection owns batching, order and reloads. A reconcile submits the desired state and
+//! awaits the result.
 //!
 //! Here: what is handed in and what comes back. It knows ids, documents and owners; what a route, a rule or a parent is,
 //! it does not know. Nothing here writes to Kubernetes.
@@ -54,7 +54,7 @@ pub struct Job {
 /// Why one document is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trouble {
-    /// Another owner's document (or one that nobody signed) has the id: it was not touched.
+    /// A document with another owner, or without an owner, has the id. That document was not touched.
     Foreign {
         /// The owner that it names, for people.
         owner: String,
@@ -120,12 +120,14 @@ pub trait Connector: Send + Sync + 'static {
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError>;
 }
 
-/// What an OperatorContext stands for today. Asked for what a route remembers there and no Gateway leads to any more: the
-/// class, the Gateway or the context may be gone. A seam, like [`Connector`]; the operator reads context and Secret.
+/// Resolves an OperatorContext to its current connection. A route needs this for APIs recorded in a Tyk that its Gateways no
+/// longer lead to: the class, the Gateway or the context may be gone. A seam, like [`Connector`]; the operator reads context
+/// and Secret.
 #[async_trait]
 pub trait Contexts: Send + Sync + 'static {
-    /// Its connection, as the model would read it for a class, if its Secret is one of `secrets`; [`TykErrorClass::NoConnection`] when there is none (the
-    /// message says what is missing), another class when it could not be asked.
+    /// Returns the context's connection, as the model would read it for a class, if its Secret is one of `secrets`. Fails
+    /// with [`TykErrorClass::NoConnection`] if the context gives no connection (the message says what is missing), and with
+    /// another class if the read fails.
     ///
     /// [`TykErrorClass::NoConnection`]: super::client::TykErrorClass::NoConnection
     async fn connection(&self, context: &Key, secrets: Secrets) -> Result<Arc<Connection>, TykError>;
@@ -140,7 +142,7 @@ pub enum Secrets {
     OwnNamespace,
 }
 
-/// Told that a document of a route is not any more as it was written (lost, edited, renamed): hand in its job again.
+/// Callback for a route whose document has drifted (lost, edited, renamed). The route must submit its job again.
 pub type Drifted = Arc<dyn Fn(&Key) + Send + Sync>;
 
 /// Which routes there are. A seam: the operator asks its caches, a test says what it likes.
@@ -163,21 +165,21 @@ pub trait Syncing: Send + Sync + 'static {
     /// same job again is safe and, when nothing changed, costs no request.
     async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done;
 
-    /// Whether anybody answers there as a Tyk does. Asked before a route remembers its first ids at a place: what was never
-    /// reached, because its URL was mistyped, should not be looked for for ever. Costs a request only while it is not known;
-    /// a route that is told `Err` is told when it is another.
+    /// Checks that a Tyk answers on the connection. Called before a route records its first ids there, so that the operator
+    /// does not keep looking for APIs at a mistyped URL. Costs a request only while the answer is unknown. A route that gets
+    /// `Err` is notified when the answer changes.
     async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
         let _ = (connection, route);
         Ok(())
     }
 
-    /// The route is gone: nothing of it is looked at any more, and what it still has in any Tyk is removed in the
-    /// background, tried again until it is gone. A document of another owner stays. A job that names one of these ids,
-    /// because the route came back, has it from the moment it is handed in: it is not removed after that.
+    /// Forgets a deleted route: stops checking its documents and removes them from every Tyk in the background, retrying
+    /// until they are gone. A document of another owner stays. If the route comes back, submitting a job that names one of
+    /// these ids cancels the removal of that id at once.
     fn forget(&self, route: &Key);
 
-    /// Ids that the route has, for all that is known, with the way to their Tyk: more than it remembers if somebody took
-    /// its memory away. Costs no request.
+    /// Returns the route's known ids, with the connection to their Tyk. These are more than the annotation lists if another
+    /// client removed the annotation. Costs no request.
     fn known(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
         let _ = route;
         Vec::new()

@@ -1,5 +1,5 @@
-//! Documents that no route answers for any more: of routes that went without their APIs having been removed, and what a
-//! sweep found. The part of the [`Book`] that knows them; pure, like the book.
+//! Tracks documents without a route: those of routes that were deleted before their APIs were removed, and those that a
+//! sweep found. This part of the [`Book`] is pure, like the rest.
 //!
 //! The rule that keeps it safe: who hands in a job for an id has it from that moment on ([`Book::claim`]). Both sides hold
 //! the book's lock, and a connection runs one batch at a time, so a removal either comes before the job's write or never.
@@ -23,7 +23,7 @@ use crate::tyk::{
     translate::Owner,
 };
 
-/// How it came to be known that a document is nobody's.
+/// How a document was found to be an orphan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
     /// Its route went.
@@ -54,7 +54,7 @@ pub(super) struct Orphan {
 /// Whether a connection was swept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sweep {
-    /// It is time then, after so many vain tries.
+    /// The time when the sweep is due, and the number of failed attempts so far.
     Due(Instant, u32),
     /// It is on its way, for the n-th time.
     Running(u32),
@@ -110,7 +110,7 @@ impl Book {
         self.orphans.insert(Arc::clone(id), orphan);
     }
 
-    /// Somebody answers for what this job names: none of it is removed in the background any more.
+    /// Cancels the background removal of the ids that a job names: the job's route is responsible for them again.
     pub(super) fn claim(&mut self, job: &Job) {
         if self.orphans.is_empty() {
             return;
@@ -124,7 +124,7 @@ impl Book {
         }
     }
 
-    /// A list shows this document of ours, which nobody has spoken of. `there`: its route exists.
+    /// Records one of our documents that a list shows and no job has named. `there`: its route exists.
     pub(super) fn found(&mut self, id: &str, owner: Owner, there: bool, now: Instant) {
         if self.entries.contains_key(id) {
             return;
@@ -137,7 +137,7 @@ impl Book {
         );
         self.entries.insert(Arc::clone(&id), entry);
         if there {
-            // The route decides: it is told, and learns of it by `known`.
+            // The route decides: it is notified and finds the id through `known`.
             self.adopt(&id, &route);
         } else {
             self.orphaned(&id, owner, Found::Swept, now);
@@ -274,7 +274,7 @@ impl Book {
         given_up
     }
 
-    /// It is no orphan any more. Unless a route speaks of it, nothing is known of it then.
+    /// Stops treating a document as an orphan, and forgets it unless its route names it.
     fn unorphan(&mut self, id: &Arc<str>) {
         self.orphans.remove(id);
         let named = |entry: &Entry| {
@@ -287,7 +287,7 @@ impl Book {
         }
     }
 
-    /// Nothing leads to this Tyk, and has not for long: those that wait for it are given up. Their number.
+    /// Gives up on the orphans of a Tyk that has had no connection for too long, and returns their number.
     pub(super) fn no_way(&mut self, link: &Fingerprint, error: &TykError) -> usize {
         let failures = self.links.get(link).map_or(0, |health| health.failures);
         if error.class != TykErrorClass::NoConnection || failures < TRIES {
@@ -301,7 +301,7 @@ impl Book {
         ids.len()
     }
 
-    /// The link works again: nobody need wait.
+    /// Ends the back-off of orphans and of a failed sweep, because the link works again.
     pub(super) fn orphans_now(&mut self, now: Instant) {
         for orphan in self.orphans.values_mut() {
             orphan.next = orphan.next.min(now);

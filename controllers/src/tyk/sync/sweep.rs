@@ -1,5 +1,5 @@
-//! The sweep: one list of a Tyk, and the owner of each document that nobody has spoken of. What follows from it is decided
-//! in `orphans`.
+//! The sweep: lists a Tyk once and finds the owner of each document that no job has named. `orphans` decides what to do with
+//! these documents.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,8 +8,8 @@ use crate::tyk::{
     translate::{ID, Owner},
 };
 
-/// Every document of this installation (cluster and controllerName) that `unknown` says nobody knows, with its owner. A list that shows no owners is
-/// followed by a question for each, `per_second` at most.
+/// Returns every document of this installation (cluster and controllerName) for which `unknown` is true, with its owner. If
+/// the list shows no owners, reads each document, at most `per_second` a second.
 pub(super) async fn sweep(
     api: &Arc<dyn TykApi>,
     (cluster, controller): (&str, &str),
@@ -18,10 +18,11 @@ pub(super) async fn sweep(
 ) -> Result<Vec<(String, Owner)>, TykError> {
     let mut found = Vec::new();
     let pause = Duration::from_secs(1) / per_second.max(1);
-    // A gateway lists only what it has loaded: it may be starting, or an earlier process died between a write and its reload.
+    // A gateway lists only what it has loaded: it may be starting, or an earlier process may have crashed between a write
+    // and its reload.
     api.reload().await?;
     for listed in api.list().await? {
-        // Ours begin like this, whoever else signs like us.
+        // Our ids have this prefix. A document without it is foreign, even if it names us as its owner.
         if !listed.id.starts_with(ID) || !unknown(&listed.id) {
             continue;
         }

@@ -15,7 +15,7 @@ use crate::tyk::{objects::route::Method, verdict::ApiPlan};
 /// Longest list of collisions that a message holds.
 const MOST: usize = 5;
 
-/// Why the plan's attached definition cannot be joined with it; `None` when it can, or when there is none.
+/// Returns why the attached definition cannot be joined with the plan; `None` if it can, or if no definition is attached.
 ///
 /// # Errors
 ///

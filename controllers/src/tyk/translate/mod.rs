@@ -123,8 +123,8 @@ pub fn identity_of(route: &Key, gateway: &Key, host: Option<&str>, path: &str) -
 ///
 /// # Errors
 ///
-/// See [`Refusal`]: no document is made that holds a substitution token, whoever brought it, or whose rewrites would not
-/// do what the route says.
+/// See [`Refusal`]: refuses a document that holds a substitution token from any source, or whose rewrites would not do what
+/// the route says.
 pub fn translate(plan: &ApiPlan, _settings: &Settings) -> Result<TykApi, Refusal> {
     if plan.operations.is_empty() {
         return Err(Refusal::NoMethod);

@@ -25,7 +25,7 @@ enum Below {
     List(&'static Shape),
 }
 
-/// The OpenAPI part (facts: kin-openapi of the gateway); what is below the extension comes from [`GATEWAY`].
+/// The OpenAPI part, as the gateway's kin-openapi reads it. [`GATEWAY`] has the keys below the extension.
 static ROOT: Shape = Shape {
     keys: &[
         "openapi",
@@ -102,7 +102,7 @@ static OPERATION: Shape = Shape {
     below: &[],
 };
 
-/// The extension (facts: tyk §2.2 and the gateway's `apidef/oas`).
+/// The extension, as the gateway's `apidef/oas` defines it.
 static GATEWAY: Shape = Shape {
     keys: &["info", "upstream", "server", "middleware", "errorOverrides"],
     below: &[

@@ -54,7 +54,7 @@ pub(super) struct Steps {
     pub(super) unknown: Vec<(Kind, Key, bool)>,
 }
 
-/// See the module.
+/// Tracks which Secrets and ConfigMaps to read, and when.
 #[derive(Debug)]
 pub(super) struct Contents {
     entries: BTreeMap<(Kind, Key), Entry>,
@@ -305,7 +305,7 @@ mod tests {
         assert!(contents.first_reads());
         assert_eq!(contents.begin(now), [(Kind::Secret, key())]);
         assert_eq!(contents.begin(now), [], "one read at a time");
-        // when it was read, then the model is told
+        // when it was read, then the model gets an event
         let steps = contents.done(Kind::Secret, &key(), found("5"), at("5"), now);
         assert_eq!((steps.events.len(), unknown(&steps)), (1, Some(false)));
         assert!(!contents.first_reads());

@@ -1,8 +1,8 @@
-//! From watches to the model: what listeners are told is queued, and one task takes the queue in, batch by batch. Nothing
-//! is concluded before every cache is complete and everything that answers name was asked for.
+//! Feeds the model from watches: listeners queue their events, and one task applies the queue in batches. The model gives no
+//! answer until every cache is synced and every object that answers name has been requested.
 //!
-//! When a watch is stopped and started again, what it does not show any more is gone; until it is complete, nothing is
-//! concluded.
+//! After a watch is stopped and restarted, objects that it no longer lists count as deleted. The model gives no answer until
+//! that watch is synced.
 
 use std::{
     collections::BTreeSet,
@@ -51,7 +51,7 @@ const READS: usize = 8;
 const READ_LIMIT: Duration = Duration::from_secs(10);
 /// News wait no longer than this for contents that they name for the first time.
 const HOLD_LIMIT: Duration = Duration::from_secs(3);
-/// A batch of so many events is taken in beside the other tasks, and in parts of this size.
+/// The number of events that makes a batch large. A large batch is applied on another thread, in parts of this size.
 const LARGE: usize = 200;
 
 /// What a listener says. `source` is the number of its watch.
@@ -124,7 +124,7 @@ struct Crd {
     version: Option<Option<String>>,
 }
 
-/// See the module.
+/// Applies queued watch events to the model in batches.
 pub(super) struct Feed {
     world: World,
     client: Client,
@@ -298,7 +298,7 @@ impl Feed {
         });
     }
 
-    /// Takes in what comes, for ever; nothing is lost when this is dropped and called again.
+    /// Applies incoming events and never returns. Cancel-safe: dropping the future and calling again loses nothing.
     pub(super) async fn run(&mut self) {
         loop {
             for message in self.inbox.drain() {
@@ -336,7 +336,7 @@ impl Feed {
         self.sources.iter().all(|source| source.complete)
     }
 
-    /// The world is not fed any more: nothing may be concluded.
+    /// Marks the world as not ready: without the feed, it must give no answers.
     pub(super) fn close(&mut self) {
         self.open = false;
         self.held = None;
@@ -568,8 +568,8 @@ impl Feed {
             } else {
                 let world = self.world.clone();
                 let apply = tokio::task::spawn_blocking(move || {
-                    // In parts: what lives only while answers are made is as large as the part, and nothing is told
-                    // before the last one.
+                    // Apply in parts: temporary memory grows with the size of a part. Listeners are notified only after the
+                    // last part.
                     let mut events = events.into_iter();
                     while events.len() > 0 {
                         lock(&world.0.state).apply(events.by_ref().take(LARGE));

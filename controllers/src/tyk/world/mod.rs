@@ -35,7 +35,7 @@ use watches::Watches;
 /// What is known about an object's answer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer<T> {
-    /// It is not there, or nothing of ours.
+    /// The object is not found, or this installation does not manage it.
     None,
     /// It hangs on an object that was announced and whose content has not been read yet. Nothing may be concluded.
     Pending(Kind, Key),
@@ -43,8 +43,8 @@ pub enum Answer<T> {
     Known(T),
 }
 
-/// Told whom to look at: whose answer changed, whose answer need not wait any more, and who changed itself. Called with
-/// nothing locked; it must be quick.
+/// Callback that receives the objects to reconcile: those that changed, and those whose answer changed or is no longer
+/// pending. Runs with no lock held and must return quickly.
 pub type Told = Box<dyn Fn(&Changes) + Send + Sync>;
 
 /// What controllers ask. Cheap to clone.
@@ -180,7 +180,7 @@ impl World {
         self.ask(Kind::Gateway, key, cached, |model| model.gateway(key))
     }
 
-    /// Answer for an HTTPRoute; `None` if it is not there or has no parent of ours.
+    /// Returns the answer for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Answer<RouteVerdict> {
         let cached = |caches: &Caches| current(&caches.routes, key);
         self.ask(Kind::HttpRoute, key, cached, |model| model.route(key))
@@ -216,7 +216,7 @@ impl World {
         (there || !unread).then_some(there)
     }
 
-    /// The Tyks that classes of ours lead to.
+    /// Returns the Tyk connections of our classes.
     pub fn connections(&self) -> Vec<Arc<Connection>> {
         let state = lock(&self.0.state);
         state.model().connections().cloned().collect()
@@ -238,7 +238,7 @@ impl World {
         self.tell(&changes);
     }
 
-    /// Adds somebody to be told.
+    /// Registers a listener for changes.
     pub fn listen(&self, told: Told) {
         lock(&self.0.told).push(Arc::new(told));
     }

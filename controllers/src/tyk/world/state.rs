@@ -8,7 +8,7 @@ use super::super::{
     verdict::Changes,
 };
 
-/// See the module.
+/// The model, with the answers that are still pending and the changes that are not published yet.
 #[derive(Debug)]
 pub(super) struct State {
     model: Model,
@@ -71,7 +71,7 @@ impl State {
         &self.model
     }
 
-    /// Takes events in. Nothing is told before [`State::publish`].
+    /// Applies events, and withholds the changes until [`State::publish`].
     pub(super) fn apply(&mut self, events: impl IntoIterator<Item = Event>) {
         let changes = self.model.apply_all(events);
         join(&mut self.withheld, changes);
@@ -110,7 +110,7 @@ impl State {
     /// more.
     pub(super) fn publish(&mut self) -> Changes {
         if !std::mem::replace(&mut self.open, true) {
-            // Answers that are as they were before may stand in no status any more.
+            // Even an unchanged answer may be missing from its object's status by now.
             let model = &self.model;
             let all = Changes {
                 classes: model.classes().map(|(name, _)| name.to_owned()).collect(),
@@ -266,7 +266,7 @@ mod tests {
                 Some((kind, key.clone())),
                 "{kind} {key}"
             );
-            // when it is known, then the route is told, and the answer is the one from scratch
+            // when it is known, then the route is notified, and the answer equals one computed from scratch
             state.unknown(kind, key, false);
             state.apply([seen(&missing)]);
             let told = state.publish();
@@ -309,7 +309,7 @@ mod tests {
         );
         let told = state.publish();
         assert!(told.routes.contains(&route()) && told.gateways.is_empty());
-        // after a time without answers everything is told
+        // after a time without answers, every object is notified
         state.close();
         assert!(state.waits(Kind::HttpRoute, &route()).is_some());
         let told = state.publish();
@@ -332,7 +332,7 @@ mod tests {
         state.apply(objects().iter().map(seen));
         state.publish();
         assert_eq!(attached(&state), 1);
-        // Given that Tyk refuses its APIs, then the Gateway is told at once, and again when it works
+        // Given that Tyk refuses its APIs, then the Gateway is notified at once, and again when Tyk accepts them
         let told = state.fail(&route(), [gateway.clone()].into());
         assert_eq!((told.gateways.len(), attached(&state)), (1, 0));
         assert_eq!(state.fail(&route(), [gateway.clone()].into()), Changes::default());

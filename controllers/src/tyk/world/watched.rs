@@ -1,8 +1,8 @@
 //! Objects as the watches hold them: identity, what is written to them, and nothing else. The decoded object goes to the
 //! model once, when it comes in: a spec is in memory in the model's form only.
 //!
-//! Reading never fails for what an API server may hand out. An object whose spec nobody can read is told to the model
-//! as such ([`Watched::take`] gives the reason) and never looks like an absent one.
+//! Reading never fails for an object that an API server may return. An object whose spec does not decode reaches the model
+//! as unreadable ([`Watched::take`] gives the reason) and never looks absent.
 
 use std::{
     borrow::Cow,
@@ -180,8 +180,8 @@ impl<M> Watched<M> {
         self.metadata.annotations.as_ref()?.get(name).map(String::as_str)
     }
 
-    /// Whether a controller of this kind has something to look at: everything but a new resourceVersion alone. A status
-    /// that somebody else changed counts; the echo of an own write costs one look that finds nothing to do.
+    /// Whether the change needs a reconcile: true for everything but a new resourceVersion alone. A status change by another
+    /// client counts; the echo of our own write costs one reconcile that finds nothing to do.
     pub fn differs(&self, old: &Self) -> bool {
         let (a, b) = (&self.metadata, &old.metadata);
         a.uid != b.uid
@@ -347,7 +347,7 @@ mod tests {
         // and status is what it was, unknown fields too
         assert_eq!(watched.status_field("parents").unwrap()[0]["odd"], json!([1]));
         assert_eq!(watched.status_field("nothing"), None);
-        // and the spec is given away once, to whoever asks first
+        // and only the first caller gets the spec
         let copy = watched.clone();
         let Some(Ok(object)) = watched.take() else {
             panic!("nothing handed over")

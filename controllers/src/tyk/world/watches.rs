@@ -1,7 +1,8 @@
 //! What is watched for Gateway API on Tyk, and how little of it. Nothing is started here.
 //!
-//! Of EndpointSlices only those of headless Services matter, since every other Service is reached by its name. Kubernetes
-//! labels the ones that it makes for them; those that somebody else manages may lack the label, so they are watched too.
+//! Only the EndpointSlices of headless Services matter, since every other Service is reached by its name. Kubernetes labels
+//! the slices that it creates for them. Slices that a user or another controller manages may lack the label, so they are
+//! watched too.
 
 use k8s_openapi::{
     api::core::v1::Namespace, apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,

@@ -84,7 +84,7 @@ async fn a_late_list_makes_the_cache_ready_late_and_nothing_is_known_before() {
     assert!(handle.problem().is_none());
     let cached = handle.store().get("ns", "a").unwrap();
     assert!(cached.metadata.managed_fields.is_none());
-    // somebody who comes late is told the same
+    // a listener that is added later receives the same
     let late = Told::default();
     let _late = handle.listen(late.listener());
     assert_eq!(late.take(), ["new a", "ready"]);

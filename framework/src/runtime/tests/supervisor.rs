@@ -106,7 +106,7 @@ async fn a_controller_that_waits_for_a_kind_logs_which_and_once() {
     let log = Log::default();
     let _logging = log.start();
     let lines = || log.lines("install their CRDs");
-    // Given a controller, and nothing known of its kind, then nothing is said
+    // Given a controller whose kind is in an unknown state, then the supervisor reports nothing
     let world = world(ApiState::Unknown, true);
     world
         .supervisor
@@ -171,7 +171,7 @@ async fn a_lease_that_was_gone_for_a_moment_is_noticed_if_somebody_was_refused()
     let counts = Counts::default();
     world.supervisor.add(counts.unit(Duration::ZERO));
     until("running", || world.state() == State::Running).await;
-    // nobody was refused: nothing was missed
+    // no reconcile was refused, so no work was missed
     world.leadership.set(false);
     world.leadership.set(true);
     tokio::time::sleep(Duration::from_secs(1)).await;

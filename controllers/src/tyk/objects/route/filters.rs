@@ -15,7 +15,7 @@ const SUPPORTED: [(&str, &str); 4] = [
     ("URLRewrite", "urlRewrite"),
 ];
 
-/// Filter types that are not, with their field and the way out.
+/// Unsupported filter types, each with its field and a message that names the remedy.
 const UNSUPPORTED: [(&str, &str, &str); 4] = [
     (
         "RequestMirror",

@@ -123,7 +123,7 @@ impl Match {
     }
 }
 
-/// The matches of a rule; one for everything when there is none.
+/// Decodes the matches of a rule. A rule without matches gets one that matches every request.
 fn matches(rule: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Vec<Match> {
     let listed = rule.list("matches", &mut Vec::new());
     let read = rule.each("matches", problems, |one, problems| {

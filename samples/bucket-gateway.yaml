@@ -1,4 +1,4 @@
-# A website at http://www.example.org, reached through a Gateway of somebody else's.
+# A website at http://www.example.org, reached through another team's Gateway.
 # Garage knows the bucket as blog.web.example.com, so the route rewrites the Host header.
 apiVersion: garage.rajsingh.info/v1beta1
 kind: GarageBucket

@@ -1,5 +1,5 @@
-# A Garage that already runs somewhere, seen from the cluster: Routewright manages buckets in it over its Admin API.
-# The token is in a Secret that you make, so that it is in no file:
+# Connects to a Garage that already runs. Routewright manages its buckets through the Admin API.
+# Create the Secret by hand, to keep the token out of files:
 #   kubectl -n storage create secret generic garage-admin --from-literal=admin-token=…
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster

@@ -1,4 +1,4 @@
-# A Garage to try Routewright with: one Pod whose data go with it. Not for data that anybody wants to keep.
+# A single-Pod Garage for trying Routewright. All data is lost when the Pod is deleted.
 # It reads both secrets from the Secret `garage-admin`, which the quick start makes:
 #   kubectl -n storage create secret generic garage-admin --from-literal=admin-token=… --from-literal=rpc-secret=…
 apiVersion: v1

@@ -1,5 +1,5 @@
 # Consent of the owner of namespace `storage`: buckets of namespace `team-a`, and of every namespace labelled
-# tenant=gold, may use the GarageCluster `garage`. It says nothing about traffic: an HTTPRoute of another namespace also
+# tenant=gold, may use the GarageCluster `garage`. The grant does not cover traffic: an HTTPRoute of another namespace also
 # needs a Gateway API ReferenceGrant, see docs/src/how-to/cross-namespace.md.
 apiVersion: garage.rajsingh.info/v1beta1
 kind: GarageReferenceGrant

@@ -1,4 +1,4 @@
-# What a platform team owns: how Tyk is reached, the class, one Gateway. Keep the credential in a Secret that is not in version
+# The platform team's objects: the Tyk connection, the class, one Gateway. Keep the credential in a Secret that is not in version
 # control.
 apiVersion: v1
 kind: Secret
@@ -11,7 +11,7 @@ stringData:
   TYK_AUTH: change-me # CHANGE ME: the gateway's secret, or a Dashboard user's API key
   TYK_ORG: ""
 ---
-# The connection, for everything of the class. Who may write it decides for all its Gateways.
+# The connection for the whole GatewayClass. A user who may edit it controls all Gateways of the class.
 apiVersion: tyk.tyk.io/v1alpha1
 kind: OperatorContext
 metadata:
@@ -33,7 +33,7 @@ spec:
     name: tyk
     namespace: tyk
 ---
-# Which gateways serve this Gateway: their Service, and their segment tags. In the namespace of the Gateway.
+# The Service and segment tags of the Tyk gateways that serve this Gateway. Keep this object in the Gateway's namespace.
 apiVersion: tyk.tyk.io/v1alpha1
 kind: OperatorContext
 metadata:
@@ -41,7 +41,7 @@ metadata:
   namespace: tyk
 spec:
   dataPlane:
-    # Its address becomes the Gateway's; its ports are those that listeners may have.
+    # The Gateway gets the address of this Service. Listeners may use only its ports.
     serviceRef:
       name: gateway # CHANGE ME
     # With Tyk Dashboard: only gateways with one of these tags load the APIs. The open-source gateway knows no tags.

@@ -1,4 +1,4 @@
-# What an application team owns: its Service and the route to it.
+# The application team's objects: its Service and the route to it.
 apiVersion: v1
 kind: Service
 metadata:

@@ -210,7 +210,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         .collect();
     assert!(
         more.is_empty(),
-        "docs/src/tyk/conditions.md explains {more:?}, which nobody says"
+        "docs/src/tyk/conditions.md explains {more:?}, which the code never reports"
     );
 }
 

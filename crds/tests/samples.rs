@@ -96,7 +96,7 @@ fn mistakes(path: &str, value: &Value, schema: &Value, found: &mut Vec<String>) 
     if let Some(allowed) = schema["enum"].as_array()
         && !allowed.contains(value)
     {
-        found.push(wrong(&format!("{value} is none of {allowed:?}")));
+        found.push(wrong(&format!("{value} is not one of {allowed:?}")));
     }
     match value {
         Value::Object(map) => {

@@ -196,7 +196,7 @@ impl Cluster {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node),
             _ => Err(Error::Missing(
-                "a node of ours (E2E_CLUSTER=node) for this scenario".to_owned(),
+                "a local node (E2E_CLUSTER=node) for this scenario".to_owned(),
             )),
         }
     }
@@ -532,7 +532,7 @@ impl Cluster {
         }
         if method != "GET" {
             return Err(Error::Missing(format!(
-                "a node of ours for {method} requests from inside"
+                "a local node for {method} requests from inside"
             )));
         }
         let courier = self.courier().await?;

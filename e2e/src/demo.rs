@@ -205,7 +205,7 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
             inside.text()
         )));
     }
-    note("index.html is in the bucket, and Garage serves it to whoever is inside the cluster. From outside:");
+    note("index.html is in the bucket, and Garage serves it to clients inside the cluster. From outside:");
     // Envoy opens its port with the first site: until then the connection itself is refused.
     match request(cluster, address).await {
         Ok(answer) if answer.status < 400 => {

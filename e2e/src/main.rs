@@ -56,7 +56,7 @@ enum What {
         #[arg(value_name = "ARGUMENT", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Measure the operator; results in target/bench. Numbers: against raw writes of the same objects, with so many
+    /// Measure the operator; results in target/bench. Numbers: against raw writes of the same objects, with this many
     /// buckets. `tyk`: Gateway API on Tyk, beside Envoy Gateway; `tyk-alone`: without it.
     Bench {
         /// How many buckets, one measurement each; or `tyk`, `tyk-alone`.

@@ -540,7 +540,7 @@ impl Node {
             Duration::from_millis(20),
             || match ns.connect(to, Duration::from_millis(200)) {
                 Err(_) => Ok(()),
-                Ok(_) => Err("somebody listens on it".to_owned()),
+                Ok(_) => Err("a process listens on it".to_owned()),
             },
         )
     }

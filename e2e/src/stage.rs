@@ -556,8 +556,8 @@ impl Kind {
     /// What a bucket asks for: this kind with two hostnames' worth of room and an annotation of its own.
     pub fn exposure(self, hostnames: &[&str], annotations: Value) -> Value {
         let mut settings = match self {
-            Self::Ingress => json!({"ingressClassName": "nobody"}),
-            Self::Route => json!({"parentRefs": [{"name": "nobody"}]}),
+            Self::Ingress => json!({"ingressClassName": "nonesuch"}),
+            Self::Route => json!({"parentRefs": [{"name": "nonesuch"}]}),
         };
         // An empty map over one with keys becomes null by server-side apply, which no schema takes.
         let empty = annotations.as_object().is_none_or(serde_json::Map::is_empty);

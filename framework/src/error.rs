@@ -398,7 +398,7 @@ mod tests {
         }
         for kept in [
             "Ingress web/blog-website",
-            "the port 3902 of Service a:b->c is none",
+            "the port 3902 of Service a:b->c is unknown",
             "it holds until 2027-01-01T00:00:00Z for 7a1b2c3d-0000-4000-8000-000000000000",
             "request the id of a stream",
             "",

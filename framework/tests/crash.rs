@@ -56,7 +56,7 @@ const STEPS: &[Step] = &[
         server.delete("ConfigMap", "shop", "c");
         server.delete("Site", "shop", "b");
     }),
-    ("nothing to serve any more", |server| {
+    ("nothing left to serve", |server| {
         server.edit("Site", "shop", "a", json!({"spec": {"serve": "none"}}));
     }),
 ];

@@ -90,7 +90,7 @@ async fn a_page_is_published_changed_and_leaves_nothing_behind() {
     .await;
     stop.cancel();
     running.await.unwrap();
-    assert_eq!(server.open_watches("*"), 0, "nothing is watched any more");
+    assert_eq!(server.open_watches("*"), 0, "every watch has ended");
 }
 
 #[tokio::test(start_paused = true)]

@@ -250,7 +250,7 @@ async fn when_a_squatter_goes_the_child_is_created_within_seconds() {
         assert_eq!(
             server.open_watches("configmaps"),
             1,
-            "the name is not watched any more"
+            "the name is no longer watched"
         );
     }
 }
@@ -276,7 +276,11 @@ async fn whoever_waits_for_a_name_stops_waiting_when_he_is_gone() {
     server.create(site("a", "map", "one"));
     until_ready(&server, "a", "False/Foreign").await;
     quiet(&server).await;
-    assert_eq!(server.open_watches("configmaps"), 2, "all of ours, and this name");
+    assert_eq!(
+        server.open_watches("configmaps"),
+        2,
+        "the own children, and this name"
+    );
     server.delete("Site", "shop", "a");
     eventually(&server, "the watch to end", || {
         (server.open_watches("configmaps") == 1).then_some(())

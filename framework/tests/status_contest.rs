@@ -232,7 +232,7 @@ fn is_slow(server: &ApiServer, what: &str) {
     assert_eq!(
         told(server),
         ["Here", "StatusContested", "StatusContested", "There"],
-        "{what}: each says its word once, and that somebody else says otherwise"
+        "{what}: each operator reports its status once, and the contest once"
     );
 }
 

@@ -331,12 +331,13 @@ mod tests {
         // Finalizers of a bucket come off where its Role is gone already.
         let bucket = "/apis/garage.rajsingh.info/v1beta1/namespaces/shop/garagebuckets/a";
         assert!(may(&some, Method::PATCH, bucket));
-        assert!(may(&some, Method::GET, BUCKETS));
+        let buckets = bucket.trim_end_matches("/a");
+        assert!(may(&some, Method::GET, buckets));
         let exposure_only = Flags {
             buckets: false,
             ..some.clone()
         };
-        assert!(!may(&exposure_only, Method::GET, BUCKETS));
+        assert!(!may(&exposure_only, Method::GET, buckets));
         assert!(!may(&some, Method::PATCH, &format!("{bucket}/status")));
     }
 

@@ -15,7 +15,7 @@ tyk-double: a stand-in for Tyk, for tests
   --listen ADDRESS           REST API and data plane (0.0.0.0:8080)
   --data ADDRESS             the data plane at a place of its own
   --tls ADDRESS              the data plane over TLS, with certificates of the store
-  --control ADDRESS          counters and faults, for tests: nobody is asked for a secret here
+  --control ADDRESS          counters and faults, for tests: this port needs no secret
   --secret TEXT              what callers must send (secret)
   --org ID                   organisation of the Dashboard's user (org1)
   --switches on|off          custom domains, strict routes, prefix and suffix matching (on)

@@ -87,4 +87,4 @@
   labels: {severity: warning}
   annotations:
     summary: "{{ $value }} documents in Tyk were found {{ $labels.drift }} within an hour"
-    description: Somebody else writes them, or a gateway loses its files (app_path without a volume). They are written again.
+    description: Another client edits the APIs, or a gateway loses its files (app_path without a volume). Routewright restores them.

@@ -343,7 +343,7 @@ spec:
   verbs: [get, list, watch, create, patch, delete]
 {{- end }}
 {{- if .Values.garageBuckets.enabled }}
-# Finalizers and annotations of a bucket, and what is said about clusters.
+# Finalizers and annotations of a bucket, and the status of clusters.
 - apiGroups: [garage.rajsingh.info]
   resources: [garagebuckets, garageclusters/status]
   verbs: [patch]

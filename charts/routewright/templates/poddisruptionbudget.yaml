@@ -8,7 +8,7 @@ metadata:
   labels: {{- include "routewright.labels" . | nindent 4 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
-  # A Pod that is not ready protects nobody.
+  # A Pod that is not ready does no work, so evicting it is safe.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "routewright.selectorLabels" . | nindent 6 }}

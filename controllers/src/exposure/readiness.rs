@@ -382,7 +382,7 @@ mod tests {
         }
         assert!(
             !readiness(&route(vec![entry(good())]), &[]).ready(),
-            "a route without parents is served by nobody"
+            "no Gateway serves a route without parents"
         );
     }
 

@@ -209,7 +209,7 @@ mod tests {
         index.step(&young, &www, &[]);
         assert!(
             index.0.is_empty(),
-            "nothing is kept of hostnames that nobody exposes"
+            "nothing is kept of hostnames that no bucket exposes"
         );
     }
 

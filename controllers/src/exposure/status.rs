@@ -380,8 +380,7 @@ fn exposed(
     match &child.state {
         ChildState::Contested { .. } if child.live.is_none() => {
             let message = format!(
-                "{resolved} is deleted by somebody as fast as it is made: it is made again every 5 minutes; find out who \
-                 deletes it and stop that"
+                "another client keeps deleting {resolved}; it is recreated every 5 minutes: find and stop that client"
             );
             Report::new(Outcome::Done)
                 .condition(condition(Reason::NotReady, message))
@@ -393,7 +392,7 @@ fn exposed(
         ChildState::Foreign { owner } => {
             let message = format!(
                 "{resolved} exists and is not this bucket's (controlled by {owner}), so it is left alone: delete or \
-                 rename it, or, if nobody controls it, hand it over with the annotation routewright.dev/adopt set to \
+                 rename it, or, if it has no controller, hand it over with the annotation routewright.dev/adopt set to \
                  the bucket's uid"
             );
             Report::new(Outcome::RequeueAfter(LONG))

@@ -442,7 +442,7 @@ fn row_foreign_names_object_owner_and_the_way_out() {
             [
                 format!(
                     "False/ReconcileFailed: {0} sites/blog-website exists and is not this bucket's (controlled by \
-                     Deployment shop), so it is left alone: delete or rename it, or, if nobody controls it, hand it over \
+                     Deployment shop), so it is left alone: delete or rename it, or, if it has no controller, hand it over \
                      with the annotation routewright.dev/adopt set to the bucket's uid",
                     kind.as_str()
                 ),

@@ -621,7 +621,7 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
     use AdminErrorClass as E;
     let admin = world.admin();
     let name = |n: &str| format!("{tag}-{n}");
-    let nobody = BucketId::parse(&"0".repeat(64)).ok_or_else(|| Broken("no id".into()))?;
+    let unknown_id = BucketId::parse(&"0".repeat(64)).ok_or_else(|| Broken("no id".into()))?;
 
     let health = ok(admin.health().await, "health")?;
     expect(health.status == "healthy" && health.partitions > 0, || {
@@ -630,7 +630,7 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
 
     // Nothing there.
     fails(
-        admin.bucket_by_id(&nobody).await,
+        admin.bucket_by_id(&unknown_id).await,
         E::NotFound,
         "look up an unknown id",
     )?;
@@ -645,21 +645,25 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
         "look up an impossible alias",
     )?;
     fails(
-        admin.update_bucket(&nobody, &BucketUpdate::default()).await,
+        admin.update_bucket(&unknown_id, &BucketUpdate::default()).await,
         E::NotFound,
         "update nothing",
     )?;
     fails(
-        admin.add_alias(&nobody, &name("one")).await,
+        admin.add_alias(&unknown_id, &name("one")).await,
         E::NotFound,
         "alias for nothing",
     )?;
     fails(
-        admin.remove_alias(&nobody, &name("one")).await,
+        admin.remove_alias(&unknown_id, &name("one")).await,
         E::NotFound,
         "unalias nothing",
     )?;
-    fails(admin.delete_bucket(&nobody).await, E::NotFound, "delete nothing")?;
+    fails(
+        admin.delete_bucket(&unknown_id).await,
+        E::NotFound,
+        "delete nothing",
+    )?;
 
     // Creating.
     for bad in [

@@ -154,7 +154,7 @@ mod tests {
             bucket(ingress.clone(), Some("Exposed")),
             bucket(route.clone(), Some("Exposed")),
             bucket(route, Some("NotReady")),
-            bucket(ingress, Some("by-somebody-else-42")),
+            bucket(ingress, Some("by-another-client-42")),
         ];
         let places = [
             None,

@@ -357,7 +357,7 @@ async fn with_keep_apis_only_what_holds_objects_goes() {
 async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
     // Given a route whose Tyk does not answer, one whose context is gone, and one whose id names another owner's API
     let server = server();
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (C, "web/somebody")]);
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (C, "web/stranger")]);
     *tyk.down.lock().unwrap() = usize::MAX;
     route(&server, "one", &[FINALIZER], &memory(&[A]), &[]);
     route(
@@ -606,7 +606,7 @@ async fn a_definition_that_another_installation_speaks_for_is_left_alone() {
     let ours: [(&str, &[(&str, &str)]); 4] = [
         ("public", &[("Gateway", "public"), ("Gateway", "far")]),
         ("one", &[("HTTPRoute", "one"), ("HTTPRoute", "two")]),
-        ("nobody", &[("Gateway", "elsewhere"), ("HTTPRoute", "gone")]),
+        ("nonesuch", &[("Gateway", "elsewhere"), ("HTTPRoute", "gone")]),
         ("before", &[]),
     ];
     for (name, targets) in theirs.iter().chain(&ours) {

@@ -276,9 +276,9 @@ async fn a_child_that_is_deleted_as_fast_as_it_is_made_is_given_up_for_five_minu
     }
     assert_eq!(made, 5);
     assert!(
-        story.says().starts_with(
-            "False/NotReady: Ingress web/blog-website is deleted by somebody as fast as it is made"
-        ),
+        story
+            .says()
+            .starts_with("False/NotReady: another client keeps deleting Ingress web/blog-website"),
         "{}",
         story.says()
     );

@@ -123,7 +123,7 @@ async fn where_the_watch_on_its_name_is_refused_the_slow_retry_asks() {
     put(&story.server, bucket(by_ingress()));
     story.settle().await;
     assert!(
-        story.says().contains("(controlled by nobody)"),
+        story.says().contains("(controlled by no object)"),
         "{}",
         story.says()
     );
@@ -175,7 +175,7 @@ async fn nobody_takes_it_over_when_it_loses_its_owner() {
             .collect();
         assert_eq!(writes, ["APPLY garagebuckets/status blog -> 200"], "{calls:#?}");
         assert!(
-            story.says().contains("(controlled by nobody)"),
+            story.says().contains("(controlled by no object)"),
             "{}",
             story.says()
         );
@@ -223,7 +223,7 @@ async fn it_is_handed_over_by_an_annotation_with_the_buckets_uid() {
         let (mut story, _) = squatted("Ingress", false, labels).await;
         story.settle().await;
         assert!(
-            story.says().contains("(controlled by nobody)"),
+            story.says().contains("(controlled by no object)"),
             "{}",
             story.says()
         );

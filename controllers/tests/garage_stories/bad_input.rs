@@ -145,7 +145,7 @@ const BUCKETS: [Row; 26] = [
         "GarageBuckets of namespace web may not use ",
     ),
     row(
-        "`spec.globalAlias` is none that Garage takes",
+        "`spec.globalAlias` is not a valid alias in Garage",
         "InvalidAlias",
         "Failed",
         Every(300),
@@ -236,7 +236,7 @@ const BUCKETS: [Row; 26] = [
         "Garage Admin API ",
     ),
     row(
-        "nobody answers, or not in time, or with an error that should pass",
+        "Garage does not answer, or not in time, or with an error that should pass",
         "GarageUnavailable",
         "Creating",
         Backoff,
@@ -351,7 +351,7 @@ const HANDLES: [Row; 14] = [
         "Garage Admin API ",
     ),
     row(
-        "nobody answers, or not in time, or without quorum",
+        "Garage does not answer, or not in time, or without quorum",
         "AdminAPIUnreachable",
         "Pending",
         Every(60),
@@ -412,7 +412,7 @@ async fn bucket_with(fault: &str) -> (World, Story) {
             );
             vec![another, grant(json!([]), "GarageKey"), abroad()]
         }
-        "`spec.globalAlias` is none that Garage takes" => with(json!({"globalAlias": "Not_An_Alias"})),
+        "`spec.globalAlias` is not a valid alias in Garage" => with(json!({"globalAlias": "Not_An_Alias"})),
         "`spec.globalAlias` is a reservation alias" => with(json!({"globalAlias": "garage-rsv-mine"})),
         "another bucket has the alias" => {
             world.garage.create_bucket("blog").await.unwrap();
@@ -448,7 +448,9 @@ async fn bucket_with(fault: &str) -> (World, Story) {
     let broken = match fault {
         "Garage refuses the token of a cluster with tiers" => Some(AdminErrorClass::Unauthorized),
         "the Admin API of a cluster with tiers redirects" => Some(AdminErrorClass::Redirect),
-        "nobody answers, or not in time, or with an error that should pass" => Some(AdminErrorClass::Timeout),
+        "Garage does not answer, or not in time, or with an error that should pass" => {
+            Some(AdminErrorClass::Timeout)
+        }
         "what answers is not Garage" => Some(AdminErrorClass::Garbage),
         _ => None,
     };
@@ -523,7 +525,7 @@ async fn handle_with(fault: &str) -> (World, Story) {
         _ => objects.push(token(TOKEN)),
     }
     world.breaks(match fault {
-        "nobody answers, or not in time, or without quorum" => Some(AdminErrorClass::Timeout),
+        "Garage does not answer, or not in time, or without quorum" => Some(AdminErrorClass::Timeout),
         "what answers is not Garage, or redirects" => Some(AdminErrorClass::Redirect),
         _ => None,
     });
@@ -573,7 +575,7 @@ async fn shows(row: &Row, mut story: Story, kind: &str, name: &str, controller: 
         "{fault}: {looks} looks in an hour, not {again:?}"
     );
     if !matches!(again, Once(_)) {
-        assert_eq!(calls, NOTHING, "{fault}: it is said once");
+        assert_eq!(calls, NOTHING, "{fault}: the status is written once");
     }
 }
 

@@ -288,7 +288,7 @@ async fn with_its_cluster_gone_a_bucket_goes_too() {
     delete(&story);
     gone(&story).await;
     assert_eq!(world.calls(), NOTHING);
-    assert_eq!(world.buckets().await, [["blog"]], "nobody is left to be asked");
+    assert_eq!(world.buckets().await, [["blog"]], "no cluster is left to ask");
 }
 
 #[tokio::test(start_paused = true)]

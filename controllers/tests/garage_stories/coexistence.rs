@@ -324,7 +324,7 @@ async fn two_installations_that_disagree_about_a_bucket_say_so_once_and_write_ev
         said[0].starts_with("Warning GatewayAPIUnavailable: "),
         "{said:#?}"
     );
-    let contested = "Warning StatusContested: somebody else overwrites this status again and again: its condition WebsiteExposed is ";
+    let contested = "Warning StatusContested: another client keeps overwriting this status: its condition WebsiteExposed is ";
     assert!(
         said[1].starts_with(contested) && said[2].starts_with(contested),
         "{said:#?}"

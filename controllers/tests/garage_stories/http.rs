@@ -146,7 +146,7 @@ async fn a_redirect_is_refused_and_the_token_stays_here() {
         server.heads()[0].contains(TOKEN),
         "who is named is sent the token"
     );
-    assert_eq!(target.heads(), NOTHING, "and nobody else");
+    assert_eq!(target.heads(), NOTHING, "and no other server");
 }
 
 #[tokio::test]
@@ -231,7 +231,7 @@ async fn a_private_authority_is_trusted_by_the_extra_bundle_alone() {
     let server = Server::start(Some(tls), |_| Some(http("200 OK", "", HEALTHY))).await;
     let url = format!("https://{}", server.address);
     pending(&url, "AdminAPIUnreachable", "certificate").await;
-    assert_eq!(server.heads(), NOTHING, "whoever is not trusted is sent nothing");
+    assert_eq!(server.heads(), NOTHING, "an untrusted server gets no request");
     let story = operator(&url, Some(pem)).await;
     assert_eq!(handle_says(&story).await.0, "Running");
 }

@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use super::support::*;
 
 /// What the Garage takes as its admin token. Must never be seen anywhere but in the Secret.
-pub(crate) const TOKEN: &str = "tok3n-that-nobody-may-see";
+pub(crate) const TOKEN: &str = "tok3n-that-must-stay-secret";
 
 /// Where a process dies among its calls to Garage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -123,7 +123,7 @@ pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
         // Given a key for one of two APIs, then it opens that one alone
         let key = made(&BODY.replace("$id", &ids[0]));
         assert_eq!(
-            (status("/keys-one", ""), status("/keys-one", "somebody")),
+            (status("/keys-one", ""), status("/keys-one", "stranger")),
             (401, 403)
         );
         assert_eq!(

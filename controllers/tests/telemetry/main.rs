@@ -37,7 +37,7 @@ use process::{Folder, LIMIT, Running, on_a_socket};
 
 // --- a cluster ---------------------------------------------------------------------------------------------------------
 
-const TOKEN: &str = "a-token-that-nobody-may-see";
+const TOKEN: &str = "a-token-that-must-stay-secret";
 
 /// The CRDs, a running cluster with a bucket `web/blog` that is exposed, and a handle of a Garage at `garage`.
 fn cluster(garage: SocketAddr) -> ApiServer {

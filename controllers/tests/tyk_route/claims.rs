@@ -80,8 +80,8 @@ async fn a_copied_annotation_ends_after_one_look_and_disturbs_nobody() {
             "the event must not name the owner: {said}"
         );
         // when the copy leaves its Gateway, and when it goes
-        let nobody = json!({"spec": {"parentRefs": [{"name": "nobody"}]}});
-        bench.server.edit("HTTPRoute", "shop", "b", nobody);
+        let nonesuch = json!({"spec": {"parentRefs": [{"name": "nonesuch"}]}});
+        bench.server.edit("HTTPRoute", "shop", "b", nonesuch);
         look(&mut bench, 3).await;
         assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
         bench.server.delete("HTTPRoute", "shop", "b");
@@ -113,7 +113,7 @@ fn claiming(name: &str, annotation: &str) -> Value {
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
         "metadata": {"namespace": "shop", "name": name, "annotations": {ANNOTATION: annotation},
                      "finalizers": ["routewright.dev/tyk-httproute"]},
-        "spec": {"parentRefs": [{"name": "nobody"}]},
+        "spec": {"parentRefs": [{"name": "nonesuch"}]},
     })
 }
 
@@ -296,7 +296,7 @@ async fn the_record_is_written_once_and_read_by_the_next_process() {
             "{context}"
         );
     }
-    assert_eq!(all.places(&Key::new("tyk", "nobody")).await.unwrap().len(), 0);
+    assert_eq!(all.places(&Key::new("tyk", "nonesuch")).await.unwrap().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

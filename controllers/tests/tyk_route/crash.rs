@@ -30,7 +30,7 @@ fn tales() -> Vec<Tale> {
             },
         },
         Tale {
-            name: "no parent of ours any more",
+            name: "the last own parent is removed",
             before: Some(route(&["/a", "/b"])),
             act: |b| b.edit(json!({"spec": {"parentRefs": [{"name": "far", "namespace": "infra"}]}})),
         },

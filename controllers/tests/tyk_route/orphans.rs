@@ -171,7 +171,7 @@ async fn what_happened_while_no_operator_ran_is_found_by_the_next_one() {
         // when an operator starts
         real.start();
         // then unwanted APIs are removed, and wanted or foreign APIs stay
-        real.until("one of ours", |r| r.loaded().len() == 3).await;
+        real.until("the route's own API", |r| r.loaded().len() == 3).await;
         real.quiet().await;
         untouched(&real, &theirs);
         let ours: Vec<String> = real

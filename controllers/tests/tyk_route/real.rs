@@ -323,11 +323,11 @@ async fn whatever_happens_to_tyk_it_heals() {
     let harms: [Harm; 6] = [
         ("files lost", |r| r.tyk.lose_files(), nothing),
         (
-            "edited by somebody",
+            "edited by another client",
             |r| r.tyk.retitle(&id("/a"), "mine"),
             nothing,
         ),
-        ("removed by somebody", |r| r.tyk.remove(&id("/b")), nothing),
+        ("removed by another client", |r| r.tyk.remove(&id("/b")), nothing),
         (
             "frozen, and changed meanwhile",
             |r| {

@@ -88,10 +88,7 @@ async fn an_id_that_is_taken_is_not_overwritten_and_its_owner_is_named() {
     bench.server.create(route(&["/a"]));
     bench.settle().await;
     let said = bench.accepted();
-    assert!(
-        said.contains("is taken by an API of nobody that signed it"),
-        "{said}"
-    );
+    assert!(said.contains("is taken by an API of an unknown owner"), "{said}");
     assert_eq!(bench.tyk.at(URL)[&id("/a")]["info"]["title"], "by hand");
     // and when the route goes, it goes without it
     bench.server.delete("HTTPRoute", "shop", "r");
@@ -128,7 +125,7 @@ async fn a_fence_is_no_failure_of_the_route() {
     assert_eq!(
         bench.settle().await,
         ["PATCH(merge) httproutes r -> 200"],
-        "nothing is said"
+        "no status is written"
     );
     assert_eq!((bench.accepted().as_str(), bench.events().len()), ("-", 0));
     bench.tyk.no_trouble();

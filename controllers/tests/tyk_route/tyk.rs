@@ -252,7 +252,7 @@ fn is_ours(document: &Value, owner: &Owner) -> Result<(), Trouble> {
             owner: format!("HTTPRoute {}", found.route),
         }),
         None => Err(Trouble::Foreign {
-            owner: "nobody that signed it".to_owned(),
+            owner: "an unknown owner".to_owned(),
         }),
     }
 }

@@ -130,7 +130,7 @@ async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
         while !quiet() {
             assert!(
                 Instant::now() < end,
-                "{mode:?}: the old credential is tried for ever"
+                "{mode:?}: the old credential is never dropped"
             );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

@@ -33,7 +33,7 @@ async fn foreign(stage: &Stage) {
         &id(78),
         "shop.example.com",
         "/nobodys",
-        "http://somebody",
+        "http://stranger",
     ));
 }
 

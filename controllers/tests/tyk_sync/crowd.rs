@@ -165,10 +165,10 @@ async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
 }
 
 /// A connector whose Tyk is always unreachable. Counts the attempts.
-struct Nobody(AtomicUsize);
+struct FailingConnector(AtomicUsize);
 
 #[async_trait]
-impl Connector for Nobody {
+impl Connector for FailingConnector {
     async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
         self.0.fetch_add(1, Ordering::SeqCst);
         Err(TykError::new(TykErrorClass::Unreachable, "no such host"))
@@ -180,8 +180,8 @@ impl Connector for Nobody {
 
 #[tokio::test(start_paused = true)]
 async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
-    let nobody = Arc::new(Nobody(AtomicUsize::new(0)));
-    let connector: Arc<dyn Connector> = nobody.clone();
+    let failing = Arc::new(FailingConnector(AtomicUsize::new(0)));
+    let connector: Arc<dyn Connector> = failing.clone();
     let actors = Actors::new(
         connector,
         Arc::new(|_| ()),
@@ -194,11 +194,11 @@ async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
         actors.reach(&connection(), &route).await.unwrap_err();
         sleep(Duration::from_secs(300)).await;
     }
-    let asked = nobody.0.load(Ordering::SeqCst);
+    let asked = failing.0.load(Ordering::SeqCst);
     assert!(asked >= 40, "{asked} questions in 50 minutes");
     // when the route's connection is corrected and leads elsewhere, then the probes end
     sleep(Duration::from_secs(1800)).await;
-    let asked = nobody.0.load(Ordering::SeqCst);
+    let asked = failing.0.load(Ordering::SeqCst);
     sleep(Duration::from_secs(3600)).await;
-    assert_eq!(nobody.0.load(Ordering::SeqCst), asked);
+    assert_eq!(failing.0.load(Ordering::SeqCst), asked);
 }

@@ -311,7 +311,9 @@ async fn a_context_that_cannot_be_read_for_a_moment_is_read_again() {
         );
         // then it is asked again until it does, and the route hears of it
         stage
-            .eventually("the route is told", || stage.told().contains(&owner("a").route))
+            .eventually("the route is notified", || {
+                stage.told().contains(&owner("a").route)
+            })
             .await;
         assert_eq!(stage.given.connects.load(Ordering::SeqCst), 4, "{mode:?}");
         // and its job is done.

@@ -84,14 +84,14 @@ async fn another_owners_document_is_neither_overwritten_nor_deleted() {
         let mut other = owner("a");
         other.cluster = "cluster-2".to_owned();
         tyk.create(stamp(api(1, "/a"), &other).document);
-        tyk.create(document(&id(2), "shop.example.com", "/b", "http://somebody"));
+        tyk.create(document(&id(2), "shop.example.com", "/b", "http://stranger"));
         let before = tyk.loaded();
         // when ours has the same ids
         let done = stage
             .submit(job("a", vec![api(1, "/a"), api(2, "/b"), api(3, "/c")]))
             .await;
         // then both are named and stay, and the third stands
-        for (n, says) in [(1, "cluster-2"), (2, "nobody")] {
+        for (n, says) in [(1, "cluster-2"), (2, "an unknown owner")] {
             match &done.troubled[&id(n)] {
                 Trouble::Foreign { owner } => assert!(owner.contains(says), "{owner}"),
                 trouble => panic!("{trouble:?}"),
@@ -397,7 +397,7 @@ async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wan
             .await;
         // then the job that follows finds out whether it is, and writes if it is not
         let done = last.clean(trusted("a", vec![version(1, "/p", wanted)])).await;
-        assert!(done.mended.is_empty(), "nobody harmed it");
+        assert!(done.mended.is_empty(), "the document did not drift");
         assert_eq!(tyk.counts().writes - writes, u64::from(wanted - 1));
         let url = tyk.loaded()[&id(1)]
             .pointer("/x-tyk-api-gateway/upstream/url")

@@ -194,7 +194,7 @@ fn keys_of_the_user_may_be_spelled_in_any_way() {
     let faults = document::check(&json!({"x-tyk-api-gateway": {"server": {"größe": 1}}})).unwrap_err();
     assert_eq!(
         faults,
-        ["x-tyk-api-gateway.server: the key \"größe\" is none of Tyk's; use ASCII letters"]
+        ["x-tyk-api-gateway.server: the key \"größe\" is not a key that Tyk knows; use ASCII letters"]
     );
 }
 

@@ -70,7 +70,7 @@ fn served(route: Value) -> BTreeMap<String, String> {
         let object = Object::decode(&object).unwrap().unwrap();
         model.apply(Event::Seen(Box::new(object)));
     }
-    let verdict = model.route(&Key::new("team", "shop")).expect("a parent of ours");
+    let verdict = model.route(&Key::new("team", "shop")).expect("an own parent");
     verdict
         .apis
         .iter()

@@ -59,7 +59,7 @@ mount --bind "$STATE/volumes" /tmp/hostpath_pv
 mount --make-rshared /
 
 # No way out of this network namespace: a bridge without ports carries the node's address, and a default route
-# to nobody exists because routes are looked up before Service addresses are translated.
+# to nowhere exists because routes are looked up before Service addresses are translated.
 ip link set lo up
 ip link add node0 type bridge
 ip addr add "$NODE_IP/24" dev node0

@@ -220,7 +220,7 @@ async fn live(
         at_home.new_bucket(&name, &exposure).await?;
         in_garage(&at_home, toggles, &name).await?;
         if toggles.on(kind) {
-            at_home.says(&name, "ReconcileFailed", "nobody").await?;
+            at_home.says(&name, "ReconcileFailed", "no object").await?;
             at_home.delete(kind.name(), &child).await?;
             kind.settled(&at_home, &name).await?;
             at_home.expose(&name, &Value::Null).await?;

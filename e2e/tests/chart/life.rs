@@ -167,7 +167,7 @@ async fn a_newer_and_an_older_crd_do_not_stop_the_operator() {
         stage.usual_garage().await?;
         // When a bucket uses what only the later version knows
         let exposure =
-            json!({"ofTheNext": {"mode": "x"}, "ingress": {"ingressClassName": "nobody", "ofTheNext": "y"}});
+            json!({"ofTheNext": {"mode": "x"}, "ingress": {"ingressClassName": "nonesuch", "ofTheNext": "y"}});
         stage.bucket("new", &exposure).await?;
         // Then it is exposed all the same, and the field stays
         stage.reason("new", "Exposed").await?;

@@ -61,7 +61,7 @@ async fn foreign(s: &Scenario, kind: Kind) -> Result<()> {
         .await?;
     let ownerless = stage.there(name, "site-website").await?;
     stage
-        .says("site", "ReconcileFailed", "controlled by nobody")
+        .says("site", "ReconcileFailed", "controlled by no object")
         .await?;
     wait::throughout("not taken over", Duration::from_secs(2), || async {
         let now = stage

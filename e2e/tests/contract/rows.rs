@@ -111,8 +111,8 @@ async fn what_admission_lets_through_is_refused_with_the_field() {
             let mut located = connect;
             located["webApi"] = json!({"rootDomain": ".located.test"});
             stage.garage("located", located).await?;
-        let ingress = json!({"ingressClassName": "nobody"});
-        let gateway = json!({"parentRefs": [{"name": "nobody"}]});
+        let ingress = json!({"ingressClassName": "nonesuch"});
+        let gateway = json!({"parentRefs": [{"name": "nonesuch"}]});
         // Given specs that the CRD's own rules cannot judge
         let cases: [(&str, &str, Value, &str); 7] = [
             (

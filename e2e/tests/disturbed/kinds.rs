@@ -363,11 +363,11 @@ async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes
                 .bucket("site", &Kind::Ingress.exposure(&[], json!({})))
                 .await?;
             // Then it is exposed, and the message says what is missing
-            stage.says("site", "Exposed", "no IngressClass nobody").await?;
+            stage.says("site", "Exposed", "no IngressClass nonesuch").await?;
             // When the class is made, then the message is right again
             let class = json!({
-                "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "nobody"},
-                "spec": {"controller": "example.test/nobody"},
+                "apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "nonesuch"},
+                "spec": {"controller": "example.test/nonesuch"},
             });
             stage.apply(class).await?;
             stage
@@ -375,8 +375,8 @@ async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes
                     (!exposed(bucket)?["message"].as_str()?.contains("IngressClass")).then_some(())
                 })
                 .await?;
-            stage.delete("IngressClass", "nobody").await?;
-            stage.says("site", "Exposed", "no IngressClass nobody").await?;
+            stage.delete("IngressClass", "nonesuch").await?;
+            stage.says("site", "Exposed", "no IngressClass nonesuch").await?;
             stage.calm(&operator).await?;
             // And nothing that it asked for was refused
             let refused: Vec<_> = stage

@@ -114,7 +114,7 @@ async fn cert_managers_solver_edit_is_tolerated() {
         let mut path = paths[0].clone();
         path["path"] = json!("/admin");
         paths.insert(0, path);
-        world.stage.put("somebody", &foreign).await?;
+        world.stage.put("stranger", &foreign).await?;
         world.stage.costs("another path", &world.operator, mark, &[("apply ingresses 200", 1)]).await?;
         let live = world.stage.there("Ingress", "site-website").await?;
         assert_eq!(live["spec"]["rules"][0]["http"]["paths"].as_array().unwrap().len(), 1, "{live}");

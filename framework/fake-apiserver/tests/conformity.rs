@@ -3,7 +3,7 @@
 
 use std::io::Write;
 
-use fake_apiserver::conformity::{self, NOBODY};
+use fake_apiserver::conformity::{self, DENIED_USER};
 use fake_apiserver::{ApiServer, ResourceDef};
 
 /// The test server with everything that the suite asks for.
@@ -11,7 +11,7 @@ fn server() -> ApiServer {
     let server = ApiServer::new();
     server.serve(ResourceDef::http_route());
     server.serve(ResourceDef::gateway());
-    server.deny(NOBODY, "*", "*");
+    server.deny(DENIED_USER, "*", "*");
     server
 }
 

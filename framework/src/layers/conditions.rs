@@ -648,9 +648,9 @@ impl Reporting {
             warning: true,
             reason: CONTESTED.into(),
             message: format!(
-                "somebody else overwrites this status again and again: {}. Does a second operator, or a second \
-                 installation of this one, watch this object? Let only one of them do so. Until then it is written again \
-                 ever more rarely, down to once in 10 minutes",
+                "another client keeps overwriting this status: {}. Does a second operator, or a second \
+                 installation of this one, watch this object? Let only one of them do so. Until then, writes \
+                 back off to one every 10 minutes",
                 contradiction(change, live)
             ),
         };
@@ -869,7 +869,7 @@ fn log_again(target: Target<'_>) {
         kind = target.kind.kind,
         namespace = target.namespace,
         name = target.name,
-        "status was changed by somebody else and is written again"
+        "another client changed the status; restoring it"
     );
 }
 
@@ -1369,7 +1369,7 @@ mod tests {
     async fn what_stands_in_the_way_of_a_child_is_looked_at_again_whatever_the_report_says() {
         for state in [
             ChildState::Foreign {
-                owner: "nobody".into(),
+                owner: "no object".into(),
             },
             ChildState::Waiting,
         ] {

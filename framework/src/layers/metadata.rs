@@ -130,7 +130,7 @@ mod tests {
             let mut child = desired("n");
             child
                 .labels
-                .insert("app.kubernetes.io/managed-by".into(), "somebody".into());
+                .insert("app.kubernetes.io/managed-by".into(), "stranger".into());
             child.labels.insert("team".into(), "web".into());
             Ok(Plan {
                 children: vec![ChildPlan::Want(Box::new(child))],

@@ -413,7 +413,7 @@ pub fn ownership(live: &Child, stamp: &Stamp) -> Ownership {
         Some(owner) if owner.uid == stamp.owner.uid => Ownership::Ours,
         Some(owner) => Ownership::Foreign(format!("{} {}", owner.kind, owner.name)),
         None if stamp.annotation(live, ADOPT) == Some(stamp.owner.uid.as_str()) => Ownership::Adoptable,
-        None => Ownership::Foreign("nobody".to_owned()),
+        None => Ownership::Foreign("no object".to_owned()),
     }
 }
 
@@ -529,13 +529,16 @@ mod tests {
             case(|o| o["metadata"]["ownerReferences"][0]["uid"] = json!("x")),
             "Owner o"
         );
-        assert_eq!(case(|o| o["metadata"]["ownerReferences"] = json!([])), "nobody");
+        assert_eq!(
+            case(|o| o["metadata"]["ownerReferences"] = json!([])),
+            "no object"
+        );
         assert_eq!(
             case(|o| {
                 o["metadata"]["ownerReferences"] = json!([]);
                 o["metadata"]["annotations"]["kit/adopt"] = json!("another-uid");
             }),
-            "nobody"
+            "no object"
         );
         let adopted = live(|o| {
             o["metadata"]["ownerReferences"] = json!([]);

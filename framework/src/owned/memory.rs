@@ -387,7 +387,7 @@ mod tests {
             memory.recall(&key(), None).removed.is_some()
         };
         memory.removed(&key(), "u");
-        assert!(gone("u"), "nobody need ask the server");
+        assert!(gone("u"), "no request is needed");
         assert!(!gone("other"));
         memory.removed(&key(), "u");
         tokio::time::advance(BELIEVED + Duration::from_secs(1)).await;

@@ -318,7 +318,7 @@ impl Metrics {
         );
         r.register(
             "status_rewrites",
-            "Statuses that were written again over what somebody else had written",
+            "Statuses that were written again after another client overwrote them",
             self.status_rewrites.clone(),
         );
         r.register(

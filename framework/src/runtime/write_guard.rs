@@ -30,7 +30,7 @@ impl WriteGuard {
         }
         Err(ReconcileError::new(
             ErrorClass::Shutdown,
-            "this process does not hold the lease any more; nothing is written",
+            "this process lost the lease; nothing is written",
         ))
     }
 

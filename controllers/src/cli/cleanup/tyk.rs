@@ -124,7 +124,7 @@ impl fmt::Display for Report {
         writeln!(f, "GatewayClasses freed of {CLASS_FINALIZER}: {}", self.classes)?;
         write!(
             f,
-            "GatewayClasses, Gateways, TykOasApiDefinitions that say nothing any more: {}",
+            "GatewayClasses, Gateways, TykOasApiDefinitions whose status was cleared: {}",
             self.withdrawn
         )
     }

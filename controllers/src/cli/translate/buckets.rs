@@ -305,7 +305,7 @@ impl Manifests {
         match live.controller() {
             Some(owner) if Some(&owner.uid) == bucket.metadata.uid.as_ref() => None,
             Some(owner) => Some(format!("{} {}", owner.kind, owner.name)),
-            None => Some("nobody".to_owned()),
+            None => Some("no object".to_owned()),
         }
     }
 }

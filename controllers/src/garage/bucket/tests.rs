@@ -194,7 +194,7 @@ fn an_alias_of_another_bucket_is_refused_before_anything_is_written() {
     );
     assert!(
         !message.contains(ID),
-        "the id of another's bucket is told: {message}"
+        "the message shows the id of another bucket: {message}"
     );
 
     let named = Wanted {
@@ -927,7 +927,7 @@ fn the_object_is_read_as_it_is_meant() {
             max_size: Some(Size::Bad("ten".into())),
             ..wanted()
         },
-        "a website that is switched off is none"
+        "a disabled website counts as absent"
     );
 
     let deleted = serde_json::json!({ "deletionTimestamp": "2026-11-29T22:10:29Z" });

@@ -106,7 +106,7 @@ impl Ledger {
                 Trouble::Foreign { owner } => {
                     self.failures.push(ErrorClass::Foreign);
                     format!(
-                        "the id {} is taken by an API of {owner}, which is not touched; delete it in Tyk if nobody needs it",
+                        "the id {} is taken by an API of {owner}, which is not touched; delete it in Tyk if it is unused",
                         standing.api.id
                     )
                 }
@@ -163,7 +163,7 @@ impl Ledger {
                 warning: false,
                 reason: DRIFT_MENDED.into(),
                 message: format!(
-                    "{} changed or lost in Tyk by somebody else, written again: {}",
+                    "{} changed or lost in Tyk, now restored: {}",
                     apis(ids.len()),
                     some(ids.len(), ids)
                 ),

@@ -670,7 +670,7 @@ fn allowed_routes_admit_by_namespace() {
         (AllowedNamespaces::All, true),
         (selector("red"), true),
         (selector("blue"), false),
-        (AllowedNamespaces::Unknown("Nobody".into()), false),
+        (AllowedNamespaces::Unknown("Unheard".into()), false),
     ] {
         let world = from(namespaces);
         let want = if admitted {

@@ -223,7 +223,7 @@ fn a_listener_field_that_does_not_decode_is_named_and_admits_nothing() {
     for namespaces in [
         json!(7),
         json!({"from": 7}),
-        json!({"from": "Nobody"}),
+        json!({"from": "Unheard"}),
         json!({"from": "Selector"}),
         json!({"from": "Selector", "selector": 7}),
         json!({"from": "Selector", "selector": {"matchLabels": {"a": 7}}}),

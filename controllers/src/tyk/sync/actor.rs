@@ -100,7 +100,7 @@ impl Shared {
         }
         let left = self.book().no_way(&connection.fingerprint, error);
         if left > 0 {
-            warn!(%tyk, left, "nothing leads to this Tyk any more: APIs of HTTPRoutes that are gone are left there");
+            warn!(%tyk, left, "no GatewayClass uses this Tyk now: the APIs of deleted HTTPRoutes stay there");
         }
     }
 
@@ -489,8 +489,9 @@ impl Actor {
                     Ok(api) => api,
                     Err(error) => {
                         let done = vain(&shared, &connection.org, &jobs, &orphans, &error);
-                        let nobody: Arc<dyn TykApi> = Arc::new(Nobody(connection.mode, error.clone()));
-                        let line = line(&seams, &connection, nobody);
+                        let failing: Arc<dyn TykApi> =
+                            Arc::new(FailingClient(connection.mode, error.clone()));
+                        let line = line(&seams, &connection, failing);
                         // Whatever it was, there is no client: nothing can be asked before there is one.
                         line.break_off(&error);
                         return Ran {
@@ -995,10 +996,10 @@ fn vain(shared: &Shared, org: &str, jobs: &[Job], orphans: &[Found], error: &Tyk
 }
 
 /// Stands for a client that could not be made.
-struct Nobody(Mode, TykError);
+struct FailingClient(Mode, TykError);
 
 #[async_trait::async_trait]
-impl TykApi for Nobody {
+impl TykApi for FailingClient {
     fn mode(&self) -> Mode {
         self.0
     }

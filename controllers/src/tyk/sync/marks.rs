@@ -123,7 +123,7 @@ impl Summary {
     pub(super) fn owner_text(&self) -> String {
         match &self.owner {
             Some(owner) => owner_name(owner),
-            None => "nobody (it has no x-routewright-owner)".to_owned(),
+            None => "an unknown owner (it has no x-routewright-owner)".to_owned(),
         }
     }
 }

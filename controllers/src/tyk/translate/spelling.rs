@@ -276,7 +276,7 @@ fn object(shape: &Shape, map: &Map<String, Value>, place: &str, ascii: bool, fou
             None if ascii && !key.is_ascii() => {
                 let short: String = key.chars().take(SHOWN).collect();
                 found.push(format!(
-                    "{here}: the key {short:?} is none of Tyk's; use ASCII letters"
+                    "{here}: the key {short:?} is not a key that Tyk knows; use ASCII letters"
                 ));
             }
             None => {}

@@ -352,7 +352,10 @@ mod tests {
         // Given a first read that fails, then nothing is known, and it is due later
         let steps = contents.done(Kind::Secret, &key(), Read::Failed("broke".into()), at("5"), now);
         assert_eq!(steps, Steps::default());
-        assert!(!contents.first_reads(), "nobody waits for the second try");
+        assert!(
+            !contents.first_reads(),
+            "readiness does not wait for the second try"
+        );
         let next = contents.next().unwrap();
         assert!(next > now);
         assert_eq!(contents.begin(now), []);

@@ -283,7 +283,7 @@ mod tests {
     fn who_hangs_on_nothing_unknown_is_answered_all_the_same() {
         let mut state = State::new(Model::new(Settings::default()));
         state.apply(objects().iter().map(seen));
-        state.unknown(Kind::Secret, &Key::new("web", "nobody-names-it"), true);
+        state.unknown(Kind::Secret, &Key::new("web", "unreferenced"), true);
         state.unknown(Kind::TykOasApiDefinition, &Key::new("elsewhere", "odd"), true);
         assert!(
             state.waits(Kind::HttpRoute, &route()).is_some(),

@@ -7,7 +7,7 @@ use http::Method;
 use kube::Client;
 use serde_json::{Value, json};
 
-use super::NOBODY;
+use super::DENIED_USER;
 use super::notes::{Ask, Kind, Notes};
 
 const CONFIG_MAP: Kind = Kind {
@@ -1421,7 +1421,7 @@ async fn status_atomic(n: &mut Notes, k: Kind) {
     .await;
     n.step_brief(
         "controller name without slash",
-        n.merge(k, "a", "z", merge(json!([parent("nobody", "two")]), ""))
+        n.merge(k, "a", "z", merge(json!([parent("nonesuch", "two")]), ""))
             .subresource("status"),
     )
     .await;
@@ -1506,7 +1506,7 @@ async fn status_beside(n: &mut Notes, k: Kind) {
     foreign["lastTransitionTime"] = json!("2026-01-01T00:00:00.123456+00:00");
     let third = n
         .step(
-            "a condition of somebody in our entry, twice the same entry",
+            "a foreign condition in our entry, twice the same entry",
             merge(n, "other", &second.version(), {
                 let mut status = both(&first.json, ours(json!([foreign, condition("Accepted", "True")])));
                 if let Some(list) = status["parents"].as_array_mut() {
@@ -2570,38 +2570,54 @@ async fn discovery(n: &mut Notes, _: Kind) {
 }
 
 async fn rbac(n: &mut Notes, k: Kind) {
-    n.step("GET", n.get(k, "a").on_behalf_of(NOBODY)).await;
-    n.step("LIST", n.list(k).on_behalf_of(NOBODY)).await;
+    n.step("GET", n.get(k, "a").on_behalf_of(DENIED_USER)).await;
+    n.step("LIST", n.list(k).on_behalf_of(DENIED_USER)).await;
     let everywhere = Ask::new(
         Method::GET,
         n.path(k, "")
             .replace(&format!("/namespaces/{}", n.namespace()), ""),
     );
-    n.step("LIST everywhere", everywhere.on_behalf_of(NOBODY)).await;
-    n.step("WATCH", n.list(k).param("watch", "true").on_behalf_of(NOBODY))
+    n.step("LIST everywhere", everywhere.on_behalf_of(DENIED_USER))
         .await;
-    n.step("POST", n.post(k, "rw", body(k, "a", 1)).on_behalf_of(NOBODY))
+    n.step(
+        "WATCH",
+        n.list(k).param("watch", "true").on_behalf_of(DENIED_USER),
+    )
+    .await;
+    n.step("POST", n.post(k, "rw", body(k, "a", 1)).on_behalf_of(DENIED_USER))
         .await;
-    n.step("apply", n.apply(k, "rw", body(k, "a", 1)).on_behalf_of(NOBODY))
-        .await;
-    n.step("PUT", n.put(k, "a", "rw", body(k, "a", 1)).on_behalf_of(NOBODY))
-        .await;
+    n.step(
+        "apply",
+        n.apply(k, "rw", body(k, "a", 1)).on_behalf_of(DENIED_USER),
+    )
+    .await;
+    n.step(
+        "PUT",
+        n.put(k, "a", "rw", body(k, "a", 1)).on_behalf_of(DENIED_USER),
+    )
+    .await;
     n.step(
         "status",
         n.merge(k, "a", "rw", json!({}))
             .subresource("status")
-            .on_behalf_of(NOBODY),
+            .on_behalf_of(DENIED_USER),
     )
     .await;
-    n.step("DELETE", n.delete(k, "a", Value::Null).on_behalf_of(NOBODY))
+    n.step("DELETE", n.delete(k, "a", Value::Null).on_behalf_of(DENIED_USER))
         .await;
     n.step(
         "DELETE of a collection",
-        Ask::new(Method::DELETE, n.path(k, "")).on_behalf_of(NOBODY),
+        Ask::new(Method::DELETE, n.path(k, "")).on_behalf_of(DENIED_USER),
     )
     .await;
-    n.step("a kind that is not served", n.list(GADGET).on_behalf_of(NOBODY))
-        .await;
-    n.step_brief("discovery", Ask::new(Method::GET, "/apis").on_behalf_of(NOBODY))
-        .await;
+    n.step(
+        "a kind that is not served",
+        n.list(GADGET).on_behalf_of(DENIED_USER),
+    )
+    .await;
+    n.step_brief(
+        "discovery",
+        Ask::new(Method::GET, "/apis").on_behalf_of(DENIED_USER),
+    )
+    .await;
 }

@@ -49,7 +49,7 @@ impl std::fmt::Display for CheckResult {
 }
 
 /// User without any right that the RBAC check impersonates. A test server has to deny it everything.
-pub const NOBODY: &str = "conformity-nobody";
+pub const DENIED_USER: &str = "conformity-denied";
 
 const EXPECTED: &str = include_str!("expected.txt");
 

@@ -241,7 +241,7 @@ async fn stopping_drops_the_store_and_a_new_start_has_a_new_one() {
     let (first, second) = (typed.start(), typed.start());
     typed.ready().await;
     drop(first);
-    assert!(typed.is_ready(), "somebody still wants it");
+    assert!(typed.is_ready(), "another guard still holds the watch");
     drop(second);
     assert_eq!(told.take(), ["new a", "ready", "stopped"]);
     assert!(!typed.is_ready());

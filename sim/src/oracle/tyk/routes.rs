@@ -253,7 +253,7 @@ fn yields(world: &World<'_>, gateway: &Gateway<'_>, route: Object<'_>, reference
         let listener = &gateway.listeners[index];
         // The CRD of Gateway API refuses it, and nothing says what becomes of it where it does not.
         if text(listener.value, "/hostname").is_some_and(|host| !hosts::is_gateway_host(host)) {
-            return Yields::Open("tyk: a listener whose hostname is none");
+            return Yields::Open("tyk: a listener whose hostname is invalid");
         }
         match (
             listener.admits,

@@ -1,4 +1,4 @@
-# Two routes on one host and path: the older one is served, and the younger one is told so.
+# Two routes on one host and path: the older one is served, and the status of the younger one says so.
 apiVersion: v1
 kind: Service
 metadata: {name: web, namespace: shop}

@@ -1,4 +1,4 @@
-# Two Gateways on one data plane: the first parent keeps the host, and the second is told why it does not serve.
+# Two Gateways on one data plane: the first parent keeps the host, and the status of the second says why it does not serve.
 apiVersion: v1
 kind: Service
 metadata: {name: web, namespace: shop}

@@ -1,4 +1,4 @@
-# What a cluster holds: a bucket whose route stands already and keeps its age, and one whose name somebody else has taken.
+# What a cluster holds: a bucket whose route stands already and keeps its age, and one whose name a foreign object has taken.
 apiVersion: v1
 kind: List
 items:

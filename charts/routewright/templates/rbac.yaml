@@ -101,7 +101,7 @@ rules:
   resources: [garagebuckets]
   verbs: [list, watch, patch]
 - apiGroups: [garage.rajsingh.info]
-  resources: [garageclusters]
+  resources: [garageclusters, garagereferencegrants]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

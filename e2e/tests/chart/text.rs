@@ -192,7 +192,7 @@ fn watched_namespaces_are_the_only_ones_with_rights() {
         more[0]["rules"],
         json!([
             {"apiGroups": ["garage.rajsingh.info"], "resources": ["garagebuckets"], "verbs": ["list", "watch", "patch"]},
-            {"apiGroups": ["garage.rajsingh.info"], "resources": ["garageclusters"], "verbs": ["list", "watch"]},
+            {"apiGroups": ["garage.rajsingh.info"], "resources": ["garageclusters", "garagereferencegrants"], "verbs": ["list", "watch"]},
         ])
     );
     let binding = buckets
@@ -205,16 +205,8 @@ fn watched_namespaces_are_the_only_ones_with_rights() {
         json!([{"kind": "ServiceAccount", "name": "routewright", "namespace": "ns1"}])
     );
     assert_eq!(
-        rights(&buckets, "ClusterRole")
-            .difference(&wide)
-            .collect::<Vec<_>>(),
-        [
-            "list garage.rajsingh.info/garagebuckets",
-            "list garage.rajsingh.info/garageclusters",
-            "patch garage.rajsingh.info/garagebuckets",
-            "watch garage.rajsingh.info/garagebuckets",
-            "watch garage.rajsingh.info/garageclusters"
-        ]
+        &rights(&buckets, "ClusterRole") - &wide,
+        rights(&[more[0].clone()], "ClusterRole")
     );
     // And for all namespaces no such role is needed
     let all = render(&["garageBuckets.enabled=true"]).unwrap();

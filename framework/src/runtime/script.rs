@@ -1,5 +1,5 @@
 //! A tiny scripted API for the tests of this module: list, watch, faults and a log. It knows no semantics of writes;
-//! the in-process API server of `testing` does.
+//! `fake-apiserver` does.
 
 use std::{
     collections::BTreeMap,

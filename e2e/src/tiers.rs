@@ -126,7 +126,15 @@ pub fn run(wanted: &Wanted) -> Result<bool> {
     let (mut lines, mut good) = (Vec::new(), true);
     // The earlier tiers leave cores idle, and the tools are built at a low priority.
     let has_head_start = wanted.tiers.iter().skip(1).any(|tier| *tier == Tier::Cluster);
-    let mut preparing = has_head_start.then(|| std::thread::spawn(prepare));
+    let mut preparing = has_head_start.then(|| {
+        std::thread::spawn(|| {
+            prepare().inspect_err(|e| {
+                say(format!(
+                    "the tools are not ready, and the cluster tier will try again: {e}"
+                ))
+            })
+        })
+    });
     for tier in &wanted.tiers {
         let begun = Instant::now();
         if let Some(preparing) = preparing.take_if(|_| *tier == Tier::Cluster) {

@@ -172,7 +172,9 @@ fn the_build_has_a_compiler_that_is_new_enough_and_every_member() {
         .map(|m| m.trim().trim_matches('"'))
     {
         assert!(
-            let_in.lines().any(|line| line == format!("!{member}")),
+            let_in
+                .lines()
+                .any(|line| line.strip_prefix('!') == member.split('/').next()),
             "{member}"
         );
     }

@@ -54,3 +54,9 @@ pub use tyk::{
 
 /// API group of the kinds for Garage. Users of Garage on Kubernetes already have it.
 pub const GROUP: &str = "garage.rajsingh.info";
+
+/// Prefix of the annotations and finalizers that Routewright writes.
+pub const PREFIX: &str = "routewright.dev";
+
+/// Value of `app.kubernetes.io/managed-by` on every object that Routewright creates.
+pub const MANAGED_BY: &str = "routewright";

@@ -219,7 +219,9 @@ fn tests_of(package: &str) -> (BTreeSet<String>, Vec<String>) {
         "reconcile-kit" => "framework",
         "routewright-crds" => "crds",
         "routewright-e2e" => "e2e",
-        "routewright" => "controllers",
+        "routewright" => "controllers/routewright",
+        "routewright-garage" => "controllers/garage",
+        "routewright-tyk" => "controllers/tyk",
         other => panic!("the docs name a package {other}"),
     });
     let mut files = Vec::new();

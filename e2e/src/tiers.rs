@@ -203,16 +203,16 @@ type Members = (&'static str, fn(&str) -> bool);
 /// The test programs of a tier. The tests of libraries and of programs are the first tier's.
 fn members(tier: Tier) -> &'static [Members] {
     match tier {
-        Tier::Unit => &[("crds", |_| true), ("controllers", pure)],
+        Tier::Unit => &[("crds", |_| true), ("controllers/routewright", pure)],
         Tier::FakeApi => &[
             ("framework", |_| true),
             ("framework/fake-apiserver", |_| true),
-            ("tyk-double", |_| true),
-            ("controllers", in_process),
+            ("e2e/tyk-double", |_| true),
+            ("controllers/routewright", in_process),
         ],
         // It has programs of its own.
         Tier::Sim => &[],
-        Tier::Cluster => &[("e2e", |_| true), ("controllers", needs_programs)],
+        Tier::Cluster => &[("e2e", |_| true), ("controllers/routewright", needs_programs)],
     }
 }
 
@@ -480,7 +480,7 @@ mod tests {
     #[test]
     fn every_test_program_of_a_folder_belongs_to_one_tier() {
         let names = |wanted: &dyn Fn(&str) -> bool| {
-            let found = targets("controllers/tests", wanted).unwrap();
+            let found = targets("controllers/routewright/tests", wanted).unwrap();
             assert!(found.chunks(2).all(|pair| pair[0] == "--test"));
             let names = found.into_iter().filter(|word| word != "--test");
             names.collect::<Vec<String>>()

@@ -26,7 +26,7 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 use reconcile_kit::{
-    owned::{ChildCache, Lookup},
+    children::{ChildCache, Lookup},
     prelude::*,
 };
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ const MAP: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
 /// Says nothing, or one condition, or one child besides.
 struct Idle<const SAYS: bool, const OWNS: bool>;
 
-impl<const SAYS: bool, const OWNS: bool> Planner for Idle<SAYS, OWNS> {
+impl<const SAYS: bool, const OWNS: bool> Controller for Idle<SAYS, OWNS> {
     type Object = ConfigMap;
     type Verdict = ();
     const NAME: &'static str = "idle";
@@ -110,7 +110,7 @@ impl ChildCache for Empty {
     }
 }
 
-async fn measure<P: Planner<Object = ConfigMap>>(name: &str, planner: P, runs: u32) -> f64 {
+async fn measure<P: Controller<Object = ConfigMap>>(name: &str, planner: P, runs: u32) -> f64 {
     let server = ApiServer::new();
     let object: ConfigMap = serde_json::from_value(server.create(json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "owner", "namespace": "default"},
@@ -123,14 +123,14 @@ async fn measure<P: Planner<Object = ConfigMap>>(name: &str, planner: P, runs: u
     server.delete("ConfigMap", "default", "owner");
 
     let metrics = Metrics::new("bench");
-    let owned = Owned::new(server.client(), "bench", "example.org", Arc::new(Empty), &metrics);
+    let owned = Applier::new(server.client(), "bench", "example.org", Arc::new(Empty), &metrics);
     let contract = StatusContract {
         manager: "bench",
         conditions: &["Ready"],
         fields: &[],
         mode: StatusMode::Apply,
     };
-    let reporting = Reporting::kube(server.client(), contract, P::NAME);
+    let reporting = Reporter::kube(server.client(), contract, P::NAME);
     let metadata = OperatorMetadata::standard("bench", "one", P::NAME);
     let stack = Parts::new(planner, owned, reporting, metadata, metrics).stack();
     let run = || stack.clone().oneshot(Request::new(Arc::clone(&object)));

@@ -28,7 +28,7 @@ const MAPS: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
 /// The domain's part: what should stand, and what to say about it. No call, no clock.
 struct Pages;
 
-impl Planner for Pages {
+impl Controller for Pages {
     type Object = Page;
     type Verdict = ();
     const NAME: &'static str = "page";
@@ -80,13 +80,13 @@ pub async fn run(client: Client, stop: CancellationToken) -> Ended {
         hub.typed::<Page>(&Scope::All, &Selector::default()),
         hub.children(MAPS, &Scope::All, &ours),
     );
-    let triggers = Triggers::<Page>::default();
+    let triggers = WorkQueue::<Page>::default();
     let wake = triggers.clone();
     let wake = Arc::new(move |namespace: &str, name: &str| wake.push_name(Some(namespace), name));
 
     let caches = Arc::new(vec![(MAPS, maps.clone())]);
-    let mut owned = Owned::new(client.clone(), "pages", "example.org", caches, &metrics);
-    owned.squatters = Some(Squatters::new(client.clone(), wake));
+    let mut owned = Applier::new(client.clone(), "pages", "example.org", caches, &metrics);
+    owned.blockers = Some(Blockers::new(client.clone(), wake));
     let _kept = (
         maps.listen(owned.memory.follow(MAPS)),
         maps.listen(on_change_of_child(&triggers)),
@@ -99,7 +99,7 @@ pub async fn run(client: Client, stop: CancellationToken) -> Ended {
         fields: &[],
         mode: StatusMode::Apply,
     };
-    let reporting = Reporting::kube(client, contract, Pages::NAME);
+    let reporting = Reporter::kube(client, contract, Pages::NAME);
     let metadata = OperatorMetadata::standard("pages", "default", Pages::NAME);
     let parts = Parts::new(Pages, owned, reporting, metadata, metrics);
     let forget = Arc::new(parts.forget());

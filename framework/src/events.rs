@@ -9,7 +9,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-use crate::{Note, error::classify, runtime::lock};
+use crate::{Note, error::classify, lock};
 
 /// Where events go. A seam, so that layers can be tested alone. Failing to publish is not the reconcile's business.
 #[async_trait]

@@ -2,7 +2,7 @@
 //!
 //! A reconcile is a [`tower::Service`] from [`Request`] to [`Outcome`]; every concern (tracing, metrics, back-off,
 //! leadership, panics, time-outs, conditions, finalizers, external effects, owned children, metadata, API presence,
-//! feature flags) is one layer in one file of [`layers`], usable and tested alone. A [`Planner`] holds the only part
+//! feature flags) is one layer in one file of [`layers`], usable and tested alone. A [`Controller`] holds the only part
 //! that a domain has to write: a pure plan and a pure report.
 //!
 //! This crate names no product: prefixes, managers and label values are parameters.
@@ -23,39 +23,42 @@
 )]
 
 pub mod api;
-pub mod at_once;
-pub mod child;
-pub mod condition;
-mod contest;
-pub mod entries;
+pub mod backoff;
+pub mod cache;
+pub mod childless;
+pub mod children;
+pub mod concurrency_limit;
 pub mod error;
 pub mod events;
+pub mod ground;
+pub mod hex;
 pub mod kind;
 pub mod layers;
+pub mod metrics;
 pub mod outcome;
-pub mod owned;
 pub mod owner;
 pub mod plan;
 pub mod prelude;
 pub mod pruned;
-pub mod report;
 pub mod request;
-pub mod runtime;
+pub mod run;
 pub mod settled;
 pub mod stack;
 pub mod status;
-pub mod status_writer;
-mod undeclared;
 
-pub use child::Child;
-pub use condition::{Condition, ConditionStatus};
+pub use cache::child::Child;
 pub use error::{ErrorClass, ReconcileError};
 pub use kind::ApiKind;
 pub use outcome::Outcome;
-pub use plan::{ChildPlan, Desired, HoldReason, Needs, Plan, Planner, Verdict};
-pub use report::{Entries, Entry, Limits, Note, Report, StatusField};
+pub use plan::{ChildPlan, Controller, Desired, HoldReason, Needs, Plan, Verdict};
 pub use request::Request;
 pub use settled::{ChildState, Children, Settled};
+pub use status::condition::{Condition, ConditionStatus};
+pub use status::report::{Entries, Entry, Limits, Note, Report, StatusField};
 
 /// The whole stack of one controller behind one type: cloneable per reconcile, shareable between tasks.
 pub type BoxReconcile<K> = tower::util::BoxCloneSyncService<Request<K>, Outcome, ReconcileError>;
+/// A std lock whose holder panicked is still good enough: every critical section here leaves whole values behind.
+pub(crate) fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::{ApiKind, Children, ReconcileError, Report, Request};
 
 /// The part of a controller that its domain writes.
-pub trait Planner: Send + Sync + 'static {
+pub trait Controller: Send + Sync + 'static {
     /// The reconciled kind.
     type Object: Resource<DynamicType = ()> + Clone + Debug + Send + Sync + 'static;
     /// What the plan found out besides the children; comparable, so that plans can be snapshotted.
@@ -35,7 +35,7 @@ pub trait Planner: Send + Sync + 'static {
     /// A top-level field of the object's status, as cached; `None` if absent. Asked for the contract's fields only.
     fn status_field(object: &Self::Object, field: &str) -> Option<Value>;
 
-    /// What to say when the reconcile failed. The retry is Policy's; the report's own outcome is ignored.
+    /// What to say when the reconcile failed. The retry is Retry's; the report's own outcome is ignored.
     fn report_error(object: &Self::Object, error: &ReconcileError) -> Report;
 }
 
@@ -138,7 +138,7 @@ pub struct Desired {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// Labels that the object's owner asked for; operator keys are added by the Metadata layer and win.
+    /// Labels that the object's owner asked for; operator keys are added by the Labels layer and win.
     pub labels: std::collections::BTreeMap<String, String>,
     /// Annotations that the object's owner asked for.
     pub annotations: std::collections::BTreeMap<String, String>,

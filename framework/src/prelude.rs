@@ -1,23 +1,23 @@
 //! What an operator needs to name, in one `use`. Only re-exports.
 
 pub use crate::{
-    ApiKind, BoxReconcile, Child, ChildPlan, ChildState, Children, Condition, ConditionStatus, Desired,
-    Entries, Entry, ErrorClass, HoldReason, Needs, Note, Outcome, Plan, Planner, ReconcileError, Report,
+    ApiKind, BoxReconcile, Child, ChildPlan, ChildState, Children, Condition, ConditionStatus, Controller,
+    Desired, Entries, Entry, ErrorClass, HoldReason, Needs, Note, Outcome, Plan, ReconcileError, Report,
     Request, Settled, StatusField, Verdict,
+    cache::{Scope, Selector, WatchHub},
+    children::blocker::Blockers,
     events::KubeEvents,
     layers::{
-        api_presence::Presence, conditions::Reporting, effects::Effects, metadata::OperatorMetadata,
-        owned_children::Owned,
+        api_presence::Presence, children::Applier, effects::Effects, labels::OperatorMetadata,
+        report::Reporter,
     },
-    owned::squatter::Squatters,
+    metrics::Metrics,
     owner::{KubeOwnerWriter, OwnerPatch},
-    runtime::{
-        ControllerSpec, Metrics, Scope, Selector, Triggers, WatchHub,
-        controller::Ended,
-        run_controller,
-        triggers::{on_change_of_child, on_change_of_self},
+    run::{
+        ControllerSpec, WorkQueue, run_controller,
+        worker::Ended,
+        workqueue::{on_change_of_child, on_change_of_self},
     },
     stack::{External, Parts},
-    status::{StatusContract, StatusMode},
-    status_writer::KubeStatusWriter,
+    status::{StatusContract, StatusMode, writer::KubeStatusWriter},
 };

@@ -11,9 +11,9 @@ use crate::owner::Patches;
 pub struct Request<K> {
     /// The object from the cache.
     pub object: Arc<K>,
-    /// How many reconciles of this object failed in a row before this one; 0 at first. Set by the Policy layer.
+    /// How many reconciles of this object failed in a row before this one; 0 at first. Set by the Retry layer.
     pub attempt: u32,
-    /// When the first of these failures began; `None` at first. Set by the Policy layer.
+    /// When the first of these failures began; `None` at first. Set by the Retry layer.
     pub failing_since: Option<Instant>,
     /// The object carries a deletionTimestamp and our finalizer: undo external effects. Set by the Finalizer layer.
     pub deleting: bool,

@@ -5,25 +5,25 @@ use std::{sync::Arc, time::Duration};
 use tower::{ServiceBuilder, util::BoxCloneSyncService};
 
 use crate::{
-    ApiKind, BoxReconcile, Planner,
+    ApiKind, BoxReconcile, Controller,
     layers::{
         api_presence::{ApiPresenceLayer, Presence, PresenceSnapshot},
-        catch_panic::CatchPanicLayer,
-        conditions::{ConditionsLayer, Reporting},
+        children::{Applier, ChildrenLayer},
         effects::{Effects, EffectsLayer},
         feature_gate::{FeatureGateLayer, Features},
         finalizer::FinalizerLayer,
+        labels::{LabelsLayer, OperatorMetadata},
         leader_gate::{LeaderGateLayer, Lease},
-        metadata::{MetadataLayer, OperatorMetadata},
         metrics::MetricsLayer,
-        owned_children::{Owned, OwnedChildrenLayer},
-        planner::PlannerService,
-        policy::{Backoff, PolicyLayer},
+        panic::CatchPanicLayer,
+        planner::PlanService,
+        report::{ReportLayer, Reporter},
+        retry::{Backoff, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
     },
+    metrics::Metrics,
     owner::OwnerWriter,
-    runtime::Metrics,
 };
 
 /// The inner net by default: a plan or an effect that takes longer becomes a condition.
@@ -50,7 +50,7 @@ impl Default for Timeouts {
 }
 
 /// What a stack is made of.
-pub struct Parts<P: Planner> {
+pub struct Parts<P: Controller> {
     /// The planner.
     pub planner: Arc<P>,
     /// Features that are on.
@@ -60,9 +60,9 @@ pub struct Parts<P: Planner> {
     /// What every child carries.
     pub metadata: Arc<OperatorMetadata>,
     /// Applying children.
-    pub owned: Arc<Owned>,
-    /// Reporting.
-    pub reporting: Arc<Reporting>,
+    pub owned: Arc<Applier>,
+    /// Reporter.
+    pub reporting: Arc<Reporter>,
     /// Whether this process may act.
     pub lease: Arc<dyn Lease>,
     /// Counters.
@@ -74,7 +74,7 @@ pub struct Parts<P: Planner> {
 }
 
 /// External effects and the finalizer that guards them.
-pub struct External<P: Planner, E> {
+pub struct External<P: Controller, E> {
     /// The effects.
     pub effects: Arc<E>,
     /// Name of the finalizer.
@@ -87,12 +87,12 @@ pub struct External<P: Planner, E> {
     pub manager: &'static str,
 }
 
-impl<P: Planner> Parts<P> {
+impl<P: Controller> Parts<P> {
     /// With no feature on, every API taken for served, and the lease always held: change the fields otherwise.
     pub fn new(
         planner: P,
-        owned: Owned,
-        reporting: Reporting,
+        owned: Applier,
+        reporting: Reporter,
         metadata: OperatorMetadata,
         metrics: Metrics,
     ) -> Self {
@@ -125,7 +125,7 @@ impl<P: Planner> Parts<P> {
 
 impl<P> Parts<P>
 where
-    P: Planner,
+    P: Controller,
     P::Object: serde::de::DeserializeOwned,
 {
     /// A controller whose only effects are children and status.
@@ -134,18 +134,18 @@ where
             ServiceBuilder::new()
                 .layer(TraceLayer(P::NAME))
                 .layer(MetricsLayer::new(P::NAME, &self.metrics))
-                .layer(PolicyLayer(self.backoff))
+                .layer(RetryLayer(self.backoff))
                 .layer(LeaderGateLayer(self.lease))
                 .layer(CatchPanicLayer)
                 .layer(TimeoutLayer(self.timeouts.outer))
-                .layer(ConditionsLayer::<P>::new(self.reporting).counting(&self.metrics))
+                .layer(ReportLayer::<P>::new(self.reporting).counting(&self.metrics))
                 .layer(TimeoutLayer(self.timeouts.inner))
                 .layer(CatchPanicLayer)
-                .layer(OwnedChildrenLayer(self.owned))
-                .layer(MetadataLayer(self.metadata))
+                .layer(ChildrenLayer(self.owned))
+                .layer(LabelsLayer(self.metadata))
                 .layer(ApiPresenceLayer::<P>::new(self.presence))
                 .layer(FeatureGateLayer::<P>::new(self.features))
-                .service(PlannerService::new(self.planner)),
+                .service(PlanService::new(self.planner)),
         )
     }
 
@@ -161,11 +161,11 @@ where
             ServiceBuilder::new()
                 .layer(TraceLayer(P::NAME))
                 .layer(MetricsLayer::new(P::NAME, &self.metrics))
-                .layer(PolicyLayer(self.backoff))
+                .layer(RetryLayer(self.backoff))
                 .layer(LeaderGateLayer(self.lease))
                 .layer(CatchPanicLayer)
                 .layer(TimeoutLayer(self.timeouts.outer))
-                .layer(ConditionsLayer::<P>::new(self.reporting).counting(&self.metrics))
+                .layer(ReportLayer::<P>::new(self.reporting).counting(&self.metrics))
                 .layer(TimeoutLayer(self.timeouts.inner))
                 .layer(CatchPanicLayer)
                 .layer(finalizer)
@@ -174,11 +174,11 @@ where
                     external.writer,
                     external.manager,
                 ))
-                .layer(OwnedChildrenLayer(self.owned))
-                .layer(MetadataLayer(self.metadata))
+                .layer(ChildrenLayer(self.owned))
+                .layer(LabelsLayer(self.metadata))
                 .layer(ApiPresenceLayer::<P>::new(self.presence))
                 .layer(FeatureGateLayer::<P>::new(self.features))
-                .service(PlannerService::new(self.planner)),
+                .service(PlanService::new(self.planner)),
         )
     }
 }

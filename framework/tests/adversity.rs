@@ -39,7 +39,7 @@ struct Mine {
     text: Option<&'static str>,
 }
 
-impl Planner for Mine {
+impl Controller for Mine {
     type Object = Site;
     type Verdict = ();
     const NAME: &'static str = "lab";
@@ -86,7 +86,7 @@ struct How {
     user: &'static str,
     manager: &'static str,
     instance: &'static str,
-    squatters: bool,
+    blockers: bool,
     /// Kinds whose caches are put into the operator's hands.
     cached: &'static [&'static str],
     planner: Mine,
@@ -99,7 +99,7 @@ impl Default for How {
             user: USER,
             manager: "lab",
             instance: "default",
-            squatters: true,
+            blockers: true,
             cached: &["ConfigMap", "Ingress"],
             planner: Mine::default(),
             contract: CONTRACT,
@@ -108,7 +108,7 @@ impl Default for How {
 }
 
 struct Running {
-    triggers: Triggers<Site>,
+    triggers: WorkQueue<Site>,
     metrics: Metrics,
     _stop: tokio_util::sync::DropGuard,
 }
@@ -127,19 +127,19 @@ fn start_by(client: kube::Client, how: How) -> Running {
     let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
     let maps = hub.children(MAP, &Scope::All, &ours);
     let ingresses = hub.children(INGRESS, &Scope::All, &ours);
-    let triggers = Triggers::<Site>::default();
+    let triggers = WorkQueue::<Site>::default();
     let wake = triggers.clone();
     let wake = Arc::new(move |namespace: &str, name: &str| wake.push_name(Some(namespace), name));
     let mut caches = vec![(MAP, maps.clone()), (INGRESS, ingresses.clone())];
     caches.retain(|(kind, _)| how.cached.contains(&kind.kind));
-    let mut owned = Owned::new(
+    let mut owned = Applier::new(
         client.clone(),
         how.manager,
         "example.org",
         Arc::new(caches),
         &metrics,
     );
-    owned.squatters = how.squatters.then(|| Squatters::new(client.clone(), wake));
+    owned.blockers = how.blockers.then(|| Blockers::new(client.clone(), wake));
     let kept = (
         maps.listen(owned.memory.follow(MAP)),
         ingresses.listen(owned.memory.follow(INGRESS)),
@@ -148,7 +148,7 @@ fn start_by(client: kube::Client, how: How) -> Running {
         sites.listen(on_change_of_self(&triggers, |_, _| true)),
         (sites.start(), maps.start(), ingresses.start()),
     );
-    let reporting = Reporting::kube(client, how.contract, Lab::NAME);
+    let reporting = Reporter::kube(client, how.contract, Lab::NAME);
     let metadata = OperatorMetadata::standard("lab", how.instance, Lab::NAME);
     let parts = Parts::new(how.planner, owned, reporting, metadata, metrics.clone());
     let forget = Arc::new(parts.forget());
@@ -187,7 +187,7 @@ fn applies(server: &ApiServer, user: &str, resource: &str) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_name_that_becomes_free_is_taken_although_nobody_watches_it() {
-    for squatters in [true, false] {
+    for blockers in [true, false] {
         let server = server();
         server.create(json!({
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": "shop"}, "data": {"text": "theirs"},
@@ -195,7 +195,7 @@ async fn a_name_that_becomes_free_is_taken_although_nobody_watches_it() {
         let _running = start(
             &server,
             How {
-                squatters,
+                blockers,
                 ..How::default()
             },
         );
@@ -208,7 +208,7 @@ async fn a_name_that_becomes_free_is_taken_although_nobody_watches_it() {
         assert_eq!(
             ready(&server, "a").as_deref(),
             Some("True/Placed"),
-            "squatters watched: {squatters}; a day after the name is free; asked since: {:?}",
+            "blockers watched: {blockers}; a day after the name is free; asked since: {:?}",
             lines(&server, mark)
         );
     }
@@ -217,12 +217,12 @@ async fn a_name_that_becomes_free_is_taken_although_nobody_watches_it() {
 /// An own object that is terminating, that no cache shows, and whose end no watch of children tells.
 #[tokio::test(start_paused = true)]
 async fn an_old_child_that_goes_and_is_in_no_cache_is_replaced_within_seconds() {
-    for (squatters, limit) in [(true, 5), (false, 330)] {
+    for (blockers, limit) in [(true, 5), (false, 330)] {
         let server = server();
         server.create(site("a", "map", "one"));
         let of_instance = |instance| How {
             instance,
-            squatters,
+            blockers,
             ..How::default()
         };
         let before = start(&server, of_instance("before"));
@@ -353,7 +353,7 @@ async fn an_update_from_a_stale_cache_does_not_take_a_released_child_back() {
 /// Needs something that is missing.
 struct Needy(Arc<AtomicBool>);
 
-impl Planner for Needy {
+impl Controller for Needy {
     type Object = Site;
     type Verdict = ();
     const NAME: &'static str = "lab";
@@ -383,20 +383,20 @@ impl Planner for Needy {
     }
 }
 
-fn start_childless<P: Planner<Object = Site>>(
+fn start_childless<P: Controller<Object = Site>>(
     server: &ApiServer,
     planner: P,
     contract: StatusContract,
-) -> (Triggers<Site>, tokio_util::sync::DropGuard) {
+) -> (WorkQueue<Site>, tokio_util::sync::DropGuard) {
     let (client, metrics) = (server.client_as(USER), Metrics::new("lab"));
     let hub = WatchHub::new(client.clone(), metrics.clone());
     let objects = hub.typed::<Site>(&Scope::All, &Selector::default());
-    let triggers = Triggers::<Site>::default();
+    let triggers = WorkQueue::<Site>::default();
     let kept = (
         objects.listen(on_change_of_self(&triggers, |_, _| true)),
         objects.start(),
     );
-    let reporting = Reporting::kube(client.clone(), contract, P::NAME);
+    let reporting = Reporter::kube(client.clone(), contract, P::NAME);
     let parts = common::childless(client, planner, reporting, metrics);
     let spec = ControllerSpec::new(P::NAME, objects, triggers.clone(), parts.stack());
     let (stop, _) = common::run(spec, (kept, hub));
@@ -454,7 +454,7 @@ async fn a_mended_annotation_is_looked_at_within_seconds() {
 /// Says in a field what the object's text is, as a number where it is one.
 struct Counting;
 
-impl Planner for Counting {
+impl Controller for Counting {
     type Object = Site;
     type Verdict = ();
     const NAME: &'static str = "lab";
@@ -833,15 +833,15 @@ async fn a_kind_that_is_forbidden_is_said_on_the_object() {
     let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
     let maps = hub.children(MAP, &Scope::All, &ours);
     let ingresses = hub.children(INGRESS, &Scope::All, &ours);
-    let triggers = Triggers::<Site>::default();
+    let triggers = WorkQueue::<Site>::default();
     let caches = Arc::new(vec![(MAP, maps.clone()), (INGRESS, ingresses.clone())]);
-    let owned = Owned::new(client.clone(), "lab", "example.org", caches, &metrics);
+    let owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
     let kept = (
         maps.listen(on_change_of_child(&triggers)),
         sites.listen(on_change_of_self(&triggers, |_, _| true)),
         (sites.start(), maps.start(), ingresses.start()),
     );
-    let reporting = Reporting::kube(client, CONTRACT, Lab::NAME);
+    let reporting = Reporter::kube(client, CONTRACT, Lab::NAME);
     let metadata = OperatorMetadata::standard("lab", "default", Lab::NAME);
     let parts = Parts::new(Mine::default(), owned, reporting, metadata, metrics);
     // not waited for: as where a cache is optional
@@ -906,12 +906,12 @@ async fn an_object_that_goes_before_its_status_is_written_needs_no_right_but_the
 }
 
 /// As a Service: its ports are a list with keys, to which several managers may add.
-const SERVICE: ApiKind = ApiKind::new("example.org", "v1", "Door", "doors");
+const SERVICE: ApiKind = ApiKind::new("example.org", "v1", "Door", "overrides");
 
 /// Wants a Service with one port.
 struct Serving;
 
-impl Planner for Serving {
+impl Controller for Serving {
     type Object = Site;
     type Verdict = ();
     const NAME: &'static str = "lab";
@@ -956,7 +956,7 @@ async fn a_port_that_another_manager_adds_is_nobodys_contest() {
         ("targetPort", schema::integer()),
     ]);
     let spec = schema::object([("ports", schema::list(port).keyed(["port"]))]);
-    let door = ResourceDef::custom("example.org", "v1", "Door", "doors");
+    let door = ResourceDef::custom("example.org", "v1", "Door", "overrides");
     server.serve(door.with_schema(schema::object([("spec", spec)])));
     let client = server.client_as(USER);
     let metrics = Metrics::new("lab");
@@ -964,16 +964,16 @@ async fn a_port_that_another_manager_adds_is_nobodys_contest() {
     let ours = Selector::labels("app.kubernetes.io/managed-by=lab");
     let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
     let services = hub.children(SERVICE, &Scope::All, &ours);
-    let triggers = Triggers::<Site>::default();
+    let triggers = WorkQueue::<Site>::default();
     let caches = Arc::new(vec![(SERVICE, services.clone())]);
-    let owned = Owned::new(client.clone(), "lab", "example.org", caches, &metrics);
+    let owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
     let kept = (
         services.listen(owned.memory.follow(SERVICE)),
         services.listen(on_change_of_child(&triggers)),
         sites.listen(on_change_of_self(&triggers, |_, _| true)),
         (sites.start(), services.start()),
     );
-    let reporting = Reporting::kube(client, CONTRACT, Lab::NAME);
+    let reporting = Reporter::kube(client, CONTRACT, Lab::NAME);
     let metadata = OperatorMetadata::standard("lab", "default", Lab::NAME);
     let parts = Parts::new(Serving, owned, reporting, metadata, metrics);
     let spec = ControllerSpec::new(Lab::NAME, sites, triggers, parts.stack()).wait_for(&services);
@@ -1003,7 +1003,10 @@ async fn a_port_that_another_manager_adds_is_nobodys_contest() {
     let ports = server.get("Door", "shop", "a").unwrap()["spec"]["ports"].clone();
     // One more apply than the creation: it finds out that no own field was changed.
     assert_eq!(
-        (ready(&server, "a").as_deref(), applies(&server, USER, "doors")),
+        (
+            ready(&server, "a").as_deref(),
+            applies(&server, USER, "overrides")
+        ),
         (Some("True/Placed"), 2),
         "(condition, applies); ports {ports}; events {:?}",
         told(&server)

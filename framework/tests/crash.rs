@@ -24,7 +24,7 @@ use common::{
     Operator, Outside, Site, USER, eventually, lines, of_operator, quiet, ready, server, site, until_ready,
 };
 use fake_apiserver::{ApiServer, Crash, Fault, Mark, Matcher, Times};
-use reconcile_kit::{prelude::*, runtime::triggers::on_change_of_self};
+use reconcile_kit::{prelude::*, run::workqueue::on_change_of_self};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -439,7 +439,7 @@ async fn what_a_controller_was_stopped_in_is_looked_at_when_it_starts_again() {
     server.create(site("a", "map", "one"));
     let hub = WatchHub::new(server.client_as(USER), Metrics::new("lab"));
     let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
-    let triggers = Triggers::<Site>::default();
+    let triggers = WorkQueue::<Site>::default();
     let _kept = (
         sites.listen(on_change_of_self(&triggers, |_, _| false)),
         sites.start(),

@@ -32,32 +32,34 @@ use k8s_openapi::{
 };
 use kube::core::ObjectMeta;
 use reconcile_kit::{
-    ApiKind, Child, ChildPlan, ChildState, Children, Condition, Desired, ErrorClass, HoldReason, Needs, Note,
-    Outcome, Plan, Planner, ReconcileError, Report, Request, Settled, Verdict,
+    ApiKind, Child, ChildPlan, ChildState, Children, Condition, Controller, Desired, ErrorClass, HoldReason,
+    Needs, Note, Outcome, Plan, ReconcileError, Report, Request, Settled, Verdict,
     api::Target,
+    children::{ChildCache, ChildWriter, Lookup, WriteMemory, decide::Intent, writer::WriteError},
     events::EventSink,
     layers::{
         api_presence::{ApiPresenceLayer, Presence},
-        catch_panic::CatchPanicLayer,
-        conditions::{ConditionsLayer, Reporting},
+        children::{Applier, ChildrenLayer},
         effects::{Effects, EffectsLayer},
         feature_gate::FeatureGateLayer,
         finalizer::FinalizerLayer,
+        labels::{Labelled, LabelsLayer, OperatorMetadata},
         leader_gate::LeaderGateLayer,
-        metadata::{Labelled, MetadataLayer, OperatorMetadata},
         metrics::MetricsLayer,
-        owned_children::{Owned, OwnedChildrenLayer},
-        planner::PlannerService,
-        policy::{Backoff, PolicyLayer},
+        panic::CatchPanicLayer,
+        planner::PlanService,
+        report::{ReportLayer, Reporter},
+        retry::{Backoff, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
     },
-    owned::{ChildCache, ChildWriter, Lookup, WriteMemory, decide::Intent, writer::WriteError},
+    metrics::Metrics,
     owner::{OwnerPatch, OwnerWrite, OwnerWriter},
-    runtime::Metrics,
     stack::{INNER_TIMEOUT, OUTER_TIMEOUT},
-    status::{StatusContract, StatusMode},
-    status_writer::{StatusAnswer, StatusError, StatusWriter},
+    status::{
+        StatusContract, StatusMode,
+        writer::{StatusAnswer, StatusError, StatusWriter},
+    },
 };
 use serde_json::{Value, json};
 use tower::{Layer, ServiceExt, util::BoxCloneSyncService};
@@ -77,7 +79,7 @@ use tracing_subscriber::{
 enum Slot {
     Trace,
     Metrics,
-    Policy,
+    Retry,
     LeaderGate,
     OuterCatch,
     OuterTimeout,
@@ -97,7 +99,7 @@ use Slot::*;
 const WITH_EFFECTS: [Slot; 15] = [
     Trace,
     Metrics,
-    Policy,
+    Retry,
     LeaderGate,
     OuterCatch,
     OuterTimeout,
@@ -174,9 +176,7 @@ impl World {
             (Metrics, Built::Outcome(s)) => {
                 Built::Outcome(MetricsLayer::new("toy", &self.metrics).layer(s).erased())
             }
-            (Policy, Built::Outcome(s)) => {
-                Built::Outcome(PolicyLayer(self.backoff.clone()).layer(s).erased())
-            }
+            (Retry, Built::Outcome(s)) => Built::Outcome(RetryLayer(self.backoff.clone()).layer(s).erased()),
             (LeaderGate, Built::Outcome(s)) => {
                 let lease = Arc::clone(&self.lease);
                 let held = move || match lease.load(Ordering::SeqCst) {
@@ -195,8 +195,8 @@ impl World {
                     fields: &[],
                     mode: StatusMode::Apply,
                 };
-                let reporting = Reporting::new(CONTRACT, Arc::new(self.clone()), Arc::new(self.clone()));
-                Built::Outcome(ConditionsLayer::<Toy>::new(Arc::new(reporting)).layer(s).erased())
+                let reporting = Reporter::new(CONTRACT, Arc::new(self.clone()), Arc::new(self.clone()));
+                Built::Outcome(ReportLayer::<Toy>::new(Arc::new(reporting)).layer(s).erased())
             }
             (Finalizer, Built::Settled(s)) => {
                 let layer = FinalizerLayer::new("kit/f", |_: &ConfigMap| true, Arc::new(self.clone()), "kit");
@@ -208,20 +208,20 @@ impl World {
                 Built::Settled(layer.layer(s).erased())
             }
             (OwnedChildren, Built::Labelled(s)) => {
-                let owned = Owned {
+                let owned = Applier {
                     manager: "kit".into(),
                     prefix: "kit".into(),
                     cache: Arc::new(self.clone()),
                     writer: Arc::new(self.clone()),
                     memory: WriteMemory::default(),
                     metrics: self.metrics.clone(),
-                    squatters: None,
+                    blockers: None,
                 };
-                Built::Settled(OwnedChildrenLayer(Arc::new(owned)).layer(s).erased())
+                Built::Settled(ChildrenLayer(Arc::new(owned)).layer(s).erased())
             }
             (Metadata, Built::Plan(s)) => {
                 let metadata = OperatorMetadata::standard("kit", "one", "toy");
-                Built::Labelled(MetadataLayer(Arc::new(metadata)).layer(s).erased())
+                Built::Labelled(LabelsLayer(Arc::new(metadata)).layer(s).erased())
             }
             (ApiPresence, Built::Plan(s)) => {
                 let presence = if self.served {
@@ -241,7 +241,7 @@ impl World {
     }
 
     fn stack(&self, slots: &[Slot]) -> Result<Boxed<Outcome>, Mismatch> {
-        let planner = PlannerService::new(Arc::new(Toy(self.clone())));
+        let planner = PlanService::new(Arc::new(Toy(self.clone())));
         let mut built = Built::Plan(planner.erased());
         for slot in slots.iter().rev() {
             built = self.wrap(*slot, built)?;
@@ -319,7 +319,7 @@ impl World {
 
 struct Toy(World);
 
-impl Planner for Toy {
+impl Controller for Toy {
     type Object = ConfigMap;
     type Verdict = u32;
     const NAME: &'static str = "toy";
@@ -840,7 +840,7 @@ const REFUSED: &str = "does not compile";
 const TABLE: &[(Change, &str)] = &[
     (Without(Trace), "the_trace_ends_with_the_final_outcome"),
     (Without(Metrics), "a_failure_is_counted_with_its_class"),
-    (Without(Policy), "a_failure_is_an_outcome_with_a_retry"),
+    (Without(Retry), "a_failure_is_an_outcome_with_a_retry"),
     (Without(LeaderGate), "without_the_lease_nothing_is_planned"),
     (
         Without(OuterCatch),
@@ -864,11 +864,11 @@ const TABLE: &[(Change, &str)] = &[
     (Without(FeatureGate), "a_flag_that_is_off_holds"),
     (Swapped(Trace, Metrics), "the_trace_covers_the_counting"),
     (
-        Swapped(Metrics, Policy),
+        Swapped(Metrics, Retry),
         "a_trigger_that_waits_out_its_back_off_is_counted",
     ),
     (
-        Swapped(Policy, LeaderGate),
+        Swapped(Retry, LeaderGate),
         "a_trigger_without_the_lease_keeps_the_retry",
     ),
     (

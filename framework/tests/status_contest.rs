@@ -19,7 +19,7 @@ use std::{
 use common::{Route, Site, USER, of_operator, quiet};
 use fake_apiserver::{ApiServer, Call, ResourceDef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use reconcile_kit::{prelude::*, runtime::hub::Cached};
+use reconcile_kit::{cache::hub::Cached, prelude::*};
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -38,7 +38,7 @@ fn mind(word: &'static str) -> Mind {
 /// Says its mind in a condition and a field.
 struct Voice(Mind);
 
-impl Planner for Voice {
+impl Controller for Voice {
     type Object = Site;
     type Verdict = &'static str;
     const NAME: &'static str = "voice";
@@ -73,7 +73,7 @@ impl Planner for Voice {
 /// Says its mind in an entry of a list that others write too.
 struct Entering(Mind);
 
-impl Planner for Entering {
+impl Controller for Entering {
     type Object = Route;
     type Verdict = &'static str;
     const NAME: &'static str = "voice";
@@ -134,14 +134,14 @@ const ROUTE: StatusContract = StatusContract {
 
 /// A process. Of two installations the field manager is the same; only the user differs.
 struct Process<K: kube::Resource<DynamicType = ()>> {
-    triggers: Triggers<K>,
+    triggers: WorkQueue<K>,
     metrics: Metrics,
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl<K: Cached + kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned> Process<K> {
-    fn start<P: Planner<Object = K>>(
+    fn start<P: Controller<Object = K>>(
         server: &ApiServer,
         user: &str,
         planner: P,
@@ -150,12 +150,12 @@ impl<K: Cached + kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned>
         let (client, metrics) = (server.client_as(user), Metrics::new("lab"));
         let hub = WatchHub::new(client.clone(), metrics.clone());
         let objects = hub.typed::<K>(&Scope::All, &Selector::default());
-        let triggers = Triggers::<K>::default();
+        let triggers = WorkQueue::<K>::default();
         let kept = (
             objects.listen(on_change_of_self(&triggers, |_, _| true)),
             objects.start(),
         );
-        let reporting = Reporting::kube(client.clone(), contract, P::NAME);
+        let reporting = Reporter::kube(client.clone(), contract, P::NAME);
         let parts = common::childless(client, planner, reporting, metrics.clone());
         let forget = Arc::new(parts.forget());
         let mut spec = ControllerSpec::new(P::NAME, objects, triggers.clone(), parts.stack());

@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use reconcile_kit::{
     owner::{OwnerWrite, OwnerWriter},
     prelude::*,
-    status_writer::{StatusError, StatusWriter},
+    status::writer::{StatusError, StatusWriter},
 };
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
@@ -35,7 +35,7 @@ fn parents(route: &Route) -> Vec<Value> {
     route.spec["parentRefs"].as_array().cloned().unwrap_or_default()
 }
 
-impl Planner for Accepting {
+impl Controller for Accepting {
     type Object = Route;
     type Verdict = ();
     const NAME: &'static str = "accepting";
@@ -92,7 +92,7 @@ impl Planner for Accepting {
 /// Says of every listener that it is accepted.
 struct Listening;
 
-impl Planner for Listening {
+impl Controller for Listening {
     type Object = Gateway;
     type Verdict = ();
     const NAME: &'static str = "listening";
@@ -150,7 +150,7 @@ fn parts(server: &ApiServer, pace: Option<Duration>) -> Parts<Accepting> {
     parts_of(server, Accepting, CONTRACT, pace)
 }
 
-fn parts_of<P: Planner>(
+fn parts_of<P: Controller>(
     server: &ApiServer,
     planner: P,
     contract: StatusContract,
@@ -158,7 +158,7 @@ fn parts_of<P: Planner>(
 ) -> Parts<P> {
     let client = server.client_as(USER);
     let metrics = Metrics::new("lab");
-    let mut reporting = Reporting::kube(client.clone(), contract, P::NAME);
+    let mut reporting = Reporter::kube(client.clone(), contract, P::NAME);
     if let Some(pace) = pace {
         reporting = reporting.paced(pace);
     }
@@ -469,7 +469,7 @@ impl Running {
         let metrics = Metrics::new("lab");
         let hub = WatchHub::new(server.client_as(USER), metrics);
         let routes = hub.typed::<Route>(&Scope::All, &Selector::default());
-        let triggers = Triggers::<Route>::default();
+        let triggers = WorkQueue::<Route>::default();
         // Status is what is contended here: every change is looked at.
         let kept = (
             routes.listen(on_change_of_self(&triggers, |_, _| true)),

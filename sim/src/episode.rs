@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use routewright::tyk::httproute::names;
+use routewright_tyk::httproute::markers;
 use serde_json::{Value, json};
 
 use crate::{
@@ -384,7 +384,7 @@ impl Episode<'_> {
     /// The operator's finalizer on the subject.
     fn finalizer(&self) -> Cow<'static, str> {
         match &self.installation.0.tyk {
-            Some(controller) => names::finalizer(controller),
+            Some(controller) => markers::finalizer(controller),
             None => "routewright.dev/garage-bucket".into(),
         }
     }

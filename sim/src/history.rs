@@ -397,7 +397,7 @@ pub fn write(seed: u64) -> History {
     // A name that a child needs is taken, mostly for a while.
     let squatter = random
         .chance(1, 4)
-        .then(|| random.pick(&universe::squatters()).clone());
+        .then(|| random.pick(&universe::blockers()).clone());
     if let Some(object) = &squatter {
         let (action, after) = (
             Action::Create {

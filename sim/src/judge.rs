@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use reconcile_kit::runtime::Leadership;
+use reconcile_kit::run::Leadership;
 use serde_json::{Value, json};
 
 use crate::{

@@ -6,7 +6,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use routewright::garage::admin::GarageAdmin as _;
+use routewright_garage::admin::GarageAdmin as _;
 use routewright_tyk_double::{Fault, Mode};
 use serde_json::{Value, json};
 

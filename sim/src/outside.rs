@@ -12,17 +12,15 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use routewright::{
-    garage::{
-        access::{Connect, NoAccess},
-        admin::{
-            AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-            Fenced, GarageAdmin, Token,
-        },
-        testing::FakeGarage,
+use routewright_garage::{
+    admin::{
+        AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
+        Fenced, GarageAdmin, Token,
     },
-    tyk::client::http::Wire,
+    admin_access::{Connect, NoAccess},
+    testing::FakeGarage,
 };
+use routewright_tyk::client::http::Wire;
 use routewright_tyk_double::{Double, Handle, Running};
 
 use crate::{

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use fake_apiserver::{ApiServer, ResourceDef, Schema};
 use serde_json::{Value, json};
 
-use routewright::garage::admin::GarageAdmin as _;
+use routewright_garage::admin::GarageAdmin as _;
 
 use crate::{host::Host, outside::Sites};
 
@@ -495,7 +495,7 @@ pub fn base_document(rate: u64) -> String {
 }
 
 /// Objects of a user under the names that children of buckets will have.
-pub fn squatters() -> Vec<Value> {
+pub fn blockers() -> Vec<Value> {
     let backend = json!({"service": {"name": "garage", "port": {"number": 80}}});
     vec![
         json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"namespace": "web", "name": "blog-website"},
@@ -606,7 +606,7 @@ mod tests {
         std::thread::spawn(|| {
             determinism::enter(1);
             let mut world = World::begin(1, Vec::<(Flags, usize)>::new());
-            for object in templates().into_iter().chain(squatters()) {
+            for object in templates().into_iter().chain(blockers()) {
                 let (kind, namespace, _) = id_of(&object);
                 let path = path(kind_of(&kind).unwrap(), &namespace, "");
                 let (status, answer) =

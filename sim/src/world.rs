@@ -7,19 +7,20 @@ use fake_apiserver::ApiServer;
 use http::{Method, Request};
 use http_body_util::BodyExt as _;
 use kube::client::{Body, ClientBuilder};
-use reconcile_kit::runtime::{Metrics, Scope, WriteGuard, leadership::Leadership};
-use routewright::{
-    app::{App, Doors, Options, lease_config},
-    exposure::tenancy::Guards,
-    garage::{access::HttpAccess, admin::BucketInfo},
-    telemetry::tyk::TykMeter,
-    tyk::{
-        self,
-        client::http::{Limits, Pools},
-        controllers,
-        httproute::places::record_name,
-        objects::Key,
-    },
+use reconcile_kit::{
+    cache::Scope,
+    metrics::Metrics,
+    run::{WriteGuard, leadership::Leadership},
+};
+use routewright::app::{App, Options, Overrides, lease_config};
+use routewright_garage::{admin::BucketInfo, admin_access::HttpAccess, exposure::guards::Guards};
+use routewright_tyk::{
+    self as tyk,
+    client::http::{Limits, Pools},
+    controllers,
+    httproute::places::record_name,
+    metrics::TykMeter,
+    objects::Key,
 };
 use routewright_tyk_double::Double;
 use serde_json::Value;
@@ -331,7 +332,7 @@ impl World {
             let connect = sites.connect(&who.to_string(), seed ^ 1, may_write, heard.clone());
             let options = options(&flags);
             let wire = sites.wire(&who.to_string(), seed ^ 2, heard);
-            let doors = Doors {
+            let overrides = Overrides {
                 garage: Some(Arc::new(HttpAccess::connecting(client.clone(), DOMAIN, connect))),
                 tyk: Some(Arc::new(move |ground, drifted| {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
@@ -347,7 +348,7 @@ impl World {
                     )
                 })),
             };
-            let app = App::start_with(client, leadership.clone(), metrics, &options, doors)
+            let app = App::start_with(client, leadership.clone(), metrics, &options, overrides)
                 .expect("options are valid");
             (app, leadership)
         });

@@ -1,5 +1,5 @@
 //! Gateway API on Tyk, on a real cluster: real requests through the chain, what is asked of the API server and of Tyk, and
-//! what is left after kills, other writers and deletions. Behaviour that needs no cluster is in controllers/tests.
+//! what is left after kills, other writers and deletions. Behaviour that needs no cluster is in controllers/routewright/tests.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::failure::Failure;
-use super::fields::FieldSet;
-use super::kinds::ResourceDef;
-use super::ssa::Owners;
-use super::store::{
-    CRD_GROUP, DeleteOptions, Deleted, Gc, Id, Resource, Store, Target, finalizers, is_crd, is_namespace,
-    is_terminating, namespace_id, text,
+use crate::{
+    failure::Failure,
+    fields::FieldSet,
+    kinds::ResourceDef,
+    ssa::Owners,
+    store::{
+        CRD_GROUP, DeleteOptions, Deleted, Gc, Id, Resource, Store, Target, finalizers, is_crd, is_namespace,
+        is_terminating, namespace_id, text,
+    },
+    write::clean_metadata,
 };
-use super::write::clean_metadata;
 
 const FOREGROUND: &str = "foregroundDeletion";
 const ORPHAN: &str = "orphan";
@@ -384,7 +386,7 @@ impl Store {
             let stored = stored.filter(|one| same("uid", one) && same("resourceVersion", one));
             let stored = stored.unwrap_or_else(|| seen.clone());
             let mut decoded = (*stored).clone();
-            super::schema::prune(&def.schema, &mut decoded);
+            crate::schema::prune(&def.schema, &mut decoded);
             if decoded != *stored {
                 self.unseen.insert(id.clone(), stored);
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::kinds::ResourceDef;
+use crate::kinds::ResourceDef;
 
 /// Kubernetes version that the server claims.
 pub(crate) const GIT_VERSION: &str = "v1.36.3";

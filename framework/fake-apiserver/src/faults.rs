@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::log::{Call, Verb};
+use crate::log::{Call, Verb};
 
 /// Which requests. Every condition that is set must hold; none set means all requests.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use super::schema::{ANY, ListKind, Schema, Shape};
+use crate::schema::{ANY, ListKind, Schema, Shape};
 
 /// A set of field paths. A path element is written as in `fieldsV1`: `f:name`, `k:{"type":"Ready"}`, `v:"x"`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

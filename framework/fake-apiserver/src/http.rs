@@ -13,12 +13,14 @@ use kube::client::Body;
 use serde_json::Value;
 use tower::{BoxError, Service};
 
-use super::failure::Failure;
-use super::faults::{Crash, Fault};
-use super::kinds::ResourceDef;
-use super::log::{Answer, Call, Verb};
-use super::server::{AnswerBody, ApiServer, DEFAULT_USER, UserService};
-use super::watch::{self, connection_reset};
+use crate::{
+    failure::Failure,
+    faults::{Crash, Fault},
+    kinds::ResourceDef,
+    log::{Answer, Call, Verb},
+    server::{AnswerBody, ApiServer, DEFAULT_USER, UserService},
+    watch::{self, connection_reset},
+};
 
 /// A request, taken apart.
 pub(super) struct Parsed {

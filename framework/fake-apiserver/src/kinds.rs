@@ -3,9 +3,11 @@
 
 use serde_json::{Value, json};
 
-use super::failure::Cause;
-use super::schema::{
-    ListKind, Schema, any, boolean, conditions, integer, list, map, object, string, whole, with_meta,
+use crate::{
+    failure::Cause,
+    schema::{
+        ListKind, Schema, any, boolean, conditions, integer, list, map, object, string, whole, with_meta,
+    },
 };
 
 /// A rule over a whole object that no schema expresses (cross-field rules, CEL).

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 /// RFC 7386.
 pub(crate) fn merge(mut object: Value, patch: &Value) -> Result<Value, Failure> {

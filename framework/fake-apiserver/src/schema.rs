@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use super::failure::Cause;
+use crate::failure::Cause;
 
 /// How the items of a list are owned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -463,9 +463,9 @@ pub(crate) fn apply_error(schema: &Schema, value: &Value, path: &str) -> Option<
         Shape::List { item, kind } => match value {
             Value::Array(items) => items.iter().enumerate().find_map(|(i, v)| {
                 if *kind != ListKind::Atomic {
-                    let key = |v: &Value| super::fields::element(item, kind, v);
+                    let key = |v: &Value| crate::fields::element(item, kind, v);
                     if items.iter().take(i).any(|other| key(other) == key(v)) {
-                        let key = super::fields::show_path(&[key(v)]);
+                        let key = crate::fields::show_path(&[key(v)]);
                         return Some(format!("{path}: duplicate entries for key {key}"));
                     }
                 }

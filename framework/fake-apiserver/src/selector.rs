@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Test {

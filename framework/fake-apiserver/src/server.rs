@@ -8,13 +8,15 @@ use http_body_util::combinators::UnsyncBoxBody;
 use serde_json::{Value, json};
 use tower::BoxError;
 
-use super::failure::Failure;
-use super::faults::{Crash, Denial, Fault, KillPoint, Matcher, Rule, RuleId, Times};
-use super::kinds::ResourceDef;
-use super::log::{Call, Mark};
-use super::patch;
-use super::store::{DeleteOptions, Gc, Id, Store, Target, Written};
-use super::watch;
+use crate::{
+    failure::Failure,
+    faults::{Crash, Denial, Fault, KillPoint, Matcher, Rule, RuleId, Times},
+    kinds::ResourceDef,
+    log::{Call, Mark},
+    patch,
+    store::{DeleteOptions, Gc, Id, Store, Target, Written},
+    watch,
+};
 
 /// Body of the answers: whole, or a watch stream.
 pub type AnswerBody = UnsyncBoxBody<Bytes, BoxError>;

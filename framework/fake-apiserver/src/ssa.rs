@@ -3,9 +3,11 @@
 
 use serde_json::{Value, json};
 
-use super::failure::{Cause, Failure};
-use super::fields::{self, FieldSet, show_path};
-use super::schema::Schema;
+use crate::{
+    failure::{Cause, Failure},
+    fields::{self, FieldSet, show_path},
+    schema::Schema,
+};
 
 /// How a manager came to its fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

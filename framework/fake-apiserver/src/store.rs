@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::kinds::ResourceDef;
-use super::watch::{Event, EventKind, Watchers};
+use crate::{
+    kinds::ResourceDef,
+    watch::{Event, EventKind, Watchers},
+};
 
 /// Group and plural name: all versions of a resource share their objects.
 pub(crate) type Resource = (String, String);

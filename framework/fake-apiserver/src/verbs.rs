@@ -6,17 +6,19 @@ use std::time::Duration;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::discovery;
-use super::failure::{Cause, Failure};
-use super::faults::Fault;
-use super::http::{Parsed, Reply};
-use super::kinds::ResourceDef;
-use super::log::{Call, Verb};
-use super::patch;
-use super::selector::Selector;
-use super::server::Inner;
-use super::store::{DeleteOptions, Deleted, Id, Target, Written};
-use super::watch::{self, Interest};
+use crate::{
+    discovery,
+    failure::{Cause, Failure},
+    faults::Fault,
+    http::{Parsed, Reply},
+    kinds::ResourceDef,
+    log::{Call, Verb},
+    patch,
+    selector::Selector,
+    server::Inner,
+    store::{DeleteOptions, Deleted, Id, Target, Written},
+    watch::{self, Interest},
+};
 
 impl Inner {
     pub(super) fn answer(&mut self, request: &Parsed, fault: Option<&Fault>) -> Reply {

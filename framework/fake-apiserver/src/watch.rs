@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tower::BoxError;
 
-use super::selector::Selector;
-use super::store::Resource;
+use crate::{selector::Selector, store::Resource};
 
 /// How long the real server keeps a watch open after its kind is gone.
 const CLOSING: Duration = Duration::from_secs(1);

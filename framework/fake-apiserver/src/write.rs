@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
-use super::failure::{Cause, Failure};
-use super::fields::FieldSet;
-use super::kinds::ResourceDef;
-use super::schema;
-use super::ssa::{self, Owners, Writer};
-use super::store::{
-    Store, Target, Written, finalizers, is_crd, is_namespace, is_terminating, namespace_id, text,
+use crate::{
+    failure::{Cause, Failure},
+    fields::FieldSet,
+    kinds::ResourceDef,
+    schema,
+    ssa::{self, Owners, Writer},
+    store::{Store, Target, Written, finalizers, is_crd, is_namespace, is_terminating, namespace_id, text},
 };
 
 /// How a whole object came in.
@@ -728,7 +728,7 @@ impl Store {
             }
         }
         if def.builtin && def.kind == "Ingress" && self.get(&target.id()).is_none() {
-            super::kinds::check_new_ingress(object, &mut causes);
+            crate::kinds::check_new_ingress(object, &mut causes);
         }
         if let Some(check) = def.check {
             let blocked = causes.iter().any(|c| {

@@ -10,7 +10,7 @@ use futures::future::Either;
 use tower::{Layer, Service};
 
 use super::planner::{Now, now};
-use crate::{ApiKind, HoldReason, Plan, Planner, ReconcileError, Request};
+use crate::{ApiKind, Controller, HoldReason, Plan, ReconcileError, Request};
 
 /// Whether the API server serves a kind, as far as is known now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -75,7 +75,7 @@ impl<P, S: Clone> Clone for ApiPresence<P, S> {
 
 impl<P, S> Service<Request<P::Object>> for ApiPresence<P, S>
 where
-    P: Planner,
+    P: Controller,
     S: Service<Request<P::Object>, Response = Plan<P::Verdict>, Error = ReconcileError>,
 {
     type Response = Plan<P::Verdict>;

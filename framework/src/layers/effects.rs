@@ -11,12 +11,12 @@ use tower::{Layer, Service};
 
 use super::planner::Boxed;
 use crate::{
-    Planner, ReconcileError, Request, Settled,
+    Controller, ReconcileError, Request, Settled,
     owner::{OwnerPatch, OwnerWriter},
 };
 
 /// Makes an external system agree with a plan.
-pub trait Effects<P: Planner>: Send + Sync + 'static {
+pub trait Effects<P: Controller>: Send + Sync + 'static {
     /// Performs what the verdict wants (or, with `request.deleting`, undoes it and sets `released` when it is gone).
     /// May change the verdict to say what came of it. Must be safe to drop at any await and to run again.
     fn perform(
@@ -83,7 +83,7 @@ impl<P, E, S: Clone> Clone for EffectsService<P, E, S> {
 
 impl<P, E, S> Service<Request<P::Object>> for EffectsService<P, E, S>
 where
-    P: Planner,
+    P: Controller,
     E: Effects<P>,
     S: Service<Request<P::Object>, Response = Settled<P::Verdict>, Error = ReconcileError>,
     S::Future: Send + 'static,

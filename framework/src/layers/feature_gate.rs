@@ -10,7 +10,7 @@ use futures::future::Either;
 use tower::{Layer, Service};
 
 use super::planner::{Now, now};
-use crate::{HoldReason, Plan, Planner, ReconcileError, Request};
+use crate::{Controller, HoldReason, Plan, ReconcileError, Request};
 
 /// Names of the features that are on.
 pub type Features = Arc<[&'static str]>;
@@ -55,7 +55,7 @@ impl<P, S: Clone> Clone for FeatureGate<P, S> {
 
 impl<P, S> Service<Request<P::Object>> for FeatureGate<P, S>
 where
-    P: Planner,
+    P: Controller,
     S: Service<Request<P::Object>, Response = Plan<P::Verdict>, Error = ReconcileError>,
 {
     type Response = Plan<P::Verdict>;

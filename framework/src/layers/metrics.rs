@@ -14,10 +14,7 @@ use tower::{Layer, Service};
 
 use crate::{
     ErrorClass, Outcome, ReconcileError, Request,
-    runtime::{
-        Metrics as Registry,
-        metrics::{ClassLabel, ControllerLabel, ResultLabel},
-    },
+    metrics::{ClassLabel, ControllerLabel, Metrics as Registry, ResultLabel},
 };
 
 const ERROR: &str = "error";

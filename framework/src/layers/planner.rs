@@ -10,27 +10,27 @@ use std::{
 
 use tower::Service;
 
-use crate::{Plan, Planner, ReconcileError, Request};
+use crate::{Controller, Plan, ReconcileError, Request};
 
 /// A planner as a service from [`Request`] to [`Plan`].
-pub struct PlannerService<P>(Arc<P>);
+pub struct PlanService<P>(Arc<P>);
 
-impl<P> PlannerService<P> {
+impl<P> PlanService<P> {
     /// Of this planner.
     pub fn new(planner: Arc<P>) -> Self {
         Self(planner)
     }
 }
 
-impl<P> Clone for PlannerService<P> {
+impl<P> Clone for PlanService<P> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<P> fmt::Debug for PlannerService<P> {
+impl<P> fmt::Debug for PlanService<P> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PlannerService")
+        f.write_str("PlanService")
     }
 }
 
@@ -45,7 +45,7 @@ pub fn now<T>(value: T) -> Now<T> {
     ready(Ok(value))
 }
 
-impl<P: Planner> Service<Request<P::Object>> for PlannerService<P> {
+impl<P: Controller> Service<Request<P::Object>> for PlanService<P> {
     type Response = Plan<P::Verdict>;
     type Error = ReconcileError;
     type Future = Boxed<Plan<P::Verdict>>;

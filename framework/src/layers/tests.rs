@@ -10,7 +10,7 @@ use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::C
 use serde_json::{Value, json};
 
 use crate::{
-    ApiKind, Children, Condition, Desired, Needs, Outcome, Plan, Planner, ReconcileError, Report, Request,
+    ApiKind, Children, Condition, Controller, Desired, Needs, Outcome, Plan, ReconcileError, Report, Request,
     Verdict,
     api::Target,
     owner::{OwnerWrite, OwnerWriter},
@@ -23,7 +23,7 @@ pub(crate) const TOY_API: ApiKind = ApiKind::new("toys.example.org", "v1", "Toy"
 /// Plans nothing; needs a feature and an API.
 pub(crate) struct Toy;
 
-impl Planner for Toy {
+impl Controller for Toy {
     type Object = ConfigMap;
     type Verdict = u32;
     const NAME: &'static str = "toy";

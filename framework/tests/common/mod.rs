@@ -25,8 +25,8 @@ use fake_apiserver::{ApiServer, Call, Mark, ResourceDef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::{CustomResource, ResourceExt, core::ObjectMeta};
 use reconcile_kit::{
-    layers::policy::Backoff,
-    owned::{ChildCache, Lookup},
+    children::{ChildCache, Lookup},
+    layers::retry::Backoff,
     prelude::*,
 };
 use serde::{Deserialize, Serialize};
@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 /// Runs a controller until its token is cancelled; `kept` lives as long.
 pub fn run<K>(spec: ControllerSpec<K>, kept: impl Send + 'static) -> (CancellationToken, JoinHandle<()>)
 where
-    K: reconcile_kit::runtime::hub::Cached + kube::Resource<DynamicType = ()>,
+    K: reconcile_kit::cache::hub::Cached + kube::Resource<DynamicType = ()>,
 {
     let stop = CancellationToken::new();
     let stopped = stop.clone();
@@ -49,13 +49,13 @@ where
 }
 
 /// A controller without children that reports by `reporting`.
-pub fn childless<P: Planner>(
+pub fn childless<P: Controller>(
     client: kube::Client,
     planner: P,
-    reporting: Reporting,
+    reporting: Reporter,
     metrics: Metrics,
 ) -> Parts<P> {
-    let owned = Owned::new(client, "lab", "example.org", Arc::new(NoChildren), &metrics);
+    let owned = Applier::new(client, "lab", "example.org", Arc::new(NoChildren), &metrics);
     let metadata = OperatorMetadata::standard("lab", "default", P::NAME);
     Parts::new(planner, owned, reporting, metadata, metrics)
 }
@@ -157,7 +157,7 @@ fn body(site: &Site) -> Value {
     json!({ "spec": spec })
 }
 
-impl Planner for Lab {
+impl Controller for Lab {
     type Object = Site;
     type Verdict = ();
     const NAME: &'static str = "lab";
@@ -264,7 +264,7 @@ impl Effects<Lab> for Outside {
 
 /// A running operator.
 pub struct Operator {
-    pub triggers: Triggers<Site>,
+    pub triggers: WorkQueue<Site>,
     pub metrics: Metrics,
     pub backoff: Backoff,
     pub lease: Arc<AtomicBool>,
@@ -285,13 +285,13 @@ impl Operator {
         let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
         let maps = hub.children(MAP, &Scope::All, &ours);
         let ingresses = hub.children(INGRESS, &Scope::All, &ours);
-        let triggers = Triggers::<Site>::default();
+        let triggers = WorkQueue::<Site>::default();
         let wake = triggers.clone();
         let wake = Arc::new(move |namespace: &str, name: &str| wake.push_name(Some(namespace), name));
 
         let caches = Arc::new(vec![(MAP, maps.clone()), (INGRESS, ingresses.clone())]);
-        let mut owned = Owned::new(client.clone(), "lab", "example.org", caches, &metrics);
-        owned.squatters = Some(Squatters::new(client.clone(), wake));
+        let mut owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
+        owned.blockers = Some(Blockers::new(client.clone(), wake));
         let kept = (
             maps.listen(owned.memory.follow(MAP)),
             ingresses.listen(owned.memory.follow(INGRESS)),
@@ -300,7 +300,7 @@ impl Operator {
             sites.listen(on_change_of_self(&triggers, |_, _| false)),
             (sites.start(), maps.start(), ingresses.start()),
         );
-        let reporting = Reporting::kube(client.clone(), CONTRACT, Lab::NAME);
+        let reporting = Reporter::kube(client.clone(), CONTRACT, Lab::NAME);
         let metadata = OperatorMetadata::standard("lab", "default", Lab::NAME);
         let mut parts = Parts::new(Lab, owned, reporting, metadata, metrics.clone());
         let lease = Arc::new(AtomicBool::new(true));

@@ -1,0 +1,14 @@
+//! What the operator tells about itself besides its log: metrics of the product, and traces. No decision of any
+//! controller lives here.
+
+pub mod traces;
+
+use reconcile_kit::metrics::Metrics;
+
+/// The names of all metrics of the operator, for documentation and dashboards to be compared with.
+pub fn metric_names() -> Vec<String> {
+    let metrics = Metrics::new(crate::app::METRICS_PREFIX);
+    routewright_garage::exposure::metrics::Exposures::new(&metrics);
+    routewright_tyk::metrics::TykMeter::new(&metrics);
+    metrics.names()
+}

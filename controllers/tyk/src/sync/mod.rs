@@ -1,0 +1,205 @@
+//! Keeps Tyk in step: one actor per connection owns batching, order and reloads. A reconcile submits the desired state and
+//! awaits the result.
+//!
+//! Here: what is handed in and what comes back. It knows ids, documents and owners; what a route, a rule or a parent is,
+//! it does not know. Nothing here writes to Kubernetes.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+
+use crate::{
+    client::{Bundle, TykApi, TykError},
+    objects::Key,
+    translate::Owner,
+    verdict::{CertificateUse, Connection},
+};
+
+mod actor;
+mod actors;
+mod batch;
+mod book;
+mod marks;
+mod orphans;
+mod session;
+mod shown;
+mod sweep;
+
+pub use actors::{Actors, Settings};
+pub use marks::PackedApi;
+
+/// What one route wants of one connection.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Job {
+    /// The route, its uid and the cluster: stamped on every document, asked of every document that is touched.
+    pub owner: Owner,
+    /// These should stand like this (not stamped yet).
+    pub apis: Vec<Arc<PackedApi>>,
+    /// These should not stand. Ids that are in `apis` too are not removed.
+    pub remove: Vec<String>,
+    /// Tyk ([`Connection::digest`]) and id of those of `remove` that the route wants in another Tyk. They stay where both names
+    /// lead to one Tyk.
+    pub wanted_elsewhere: Vec<(String, String)>,
+    /// To be in the certificate store before the APIs that name them.
+    pub certificates: Vec<CertificateUse>,
+    /// The route's memory names all of `apis`, and its status says that they stand as the present generation wants them:
+    /// what this process has not seen yet is taken for written and looked at later, at a bounded rate. A restart is not
+    /// N writes.
+    pub trusted: bool,
+}
+
+/// Why one document is not as it should be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// A document with another owner, or without an owner, has the id. That document was not touched.
+    Foreign {
+        /// The owner that it names, for people.
+        owner: String,
+    },
+    /// Tyk took it under another listen path, because another API has this one.
+    Renamed {
+        /// The path that it serves now.
+        path: String,
+    },
+    /// Tyk accepted it and does not serve it.
+    NotLoaded,
+    /// The call failed.
+    Failed(TykError),
+}
+
+impl Trouble {
+    /// Its name in traces.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Foreign { .. } => "foreign",
+            Self::Renamed { .. } => "renamed",
+            Self::NotLoaded => "not_loaded",
+            Self::Failed(error) => error.class.label(),
+        }
+    }
+}
+
+/// What came of a [`Job`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Done {
+    /// Of `apis`: those that do not stand as wanted, by id. What is not named stands.
+    pub troubled: BTreeMap<String, Trouble>,
+    /// Of `remove`: those that may still stand, by id. What is not named is gone.
+    pub remaining: BTreeMap<String, Trouble>,
+    /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same.
+    pub certificates: BTreeMap<String, TykError>,
+    /// Of `apis`: those that Tyk had lost or held otherwise than they were written last, and that stand again. Named once,
+    /// to the first job that finds them mended.
+    pub mended: BTreeSet<String>,
+}
+
+impl Done {
+    /// The first thing that is the matter, by name.
+    pub fn trouble(&self) -> Option<&'static str> {
+        let apis = self.troubled.values().chain(self.remaining.values());
+        let certificates = self.certificates.values().map(|error| error.class.label());
+        apis.map(Trouble::label).chain(certificates).next()
+    }
+
+    /// Everything stands, and nothing else does.
+    pub fn is_clean(&self) -> bool {
+        self.troubled.is_empty() && self.remaining.is_empty() && self.certificates.is_empty()
+    }
+}
+
+/// How the actors reach the index. A seam: the operator reads Kubernetes, a test gives what it likes.
+#[async_trait]
+pub trait Connector: Send + Sync + 'static {
+    /// A client for a connection. Asked again when the connection's fingerprint changes, and after `Denied`.
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError>;
+
+    /// The content of a TLS Secret, if it still is the one that was decided about.
+    async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError>;
+}
+
+/// Resolves an OperatorContext to its current connection. A route needs this for APIs recorded in a Tyk that its Gateways no
+/// longer lead to: the class, the Gateway or the context may be gone. A seam, like [`Connector`]; the operator reads context
+/// and Secret.
+#[async_trait]
+pub trait Contexts: Send + Sync + 'static {
+    /// Returns the context's connection, as the model would read it for a class, if its Secret is one of `secrets`. Fails
+    /// with [`TykErrorClass::NoConnection`] if the context gives no connection (the message says what is missing), and with
+    /// another class if the read fails.
+    ///
+    /// [`TykErrorClass::NoConnection`]: crate::client::TykErrorClass::NoConnection
+    async fn connection(&self, context: &Key, secrets: Secrets) -> Result<Arc<Connection>, TykError>;
+}
+
+/// Which Secret a context may name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Secrets {
+    /// Any: a GatewayClass names the context, so its author is responsible.
+    Anywhere,
+    /// One of the context's own namespace: anybody may have written the context.
+    OwnNamespace,
+}
+
+/// Callback for a route whose document has drifted (lost, edited, renamed). The route must submit its job again.
+pub type Drifted = Arc<dyn Fn(&Key) + Send + Sync>;
+
+/// Which routes there are. A seam: the operator asks its caches, a test says what it likes.
+pub trait Routes: Send + Sync + 'static {
+    /// The cluster and the controllerName whose documents are ours; `None` while it is not known.
+    fn installation(&self) -> Option<(String, String)>;
+
+    /// Whether there is an HTTPRoute of this name, whosever it is; `None` while not all of them are known.
+    fn exists(&self, route: &Key) -> Option<bool>;
+
+    /// Whether a GatewayClass of this installation leads to this Tyk now. Another Tyk is not swept, and no route learns of
+    /// its documents: its context may have come out of an annotation.
+    fn leads_to(&self, connection: &Connection) -> bool;
+}
+
+/// What a reconcile sees of the actors. A seam, so that the controller can be tested alone.
+#[async_trait]
+pub trait Syncing: Send + Sync + 'static {
+    /// Makes one connection agree with a job. Dropping the future cancels nothing that was sent already; handing in the
+    /// same job again is safe and, when nothing changed, costs no request.
+    async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done;
+
+    /// Checks that a Tyk answers on the connection. Called before a route records its first ids there, so that the operator
+    /// does not keep looking for APIs at a mistyped URL. Costs a request only while the answer is unknown. A route that gets
+    /// `Err` is notified when the answer changes.
+    async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
+        let _ = (connection, route);
+        Ok(())
+    }
+
+    /// Forgets a deleted route: stops checking its documents and removes them from every Tyk in the background, retrying
+    /// until they are gone. A document of another owner stays. If the route comes back, submitting a job that names one of
+    /// these ids cancels the removal of that id at once.
+    fn forget(&self, route: &Key);
+
+    /// Returns the route's known ids, with the connection to their Tyk. These are more than the annotation lists if another
+    /// client removed the annotation. Costs no request.
+    fn known(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
+        let _ = route;
+        Vec::new()
+    }
+
+    /// Whether documents in that Tyk say that the operator wrote them to the Tyk `tyk` ([`Connection::digest`]): then both
+    /// names lead to one Tyk. Costs no request, and knows the documents that this process has read since it leads.
+    fn is_same(&self, connection: &Connection, tyk: &str) -> bool {
+        let _ = (connection, tyk);
+        false
+    }
+
+    /// Has a Tyk looked through for documents of routes that are gone, even if no route hands in a job: once per time that
+    /// this process leads, by one list; again only where it came to nothing. Nothing is done before [`Syncing::ask`].
+    fn sweep(&self, connection: &Arc<Connection>) {
+        let _ = connection;
+    }
+
+    /// Says whom to ask which routes there are. Before that, nothing is swept.
+    fn ask(&self, routes: Arc<dyn Routes>) {
+        let _ = routes;
+    }
+}

@@ -1,0 +1,44 @@
+//! `cargo structure [FOLDER…]`: checks the product's crates against the rules of structure, and counts their lines.
+//! Cargo itself refuses circles between crates.
+#![allow(clippy::print_stdout)]
+
+mod rules;
+mod source;
+
+use std::{path::Path, process::ExitCode};
+
+const PRODUCT: [&str; 5] = [
+    "framework",
+    "crds",
+    "controllers/garage",
+    "controllers/tyk",
+    "controllers/routewright",
+];
+
+fn main() -> Result<ExitCode, String> {
+    let mut folders: Vec<String> = std::env::args().skip(1).collect();
+    if folders.is_empty() {
+        folders.extend(PRODUCT.map(String::from));
+    }
+    let (mut crates, mut total) = (Vec::new(), 0);
+    for folder in &folders {
+        let modules = source::read_crate(&Path::new(folder).join("src"), &|file| {
+            std::fs::read_to_string(file)
+        })?;
+        let lines: usize = modules.values().map(|module| module.lines).sum();
+        println!("{folder}: {lines} lines in {} files", modules.len());
+        total += lines;
+        crates.push(modules);
+    }
+    println!("lines without tests: {total}");
+    let mut code = ExitCode::SUCCESS;
+    for (title, rule) in rules::RULES {
+        let violations: Vec<String> = crates.iter().flat_map(rule).collect();
+        println!("{title}: {}", violations.len());
+        for violation in violations {
+            println!("  {violation}");
+            code = ExitCode::FAILURE;
+        }
+    }
+    Ok(code)
+}

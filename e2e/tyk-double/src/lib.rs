@@ -1,0 +1,41 @@
+//! A stand-in for Tyk, for tests only: the REST API of an open-source gateway and that of Tyk Dashboard, with faults to
+//! inject, and a small data plane that executes Tyk OAS documents. A model of what was measured on a real gateway; what
+//! it says is checked against one by the suite `gateway_contract`. Knows nothing of Kubernetes and nothing of Routewright.
+//!
+//! ```no_run
+//! # async fn example() -> std::io::Result<()> {
+//! use routewright_tyk_double::{Double, Fault};
+//!
+//! let tyk = Double::gateway().secret("a secret").start().await?;
+//! tyk.inject(Fault::on("POST", "/tyk/apis/oas").times(2).status(503, "later"));
+//! println!("{} serves {} APIs", tyk.url(), tyk.loaded().len());
+//! # Ok(())
+//! # }
+//! ```
+
+mod certificate;
+mod compiled_api;
+mod dashboard;
+mod data_plane;
+mod document;
+mod fake;
+mod fault;
+mod gateway;
+mod handle;
+mod listener;
+mod multipart;
+mod normalise;
+mod pauses;
+mod proxy;
+mod reply;
+mod schema;
+mod server;
+mod state;
+mod tls;
+mod url;
+
+pub use certificate::Stored;
+pub use fake::{Double, Mode, Running, Switches};
+pub use fault::Fault;
+pub use handle::{Asked, Counts, Handle};
+pub use pauses::{Pause, Side};

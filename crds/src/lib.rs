@@ -34,6 +34,7 @@ pub mod cluster;
 pub mod common;
 pub mod generate;
 pub mod grant;
+mod object;
 pub mod reference;
 pub mod tyk;
 

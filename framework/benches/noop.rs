@@ -25,9 +25,14 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, Time},
     jiff::Timestamp,
 };
+use kube::core::ObjectMeta;
 use reconcile_kit::{
     children::{ChildCache, Lookup},
+    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    metrics::Metrics,
     prelude::*,
+    stack::Parts,
+    status::StatusMode,
 };
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -60,43 +65,51 @@ const MOST_ALLOCATIONS: f64 = 5.0;
 
 const MAP: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
 
+/// The reconciled kind. The orphan rule forbids `impl Object for ConfigMap` here.
+#[derive(Clone, Debug, kube::Resource, serde::Deserialize, serde::Serialize)]
+#[resource(inherit = ConfigMap)]
+struct Owner {
+    metadata: ObjectMeta,
+}
+
 /// Says nothing, or one condition, or one child besides.
 struct Idle<const SAYS: bool, const OWNS: bool>;
 
 impl<const SAYS: bool, const OWNS: bool> Controller for Idle<SAYS, OWNS> {
-    type Object = ConfigMap;
-    type Verdict = ();
+    type Object = Owner;
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "idle";
 
-    fn needs(_: &ConfigMap) -> Needs {
-        Needs::default()
-    }
-    async fn plan(&self, request: &Request<ConfigMap>) -> Result<Plan<()>, ReconcileError> {
-        let plan = Plan::report(());
+    async fn plan(&self, request: &Request<Owner>) -> Result<Plan<()>, ReconcileError> {
+        let plan = Plan::new(());
         if !OWNS {
             return Ok(plan);
         }
         let child = Desired::new(MAP, request.object.as_ref(), json!({"data": {"k": "v"}}));
         Ok(plan.with(ChildPlan::Want(Box::new(child))))
     }
-    fn report(_: &ConfigMap, _: &Verdict<()>, _: &Children) -> Report {
+    fn report(&self, _: &Owner, end: End<'_, Self>) -> Report {
+        let End::Settled { .. } = end else {
+            return Report::untouched(Outcome::Done);
+        };
         if SAYS {
             Report::new(Outcome::Done).condition(Condition::new("Ready", true, "Idle", ""))
         } else {
             Report::untouched(Outcome::Done)
         }
     }
-    fn report_error(_: &ConfigMap, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
-    }
-    fn conditions(_: &ConfigMap) -> &[MetaCondition] {
+}
+
+impl Object for Owner {
+    fn conditions(&self) -> &[MetaCondition] {
         static READY: std::sync::LazyLock<[MetaCondition; 1]> = std::sync::LazyLock::new(|| {
             let ready = Condition::new("Ready", true, "Idle", "");
             [ready.stamped(None, Some(1), &Time(Timestamp::UNIX_EPOCH))]
         });
         &*READY
     }
-    fn status_field(_: &ConfigMap, _: &str) -> Option<Value> {
+    fn status_field(&self, _: &str) -> Option<Value> {
         None
     }
 }
@@ -110,9 +123,9 @@ impl ChildCache for Empty {
     }
 }
 
-async fn measure<P: Controller<Object = ConfigMap>>(name: &str, planner: P, runs: u32) -> f64 {
+async fn measure<P: Controller<Object = Owner, Done = ()>>(name: &str, planner: P, runs: u32) -> f64 {
     let server = ApiServer::new();
-    let object: ConfigMap = serde_json::from_value(server.create(json!({
+    let object: Owner = serde_json::from_value(server.create(json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "owner", "namespace": "default"},
     })))
     .unwrap();

@@ -1,117 +1,78 @@
-//! A whole operator: every `Page` owns a ConfigMap with its text and says on a condition whether it is published.
+//! A whole operator: each `Page` owns a ConfigMap with its text, and reports in a condition whether it is published.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use kube::{Client, CustomResource};
+use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1 as meta};
 use reconcile_kit::prelude::*;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 
-/// What people write.
-#[derive(CustomResource, Clone, Debug, Deserialize, Serialize)]
+#[derive(kube::CustomResource, Clone, Debug, Deserialize, Serialize)]
 #[kube(group = "example.org", version = "v1", kind = "Page", status = "PageStatus")]
 #[kube(namespaced, schema = "disabled")]
-pub struct PageSpec {
+struct PageSpec {
     text: String,
 }
 
-/// What the operator answers.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-pub struct PageStatus {
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct PageStatus {
     #[serde(default)]
-    conditions: Vec<MetaCondition>,
+    conditions: Vec<meta::Condition>,
 }
 
-const MAPS: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
+impl Object for Page {
+    fn conditions(&self) -> &[meta::Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
+    }
 
-/// The domain's part: what should stand, and what to say about it. No call, no clock.
+    fn status_field(&self, _: &str) -> Option<serde_json::Value> {
+        None
+    }
+}
+
 struct Pages;
 
 impl Controller for Pages {
-    type Object = Page;
-    type Verdict = ();
     const NAME: &'static str = "page";
-
-    fn needs(_: &Page) -> Needs {
-        Needs::default()
-    }
+    type Object = Page;
+    type Plan = ();
+    type Done = ();
 
     async fn plan(&self, request: &Request<Page>) -> Result<Plan<()>, ReconcileError> {
         let page = request.object.as_ref();
-        if page.metadata.deletion_timestamp.is_some() {
-            return Ok(Plan::hold(HoldReason::Terminating)); // garbage collection takes the child
-        }
-        let map = Desired::new(MAPS, page, json!({"data": {"index.html": page.spec.text}}));
-        Ok(Plan::report(()).with(ChildPlan::Want(Box::new(map))))
-    }
-
-    fn report(_: &Page, _: &Verdict<()>, children: &Children) -> Report {
-        let (yes, reason, message) = match children.0.first().map(|map| &map.state) {
-            None => return Report::untouched(Outcome::Done),
-            Some(ChildState::Foreign { owner }) => (false, "NameTaken", format!("owned by {owner}")),
-            Some(ChildState::Failed(_, message)) => (false, "Failed", message.clone()),
-            Some(ChildState::Waiting) => (false, "Terminating", "the ConfigMap is going".to_owned()),
-            Some(_) => (true, "Published", String::new()),
+        let map = ConfigMap {
+            data: Some([("index.html".into(), page.spec.text.clone())].into()),
+            ..ConfigMap::default()
         };
-        Report::new(Outcome::Done).condition(Condition::new("Ready", yes, reason, message))
+        Ok(Plan::new(()).with(Desired::of(page, &map)?))
     }
 
-    fn report_error(_: &Page, error: &ReconcileError) -> Report {
-        let condition = Condition::new("Ready", false, "Failed", error.message.clone());
-        Report::new(Outcome::Done).condition(condition)
-    }
-
-    fn conditions(page: &Page) -> &[MetaCondition] {
-        page.status.as_ref().map_or(&[], |status| &status.conditions)
-    }
-
-    fn status_field(_: &Page, _: &str) -> Option<Value> {
-        None // only the condition is ours
+    fn report(&self, _: &Page, end: End<'_, Self>) -> Report {
+        let problem = match end {
+            End::Settled { children, .. } => children.problem(),
+            End::Held(reason) => Some(("Waiting", reason.to_string())),
+            End::Failed(error) => Some(("Failed", error.message.clone())),
+        };
+        Report::new(Outcome::Done).condition(match problem {
+            None => Condition::new("Ready", true, "Published", "the ConfigMap holds the text"),
+            Some((reason, message)) => Condition::new("Ready", false, reason, message),
+        })
     }
 }
 
-/// Runs until `stop`. The client must not retry by itself: the stack does.
-pub async fn run(client: Client, stop: CancellationToken) -> Ended {
-    let metrics = Metrics::new("pages");
-    let hub = WatchHub::new(client.clone(), metrics.clone());
-    let ours = Selector::labels("app.kubernetes.io/managed-by=pages");
-    let (pages, maps) = (
-        hub.typed::<Page>(&Scope::All, &Selector::default()),
-        hub.children(MAPS, &Scope::All, &ours),
-    );
-    let triggers = WorkQueue::<Page>::default();
-    let wake = triggers.clone();
-    let wake = Arc::new(move |namespace: &str, name: &str| wake.push_name(Some(namespace), name));
-
-    let caches = Arc::new(vec![(MAPS, maps.clone())]);
-    let mut owned = Applier::new(client.clone(), "pages", "example.org", caches, &metrics);
-    owned.blockers = Some(Blockers::new(client.clone(), wake));
-    let _kept = (
-        maps.listen(owned.memory.follow(MAPS)),
-        maps.listen(on_change_of_child(&triggers)),
-        pages.listen(on_change_of_self(&triggers, |_, _| false)),
-        (maps.start(), pages.start()),
-    );
-    let contract = StatusContract {
-        manager: "pages-status",
-        conditions: &["Ready"],
-        fields: &[],
-        mode: StatusMode::Apply,
-    };
-    let reporting = Reporter::kube(client, contract, Pages::NAME);
-    let metadata = OperatorMetadata::standard("pages", "default", Pages::NAME);
-    let parts = Parts::new(Pages, owned, reporting, metadata, metrics);
-    let forget = Arc::new(parts.forget());
-    let mut spec = ControllerSpec::new(Pages::NAME, pages, triggers, parts.stack()).wait_for(&maps);
-    spec.forget = Some(forget);
-    run_controller(spec, stop, || ()).await
+/// Runs until `stop` completes, and serves probes and metrics on `port`.
+pub async fn run(api: impl Into<ApiAccess>, port: u16, stop: impl Future) -> Result<(), StartError> {
+    Operator::builder("pages", "example.org")
+        .leader_election("default")
+        .probes(([0, 0, 0, 0], port))
+        .metrics(([0, 0, 0, 0], port))
+        .connect(api)?
+        .controller(Pages)
+        .owns::<ConfigMap>()
+        .status(StatusContract::apply("pages-status", &["Ready"]))
+        .run(stop)
+        .await
 }
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let mut config = kube::Config::infer().await?;
-    config.default_retry = false;
-    run(Client::try_from(config)?, CancellationToken::new()).await; // until killed: nothing is left half-done
-    Ok(())
+    tracing_subscriber::fmt().init();
+    Ok(run(kube::Config::infer().await?, 8080, stop_signal()?).await?)
 }

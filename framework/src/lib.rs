@@ -25,39 +25,47 @@
 pub mod api;
 pub mod backoff;
 pub mod cache;
-pub mod childless;
 pub mod children;
 pub mod concurrency_limit;
+pub mod controller;
 pub mod error;
 pub mod events;
-pub mod ground;
 pub mod hex;
 pub mod kind;
 pub mod layers;
 pub mod metrics;
+mod object;
+pub mod operator;
 pub mod outcome;
 pub mod owner;
+pub mod per_object;
 pub mod plan;
 pub mod prelude;
 pub mod pruned;
 pub mod request;
 pub mod run;
-pub mod settled;
 pub mod stack;
 pub mod status;
 
 pub use cache::child::Child;
+pub use children::{
+    plan::{ChildPlan, Desired},
+    state::{ChildState, Children},
+};
+pub use controller::{Controller, Effects, End, Requirements, Undone};
 pub use error::{ErrorClass, ReconcileError};
 pub use kind::ApiKind;
-pub use outcome::Outcome;
-pub use plan::{ChildPlan, Controller, Desired, HoldReason, Needs, Plan, Verdict};
-pub use request::Request;
-pub use settled::{ChildState, Children, Settled};
+pub use object::Object;
+pub use operator::{Context, Operator};
+pub use outcome::{HoldReason, Outcome};
+pub use owner::OwnerPatch;
+pub use per_object::PerObject;
+pub use plan::{Applied, Plan, Settled, Verdict};
+pub use request::{BoxReconcile, Request};
+pub use status::StatusContract;
 pub use status::condition::{Condition, ConditionStatus};
 pub use status::report::{Entries, Entry, Limits, Note, Report, StatusField};
 
-/// The whole stack of one controller behind one type: cloneable per reconcile, shareable between tasks.
-pub type BoxReconcile<K> = tower::util::BoxCloneSyncService<Request<K>, Outcome, ReconcileError>;
 /// A std lock whose holder panicked is still good enough: every critical section here leaves whole values behind.
 pub(crate) fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)

@@ -1,8 +1,8 @@
 //! What a reconcile came to, and when to look again. Turned into kube's `Action` at the edge only.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
-use crate::ErrorClass;
+use crate::{ApiKind, ErrorClass};
 
 /// The end of a reconcile that did not fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +65,30 @@ impl Outcome {
                 retry: Some(retry.map_or(after, |d| d.min(after))),
             },
             Self::Skipped(why) => Self::Skipped(why),
+        }
+    }
+}
+
+/// Why a plan holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldReason {
+    /// A feature flag is off.
+    FeatureOff(&'static str),
+    /// A required API is not served.
+    ApiAbsent(ApiKind),
+    /// Presence of a required API has not been determined yet.
+    ApiUnknown(ApiKind),
+    /// The object is being deleted, and the controller has nothing to clean up.
+    Terminating,
+}
+
+impl fmt::Display for HoldReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::FeatureOff(feature) => write!(f, "the feature {feature} is disabled in the operator"),
+            Self::ApiAbsent(kind) => write!(f, "the API server does not serve {kind}; install its CRD"),
+            Self::ApiUnknown(kind) => write!(f, "the operator does not know yet whether {kind} is served"),
+            Self::Terminating => f.write_str("the object is being deleted"),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use crate::owner::Patches;
+use crate::{Outcome, ReconcileError, owner::Patches};
 
 /// One reconcile of one object, as the cache knew it when it began.
 #[derive(Debug)]
@@ -46,3 +46,6 @@ impl<K> Clone for Request<K> {
         }
     }
 }
+
+/// The whole stack of one controller behind one type: cloneable per reconcile, shareable between tasks.
+pub type BoxReconcile<K> = tower::util::BoxCloneSyncService<Request<K>, Outcome, ReconcileError>;

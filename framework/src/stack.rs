@@ -2,22 +2,22 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tower::{ServiceBuilder, util::BoxCloneSyncService};
+use tower::{Layer, Service, ServiceBuilder, util::BoxCloneSyncService};
 
 use crate::{
-    ApiKind, BoxReconcile, Controller,
+    ApiKind, BoxReconcile, Controller, Effects, ReconcileError, Request, Settled,
+    cache::presence::{ApiState, PresenceSnapshot},
     layers::{
-        api_presence::{ApiPresenceLayer, Presence, PresenceSnapshot},
-        children::{Applier, ChildrenLayer},
-        effects::{Effects, EffectsLayer},
-        feature_gate::{FeatureGateLayer, Features},
+        children::{Applier, ChildrenLayer, OwnedChildren},
+        effects::EffectsLayer,
         finalizer::FinalizerLayer,
-        labels::{LabelsLayer, OperatorMetadata},
+        labels::{Labels, LabelsLayer, OperatorMetadata},
         leader_gate::{LeaderGateLayer, Lease},
         metrics::MetricsLayer,
         panic::CatchPanicLayer,
-        planner::PlanService,
+        plan::PlanService,
         report::{ReportLayer, Reporter},
+        requirements::{Features, RequirementsLayer, RequirementsService},
         retry::{Backoff, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
@@ -26,33 +26,40 @@ use crate::{
     owner::OwnerWriter,
 };
 
-/// The inner net by default: a plan or an effect that takes longer becomes a condition.
+/// The default limit for plan, children and effects. The status reports a reconcile that takes longer.
 pub const INNER_TIMEOUT: Duration = Duration::from_secs(60);
-/// The outer net by default, for what even reporting could not end.
-pub const OUTER_TIMEOUT: Duration = Duration::from_secs(75);
+/// The time that remains for the report after the inner limit.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// When a run is given up.
+/// The time limits of one reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For planning, effects and children.
+    /// For plan, children and effects.
     pub inner: Duration,
-    /// For the whole run; must be longer, so that there is time to report.
+    /// For the whole reconcile. It must be longer, so that there is time to report.
     pub outer: Duration,
 }
 
-impl Default for Timeouts {
-    fn default() -> Self {
+impl Timeouts {
+    /// Leaves 15 s for the report after `inner`.
+    pub fn new(inner: Duration) -> Self {
         Self {
-            inner: INNER_TIMEOUT,
-            outer: OUTER_TIMEOUT,
+            inner,
+            outer: inner.saturating_add(REPORT_TIMEOUT),
         }
     }
 }
 
+impl Default for Timeouts {
+    fn default() -> Self {
+        Self::new(INNER_TIMEOUT)
+    }
+}
+
 /// What a stack is made of.
-pub struct Parts<P: Controller> {
-    /// The planner.
-    pub planner: Arc<P>,
+pub struct Parts<C: Controller> {
+    /// The controller.
+    pub controller: Arc<C>,
     /// Features that are on.
     pub features: Features,
     /// What the API server serves.
@@ -60,9 +67,9 @@ pub struct Parts<P: Controller> {
     /// What every child carries.
     pub metadata: Arc<OperatorMetadata>,
     /// Applying children.
-    pub owned: Arc<Applier>,
+    pub applier: Arc<Applier>,
     /// Reporter.
-    pub reporting: Arc<Reporter>,
+    pub reporter: Arc<Reporter>,
     /// Whether this process may act.
     pub lease: Arc<dyn Lease>,
     /// Counters.
@@ -73,36 +80,22 @@ pub struct Parts<P: Controller> {
     pub timeouts: Timeouts,
 }
 
-/// External effects and the finalizer that guards them.
-pub struct External<P: Controller, E> {
-    /// The effects.
-    pub effects: Arc<E>,
-    /// Name of the finalizer.
-    pub finalizer: Arc<str>,
-    /// Objects that get the finalizer.
-    pub wanted: fn(&P::Object) -> bool,
-    /// Patches of the owner.
-    pub writer: Arc<dyn OwnerWriter>,
-    /// Their field manager.
-    pub manager: &'static str,
-}
-
-impl<P: Controller> Parts<P> {
+impl<C: Controller> Parts<C> {
     /// With no feature on, every API taken for served, and the lease always held: change the fields otherwise.
     pub fn new(
-        planner: P,
-        owned: Applier,
-        reporting: Reporter,
+        controller: C,
+        applier: Applier,
+        reporter: Reporter,
         metadata: OperatorMetadata,
         metrics: Metrics,
     ) -> Self {
         Self {
-            planner: Arc::new(planner),
+            controller: Arc::new(controller),
             features: Arc::from([]),
-            presence: Arc::new(|_: &ApiKind| Presence::Served),
+            presence: Arc::new(|_: &ApiKind| ApiState::Served),
             metadata: Arc::new(metadata),
-            owned: Arc::new(owned),
-            reporting: Arc::new(reporting),
+            applier: Arc::new(applier),
+            reporter: Arc::new(reporter),
             lease: Arc::new(|| true),
             metrics,
             backoff: Backoff::default(),
@@ -113,72 +106,69 @@ impl<P: Controller> Parts<P> {
     /// For `ControllerSpec::forget`: called with namespace and name of an object that is gone, it drops whatever the
     /// stack keeps per object. Without it memory grows with every object that ever was.
     pub fn forget(&self) -> impl Fn(&str, &str) + Send + Sync + 'static {
-        let (owned, reporting) = (Arc::clone(&self.owned), Arc::clone(&self.reporting));
+        let (applier, reporter) = (Arc::clone(&self.applier), Arc::clone(&self.reporter));
         let backoff = self.backoff.clone();
         move |namespace, name| {
             backoff.forget(namespace, name);
-            reporting.forget(namespace, name);
-            owned.forget(namespace, name);
+            reporter.forget(namespace, name);
+            applier.forget(namespace, name);
         }
     }
-}
 
-impl<P> Parts<P>
-where
-    P: Controller,
-    P::Object: serde::de::DeserializeOwned,
-{
-    /// A controller whose only effects are children and status.
-    pub fn stack(self) -> BoxReconcile<P::Object> {
-        BoxCloneSyncService::new(
-            ServiceBuilder::new()
-                .layer(TraceLayer(P::NAME))
-                .layer(MetricsLayer::new(P::NAME, &self.metrics))
-                .layer(RetryLayer(self.backoff))
-                .layer(LeaderGateLayer(self.lease))
-                .layer(CatchPanicLayer)
-                .layer(TimeoutLayer(self.timeouts.outer))
-                .layer(ReportLayer::<P>::new(self.reporting).counting(&self.metrics))
-                .layer(TimeoutLayer(self.timeouts.inner))
-                .layer(CatchPanicLayer)
-                .layer(ChildrenLayer(self.owned))
-                .layer(LabelsLayer(self.metadata))
-                .layer(ApiPresenceLayer::<P>::new(self.presence))
-                .layer(FeatureGateLayer::<P>::new(self.features))
-                .service(PlanService::new(self.planner)),
-        )
+    /// Builds the stack of a controller without effects.
+    pub fn stack(self) -> BoxReconcile<C::Object>
+    where
+        C: Controller<Done = ()>,
+    {
+        let inner = self.build_inner();
+        self.wrap_outer(inner)
     }
 
-    /// A controller with external effects.
-    pub fn stack_with<E: Effects<P>>(self, external: External<P, E>) -> BoxReconcile<P::Object> {
-        let finalizer = FinalizerLayer::new(
-            external.finalizer,
-            external.wanted,
-            Arc::clone(&external.writer),
-            external.manager,
-        );
+    /// Builds the stack with the effects and their finalizer. `writer` patches the reconciled object.
+    pub fn stack_with<E: Effects<C>>(
+        self,
+        effects: Arc<E>,
+        writer: Arc<dyn OwnerWriter>,
+    ) -> BoxReconcile<C::Object> {
+        let manager = &self.applier.manager;
+        let finalizer = effects
+            .finalizer()
+            .map(|name| FinalizerLayer::new(name, E::wants_finalizer, Arc::clone(&writer), manager));
+        let inner = EffectsLayer::<C, E>::new(effects, writer, manager).layer(self.build_inner());
+        self.wrap_outer(tower::util::option_layer(finalizer).layer(inner))
+    }
+
+    fn build_inner(&self) -> OwnedChildren<Labels<RequirementsService<C, PlanService<C>>>> {
+        let (controller, presence) = (Arc::clone(&self.controller), Arc::clone(&self.presence));
+        ServiceBuilder::new()
+            .layer(ChildrenLayer(Arc::clone(&self.applier)))
+            .layer(LabelsLayer(Arc::clone(&self.metadata)))
+            .layer(RequirementsLayer::new(
+                controller,
+                presence,
+                Arc::clone(&self.features),
+            ))
+            .service(PlanService::new(Arc::clone(&self.controller)))
+    }
+
+    fn wrap_outer<S>(self, inner: S) -> BoxReconcile<C::Object>
+    where
+        S: Service<Request<C::Object>, Response = Settled<C::Plan, C::Done>, Error = ReconcileError>,
+        S: Clone + Send + Sync + 'static,
+        S::Future: Send + 'static,
+    {
         BoxCloneSyncService::new(
             ServiceBuilder::new()
-                .layer(TraceLayer(P::NAME))
-                .layer(MetricsLayer::new(P::NAME, &self.metrics))
+                .layer(TraceLayer(C::NAME))
+                .layer(MetricsLayer::new(C::NAME, &self.metrics))
                 .layer(RetryLayer(self.backoff))
                 .layer(LeaderGateLayer(self.lease))
                 .layer(CatchPanicLayer)
                 .layer(TimeoutLayer(self.timeouts.outer))
-                .layer(ReportLayer::<P>::new(self.reporting).counting(&self.metrics))
+                .layer(ReportLayer::new(self.controller, self.reporter).counting(&self.metrics))
                 .layer(TimeoutLayer(self.timeouts.inner))
                 .layer(CatchPanicLayer)
-                .layer(finalizer)
-                .layer(EffectsLayer::<P, E>::new(
-                    external.effects,
-                    external.writer,
-                    external.manager,
-                ))
-                .layer(ChildrenLayer(self.owned))
-                .layer(LabelsLayer(self.metadata))
-                .layer(ApiPresenceLayer::<P>::new(self.presence))
-                .layer(FeatureGateLayer::<P>::new(self.features))
-                .service(PlanService::new(self.planner)),
+                .service(inner),
         )
     }
 }

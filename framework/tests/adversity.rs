@@ -20,8 +20,19 @@ use std::{
 
 use common::{INGRESS, Lab, MAP, Site, USER, lines, quiet, ready, server, site, until_ready};
 use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use reconcile_kit::prelude::*;
+use reconcile_kit::{
+    cache::{Scope, Selector, WatchHub},
+    children::blocker::Blockers,
+    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    metrics::Metrics,
+    prelude::*,
+    run::{
+        ControllerSpec, WorkQueue,
+        workqueue::{on_change_of_child, on_change_of_self},
+    },
+    stack::Parts,
+    status::StatusMode,
+};
 use serde_json::{Value, json};
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -41,12 +52,10 @@ struct Mine {
 
 impl Controller for Mine {
     type Object = Site;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "lab";
 
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, request: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
         let mut changed = request.clone();
         if let Some(text) = self.text {
@@ -57,8 +66,11 @@ impl Controller for Mine {
         Lab.plan(&changed).await
     }
     /// As the example of the front page: no retry of its own.
-    fn report(site: &Site, verdict: &Verdict<()>, children: &Children) -> Report {
-        let mut report = Lab::report(site, verdict, children);
+    fn report(&self, site: &Site, end: End<'_, Self>) -> Report {
+        let End::Settled { plan, children, done } = end else {
+            unreachable!("the plan of the lab neither holds nor fails")
+        };
+        let mut report = Lab.report(site, End::Settled { plan, children, done });
         report.outcome = Outcome::Done;
         let failed = children.0.iter().find_map(|child| match &child.state {
             ChildState::Failed(_, message) => Some(message),
@@ -68,15 +80,6 @@ impl Controller for Mine {
             condition.message.clone_from(message);
         }
         report
-    }
-    fn report_error(site: &Site, error: &ReconcileError) -> Report {
-        Lab::report_error(site, error)
-    }
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        Lab::conditions(site)
-    }
-    fn status_field(site: &Site, field: &str) -> Option<Value> {
-        Lab::status_field(site, field)
     }
 }
 
@@ -355,35 +358,32 @@ struct Needy(Arc<AtomicBool>);
 
 impl Controller for Needy {
     type Object = Site;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "lab";
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
         match self.0.load(Ordering::SeqCst) {
-            true => Ok(Plan::report(())),
+            true => Ok(Plan::new(())),
             false => Err(ReconcileError::new(
                 ErrorClass::NotFound,
                 "Secret s does not exist",
             )),
         }
     }
-    fn report(_: &Site, _: &Verdict<()>, _: &Children) -> Report {
+    fn report(&self, _: &Site, end: End<'_, Self>) -> Report {
+        if let End::Failed(error) = end {
+            return Report::new(Outcome::Done).condition(Condition::new(
+                "Ready",
+                false,
+                "Failed",
+                error.message.clone(),
+            ));
+        }
         Report::new(Outcome::Done).condition(Condition::new("Ready", true, "Fine", ""))
-    }
-    fn report_error(_: &Site, error: &ReconcileError) -> Report {
-        Report::new(Outcome::Done).condition(Condition::new("Ready", false, "Failed", error.message.clone()))
-    }
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        Lab::conditions(site)
-    }
-    fn status_field(_: &Site, _: &str) -> Option<Value> {
-        None
     }
 }
 
-fn start_childless<P: Controller<Object = Site>>(
+fn start_childless<P: Controller<Object = Site, Done = ()>>(
     server: &ApiServer,
     planner: P,
     contract: StatusContract,
@@ -456,29 +456,21 @@ struct Counting;
 
 impl Controller for Counting {
     type Object = Site;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "lab";
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
-        Ok(Plan::report(()))
+        Ok(Plan::new(()))
     }
-    fn report(site: &Site, _: &Verdict<()>, _: &Children) -> Report {
+    fn report(&self, site: &Site, end: End<'_, Self>) -> Report {
+        let End::Settled { .. } = end else {
+            return Report::untouched(Outcome::Done);
+        };
         let text = &site.spec.text;
         let count = text.parse::<i64>().map_or(json!(text), |n| json!(n));
         Report::new(Outcome::Done)
             .condition(Condition::new("Ready", true, "Fine", ""))
             .field("place", StatusField::Set(json!({"count": count, "kind": "K"})))
-    }
-    fn report_error(_: &Site, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
-    }
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        Lab::conditions(site)
-    }
-    fn status_field(site: &Site, field: &str) -> Option<Value> {
-        Lab::status_field(site, field)
     }
 }
 
@@ -913,11 +905,9 @@ struct Serving;
 
 impl Controller for Serving {
     type Object = Site;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "lab";
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, request: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
         let ports = json!([{"name": "http", "port": 80, "protocol": "TCP", "targetPort": 80}]);
         let child = Desired::new(
@@ -925,24 +915,27 @@ impl Controller for Serving {
             request.object.as_ref(),
             json!({"spec": {"ports": ports}}),
         );
-        Ok(Plan::report(()).with(ChildPlan::Want(Box::new(child))))
+        Ok(Plan::new(()).with(ChildPlan::Want(Box::new(child))))
     }
-    fn report(_: &Site, _: &Verdict<()>, children: &Children) -> Report {
+    fn report(&self, _: &Site, end: End<'_, Self>) -> Report {
+        let children = match end {
+            End::Settled { children, .. } => children,
+            End::Held(_) => return Report::untouched(Outcome::Done),
+            End::Failed(error) => {
+                return Report::new(Outcome::Done).condition(Condition::new(
+                    "Ready",
+                    false,
+                    "Failed",
+                    error.message.clone(),
+                ));
+            }
+        };
         let contested = children
             .0
             .iter()
             .any(|child| matches!(child.state, ChildState::Contested { .. }));
         let reason = if contested { "Contested" } else { "Placed" };
         Report::new(Outcome::Done).condition(Condition::new("Ready", !contested, reason, ""))
-    }
-    fn report_error(_: &Site, error: &ReconcileError) -> Report {
-        Report::new(Outcome::Done).condition(Condition::new("Ready", false, "Failed", error.message.clone()))
-    }
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        Lab::conditions(site)
-    }
-    fn status_field(_: &Site, _: &str) -> Option<Value> {
-        None
     }
 }
 

@@ -24,7 +24,13 @@ use common::{
     Operator, Outside, Site, USER, eventually, lines, of_operator, quiet, ready, server, site, until_ready,
 };
 use fake_apiserver::{ApiServer, Crash, Fault, Mark, Matcher, Times};
-use reconcile_kit::{prelude::*, run::workqueue::on_change_of_self};
+use reconcile_kit::{
+    BoxReconcile,
+    cache::{Scope, Selector, WatchHub},
+    metrics::Metrics,
+    prelude::*,
+    run::{ControllerSpec, WorkQueue, run_controller, worker::Ended, workqueue::on_change_of_self},
+};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 

@@ -48,16 +48,20 @@ async fn says(server: &ApiServer, status: &str, reason: &str, generation: u64) {
 }
 
 #[test]
-fn a_whole_operator_takes_less_than_120_lines() {
+fn a_whole_operator_takes_less_than_85_lines() {
     let lines = include_str!("../examples/operator.rs").lines().count();
-    assert!(lines < 120, "{lines} lines");
+    assert!(lines < 85, "{lines} lines");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_page_is_published_changed_and_leaves_nothing_behind() {
     let server = world();
     let stop = CancellationToken::new();
-    let running = tokio::spawn(operator::run(server.client_as("pages"), stop.clone()));
+    let running = tokio::spawn(operator::run(
+        server.client_as("pages"),
+        0,
+        stop.clone().cancelled_owned(),
+    ));
     let text = || {
         server
             .get("ConfigMap", "shop", "home")
@@ -89,7 +93,7 @@ async fn a_page_is_published_changed_and_leaves_nothing_behind() {
     })
     .await;
     stop.cancel();
-    running.await.unwrap();
+    running.await.unwrap().unwrap();
     assert_eq!(server.open_watches("*"), 0, "every watch has ended");
 }
 
@@ -101,7 +105,11 @@ async fn a_page_whose_name_is_taken_says_so_and_is_published_when_the_name_is_fr
         "data": {"index.html": "mine"},
     }));
     let stop = CancellationToken::new();
-    let running = tokio::spawn(operator::run(server.client_as("pages"), stop.clone()));
+    let running = tokio::spawn(operator::run(
+        server.client_as("pages"),
+        0,
+        stop.clone().cancelled_owned(),
+    ));
 
     server.create(page("hello"));
     says(&server, "False", "NameTaken", 1).await;
@@ -111,5 +119,5 @@ async fn a_page_whose_name_is_taken_says_so_and_is_published_when_the_name_is_fr
     server.delete("ConfigMap", "shop", "home");
     says(&server, "True", "Published", 1).await;
     stop.cancel();
-    running.await.unwrap();
+    running.await.unwrap().unwrap();
 }

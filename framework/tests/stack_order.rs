@@ -32,30 +32,30 @@ use k8s_openapi::{
 };
 use kube::core::ObjectMeta;
 use reconcile_kit::{
-    ApiKind, Child, ChildPlan, ChildState, Children, Condition, Controller, Desired, ErrorClass, HoldReason,
-    Needs, Note, Outcome, Plan, ReconcileError, Report, Request, Settled, Verdict,
+    ApiKind, Child, ChildPlan, ChildState, Condition, Controller, Desired, Effects, End, ErrorClass,
+    HoldReason, Note, Object, Outcome, Plan, ReconcileError, Report, Request, Requirements, Settled, Undone,
     api::Target,
+    cache::ApiState,
     children::{ChildCache, ChildWriter, Lookup, WriteMemory, decide::Intent, writer::WriteError},
     events::EventSink,
     layers::{
-        api_presence::{ApiPresenceLayer, Presence},
         children::{Applier, ChildrenLayer},
-        effects::{Effects, EffectsLayer},
-        feature_gate::FeatureGateLayer,
+        effects::EffectsLayer,
         finalizer::FinalizerLayer,
         labels::{Labelled, LabelsLayer, OperatorMetadata},
         leader_gate::LeaderGateLayer,
         metrics::MetricsLayer,
         panic::CatchPanicLayer,
-        planner::PlanService,
+        plan::PlanService,
         report::{ReportLayer, Reporter},
+        requirements::RequirementsLayer,
         retry::{Backoff, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
     },
     metrics::Metrics,
     owner::{OwnerPatch, OwnerWrite, OwnerWriter},
-    stack::{INNER_TIMEOUT, OUTER_TIMEOUT},
+    stack::{INNER_TIMEOUT, Timeouts},
     status::{
         StatusContract, StatusMode,
         writer::{StatusAnswer, StatusError, StatusWriter},
@@ -90,13 +90,12 @@ enum Slot {
     Effects,
     OwnedChildren,
     Metadata,
-    ApiPresence,
-    FeatureGate,
+    Requirements,
 }
 use Slot::*;
 
 /// As `Parts::stack_with` has it.
-const WITH_EFFECTS: [Slot; 15] = [
+const WITH_EFFECTS: [Slot; 14] = [
     Trace,
     Metrics,
     Retry,
@@ -110,8 +109,7 @@ const WITH_EFFECTS: [Slot; 15] = [
     Effects,
     OwnedChildren,
     Metadata,
-    ApiPresence,
-    FeatureGate,
+    Requirements,
 ];
 
 /// As `Parts::stack` has it.
@@ -122,7 +120,7 @@ fn plain() -> Vec<Slot> {
         .collect()
 }
 
-type Boxed<T> = BoxCloneSyncService<Request<ConfigMap>, T, ReconcileError>;
+type Boxed<T> = BoxCloneSyncService<Request<Owner>, T, ReconcileError>;
 
 /// A stack so far, by what it answers.
 enum Built {
@@ -157,11 +155,7 @@ trait Fits<T> {
 
 impl<S, T> Fits<T> for S
 where
-    S: tower::Service<Request<ConfigMap>, Response = T, Error = ReconcileError>
-        + Clone
-        + Send
-        + Sync
-        + 'static,
+    S: tower::Service<Request<Owner>, Response = T, Error = ReconcileError> + Clone + Send + Sync + 'static,
     S::Future: Send + 'static,
 {
     fn erased(self) -> Boxed<T> {
@@ -186,7 +180,7 @@ impl World {
                 Built::Outcome(LeaderGateLayer(Arc::new(held)).layer(s).erased())
             }
             (OuterCatch | InnerCatch, inner) => generic(&CatchPanicLayer, inner),
-            (OuterTimeout, inner) => generic(&TimeoutLayer(OUTER_TIMEOUT), inner),
+            (OuterTimeout, inner) => generic(&TimeoutLayer(Timeouts::default().outer), inner),
             (InnerTimeout, inner) => generic(&TimeoutLayer(INNER_TIMEOUT), inner),
             (Conditions, Built::Settled(s)) => {
                 const CONTRACT: StatusContract = StatusContract {
@@ -196,10 +190,14 @@ impl World {
                     mode: StatusMode::Apply,
                 };
                 let reporting = Reporter::new(CONTRACT, Arc::new(self.clone()), Arc::new(self.clone()));
-                Built::Outcome(ReportLayer::<Toy>::new(Arc::new(reporting)).layer(s).erased())
+                Built::Outcome(
+                    ReportLayer::new(Arc::new(Toy(self.clone())), Arc::new(reporting))
+                        .layer(s)
+                        .erased(),
+                )
             }
             (Finalizer, Built::Settled(s)) => {
-                let layer = FinalizerLayer::new("kit/f", |_: &ConfigMap| true, Arc::new(self.clone()), "kit");
+                let layer = FinalizerLayer::new("kit/f", |_: &Owner| true, Arc::new(self.clone()), "kit");
                 Built::Settled(layer.layer(s).erased())
             }
             (Effects, Built::Settled(s)) => {
@@ -223,18 +221,19 @@ impl World {
                 let metadata = OperatorMetadata::standard("kit", "one", "toy");
                 Built::Labelled(LabelsLayer(Arc::new(metadata)).layer(s).erased())
             }
-            (ApiPresence, Built::Plan(s)) => {
+            (Requirements, Built::Plan(s)) => {
                 let presence = if self.served {
-                    Presence::Served
+                    ApiState::Served
                 } else {
-                    Presence::Absent
+                    ApiState::Absent
                 };
-                let layer = ApiPresenceLayer::<Toy>::new(Arc::new(move |_: &ApiKind| presence));
-                Built::Plan(layer.layer(s).erased())
-            }
-            (FeatureGate, Built::Plan(s)) => {
                 let on: &[&'static str] = if self.feature { &["toys"] } else { &[] };
-                Built::Plan(FeatureGateLayer::<Toy>::new(on.into()).layer(s).erased())
+                let layer = RequirementsLayer::new(
+                    Arc::new(Toy(self.clone())),
+                    Arc::new(move |_: &ApiKind| presence),
+                    on.into(),
+                );
+                Built::Plan(layer.layer(s).erased())
             }
             _ => return Err(Mismatch),
         })
@@ -296,8 +295,8 @@ impl World {
     fn has(&self, start: &str) -> bool {
         self.log().iter().any(|l| l.starts_with(start))
     }
-    fn request(&self) -> Request<ConfigMap> {
-        let mut object = ConfigMap {
+    fn request(&self) -> Request<Owner> {
+        let mut object = Owner {
             metadata: ObjectMeta {
                 namespace: Some("ns".into()),
                 name: Some(self.mode.into()),
@@ -306,7 +305,6 @@ impl World {
                 generation: Some(1),
                 ..ObjectMeta::default()
             },
-            ..ConfigMap::default()
         };
         if self.deleted {
             object.metadata.finalizers = Some(vec!["kit/f".into()]);
@@ -317,20 +315,28 @@ impl World {
     }
 }
 
+/// The reconciled kind. The orphan rule forbids `impl Object for ConfigMap` here.
+#[derive(Clone, Debug, kube::Resource, serde::Deserialize, serde::Serialize)]
+#[resource(inherit = ConfigMap)]
+struct Owner {
+    metadata: ObjectMeta,
+}
+
 struct Toy(World);
 
 impl Controller for Toy {
-    type Object = ConfigMap;
-    type Verdict = u32;
+    type Object = Owner;
+    type Plan = u32;
+    type Done = ();
     const NAME: &'static str = "toy";
 
-    fn needs(_: &ConfigMap) -> Needs {
-        Needs {
+    fn requirements(&self, _: &Owner) -> Requirements {
+        Requirements {
             features: &["toys"],
             apis: &[TOY_API],
         }
     }
-    async fn plan(&self, request: &Request<ConfigMap>) -> Result<Plan<u32>, ReconcileError> {
+    async fn plan(&self, request: &Request<Owner>) -> Result<Plan<u32>, ReconcileError> {
         self.0.note("plan");
         match self.0.mode {
             "plan-fails" => return Err(ReconcileError::new(ErrorClass::Transient, "no")),
@@ -339,30 +345,40 @@ impl Controller for Toy {
             _ => {}
         }
         let child = Desired::new(TOY_API, request.object.as_ref(), json!({"spec": {"size": 1}}));
-        Ok(Plan::report(7).with(ChildPlan::Want(Box::new(child))))
+        Ok(Plan::new(7).with(ChildPlan::Want(Box::new(child))))
     }
-    fn report(object: &ConfigMap, verdict: &Verdict<u32>, children: &Children) -> Report {
+    fn report(&self, object: &Owner, end: End<'_, Self>) -> Report {
         assert_ne!(
             object.metadata.name.as_deref(),
             Some("report-panics"),
             "the report broke"
         );
-        let reason = match verdict {
-            Verdict::Hold(HoldReason::ApiAbsent(_)) => "ApiAbsent",
-            Verdict::Hold(HoldReason::FeatureOff(_)) => "FeatureOff",
-            Verdict::Hold(_) => "Held",
-            Verdict::Report(_) if children.0.iter().any(|c| c.state == ChildState::Created) => "Created",
-            Verdict::Report(_) => "Nothing",
+        let reason = match end {
+            End::Failed(error) => {
+                return Report::new(Outcome::Done).condition(Condition::new(
+                    "Ready",
+                    false,
+                    "Failed",
+                    error.message.clone(),
+                ));
+            }
+            End::Held(HoldReason::ApiAbsent(_)) => "ApiAbsent",
+            End::Held(HoldReason::FeatureOff(_)) => "FeatureOff",
+            End::Held(_) => "Held",
+            End::Settled { children, .. } if children.0.iter().any(|c| c.state == ChildState::Created) => {
+                "Created"
+            }
+            End::Settled { .. } => "Nothing",
         };
         Report::new(Outcome::Done).condition(Condition::new("Ready", true, reason, ""))
     }
-    fn report_error(_: &ConfigMap, error: &ReconcileError) -> Report {
-        Report::new(Outcome::Done).condition(Condition::new("Ready", false, "Failed", error.message.clone()))
-    }
-    fn conditions(_: &ConfigMap) -> &[MetaCondition] {
+}
+
+impl Object for Owner {
+    fn conditions(&self) -> &[MetaCondition] {
         &[]
     }
-    fn status_field(_: &ConfigMap, _: &str) -> Option<Value> {
+    fn status_field(&self, _: &str) -> Option<Value> {
         None
     }
 }
@@ -424,15 +440,16 @@ impl OwnerWriter for World {
 }
 
 impl Effects<Toy> for World {
-    async fn perform(
-        &self,
-        request: &Request<ConfigMap>,
-        mut settled: Settled<u32>,
-        _: &OwnerPatch,
-    ) -> Result<Settled<u32>, ReconcileError> {
-        self.note(if request.deleting { "undo" } else { "effect" });
-        settled.released = request.deleting;
-        Ok(settled)
+    fn finalizer(&self) -> Option<&str> {
+        Some("kit/f")
+    }
+    async fn perform(&self, _: &Request<Owner>, _: &u32, _: &OwnerPatch) -> Result<(), ReconcileError> {
+        self.note("effect");
+        Ok(())
+    }
+    async fn undo(&self, _: &Request<Owner>, _: &u32, _: &OwnerPatch) -> Result<Undone<()>, ReconcileError> {
+        self.note("undo");
+        Ok(Undone::Released)
     }
 }
 
@@ -534,10 +551,10 @@ fn on_paused_clock<T>(future: impl Future<Output = T>) -> T {
         .block_on(future)
 }
 
-type End = Result<Outcome, ReconcileError>;
+type Ended = Result<Outcome, ReconcileError>;
 
 /// One run, for a day at the most; `None`: the panic came through.
-async fn run(stack: &Boxed<Outcome>, world: &World) -> Result<Option<End>, Broken> {
+async fn run(stack: &Boxed<Outcome>, world: &World) -> Result<Option<Ended>, Broken> {
     let day = Duration::from_secs(24 * 3600);
     let run = AssertUnwindSafe(stack.clone().oneshot(world.request())).catch_unwind();
     match tokio::time::timeout(day, run).await {
@@ -546,7 +563,7 @@ async fn run(stack: &Boxed<Outcome>, world: &World) -> Result<Option<End>, Broke
     }
 }
 
-fn once(world: &World, slots: &[Slot]) -> Result<Option<End>, Broken> {
+fn once(world: &World, slots: &[Slot]) -> Result<Option<Ended>, Broken> {
     let stack = world.stack(slots).map_err(|_| "does not compile".to_owned())?;
     on_paused_clock(run(&stack, world))
 }
@@ -555,7 +572,7 @@ fn must(holds: bool, what: impl Debug) -> Result<(), Broken> {
     if holds { Ok(()) } else { Err(format!("{what:?}")) }
 }
 
-fn failed_as(end: &Option<End>, class: ErrorClass) -> bool {
+fn failed_as(end: &Option<Ended>, class: ErrorClass) -> bool {
     matches!(end, Some(Ok(Outcome::Failed { class: c, .. })) if *c == class)
 }
 
@@ -858,10 +875,10 @@ const TABLE: &[(Change, &str)] = &[
     (Without(OwnedChildren), REFUSED),
     (Without(Metadata), REFUSED),
     (
-        Without(ApiPresence),
+        Without(Requirements),
         "an_api_that_is_absent_holds_and_is_named_before_a_flag",
     ),
-    (Without(FeatureGate), "a_flag_that_is_off_holds"),
+    (Without(Requirements), "a_flag_that_is_off_holds"),
     (Swapped(Trace, Metrics), "the_trace_covers_the_counting"),
     (
         Swapped(Metrics, Retry),
@@ -901,11 +918,7 @@ const TABLE: &[(Change, &str)] = &[
     ),
     (Swapped(Effects, OwnedChildren), REFUSED),
     (Swapped(OwnedChildren, Metadata), REFUSED),
-    (Swapped(Metadata, ApiPresence), REFUSED),
-    (
-        Swapped(ApiPresence, FeatureGate),
-        "an_api_that_is_absent_holds_and_is_named_before_a_flag",
-    ),
+    (Swapped(Metadata, Requirements), REFUSED),
     // Neighbours only where there are no effects.
     (
         Swapped(InnerCatch, OwnedChildren),
@@ -962,13 +975,13 @@ fn removing_a_layer_or_swapping_two_neighbours_breaks_a_named_property() {
     let mut seen = BTreeSet::new();
     for (slots, properties) in stacks() {
         for (change, changed) in changes(&slots) {
-            let (_, expected) = TABLE
-                .iter()
-                .find(|(c, _)| *c == change)
-                .unwrap_or_else(|| panic!("{change:?} is not in the table"));
-            seen.insert(change);
+            let rows: Vec<_> = TABLE.iter().filter(|(c, _)| *c == change).collect();
+            assert!(!rows.is_empty(), "{change:?} is not in the table");
+            seen.extend(rows.iter().map(|row| **row));
             let refused = world("fine").stack(&changed).is_err();
-            assert_eq!(refused, *expected == REFUSED, "{change:?}");
+            for (_, expected) in &rows {
+                assert_eq!(refused, *expected == REFUSED, "{change:?}");
+            }
             if refused {
                 continue;
             }
@@ -977,10 +990,12 @@ fn removing_a_layer_or_swapping_two_neighbours_breaks_a_named_property() {
                 .map(|(name, _)| name)
                 .collect();
             println!("{change:?}: {broken:?}");
-            assert!(
-                broken.contains(expected),
-                "{change:?} breaks {broken:?}, not {expected}"
-            );
+            for (_, expected) in &rows {
+                assert!(
+                    broken.contains(expected),
+                    "{change:?} breaks {broken:?}, not {expected}"
+                );
+            }
         }
     }
     assert_eq!(seen.len(), TABLE.len(), "the table has a row that no stack has");

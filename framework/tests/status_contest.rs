@@ -18,8 +18,15 @@ use std::{
 
 use common::{Route, Site, USER, of_operator, quiet};
 use fake_apiserver::{ApiServer, Call, ResourceDef};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
-use reconcile_kit::{cache::hub::Cached, prelude::*};
+use reconcile_kit::{
+    Entries, Entry,
+    cache::{Scope, Selector, WatchHub, hub::Cached},
+    layers::report::Reporter,
+    metrics::Metrics,
+    prelude::*,
+    run::{ControllerSpec, WorkQueue, workqueue::on_change_of_self},
+    status::StatusMode,
+};
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
 
@@ -40,33 +47,20 @@ struct Voice(Mind);
 
 impl Controller for Voice {
     type Object = Site;
-    type Verdict = &'static str;
+    type Plan = &'static str;
+    type Done = ();
     const NAME: &'static str = "voice";
 
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Site>) -> Result<Plan<&'static str>, ReconcileError> {
-        Ok(Plan::report(*self.0.lock().unwrap()))
+        Ok(Plan::new(*self.0.lock().unwrap()))
     }
-    fn report(_: &Site, verdict: &Verdict<&'static str>, _: &Children) -> Report {
-        let Verdict::Report(word) = verdict else {
+    fn report(&self, _: &Site, end: End<'_, Self>) -> Report {
+        let End::Settled { plan: word, .. } = end else {
             return Report::untouched(Outcome::Done);
         };
         Report::new(Outcome::Done)
             .condition(Condition::new("Ready", true, word, ""))
             .field("place", StatusField::Set(json!({ "word": word })))
-    }
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        site.status.as_ref().map_or(&[], |s| &s.conditions)
-    }
-    fn status_field(site: &Site, field: &str) -> Option<Value> {
-        (field == "place")
-            .then(|| site.status.as_ref()?.place.clone())
-            .flatten()
-    }
-    fn report_error(_: &Site, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
     }
 }
 
@@ -75,17 +69,15 @@ struct Entering(Mind);
 
 impl Controller for Entering {
     type Object = Route;
-    type Verdict = &'static str;
+    type Plan = &'static str;
+    type Done = ();
     const NAME: &'static str = "voice";
 
-    fn needs(_: &Route) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Route>) -> Result<Plan<&'static str>, ReconcileError> {
-        Ok(Plan::report(*self.0.lock().unwrap()))
+        Ok(Plan::new(*self.0.lock().unwrap()))
     }
-    fn report(_: &Route, verdict: &Verdict<&'static str>, _: &Children) -> Report {
-        let Verdict::Report(word) = verdict else {
+    fn report(&self, _: &Route, end: End<'_, Self>) -> Report {
+        let End::Settled { plan: word, .. } = end else {
             return Report::untouched(Outcome::Done);
         };
         let entry = Entry {
@@ -102,15 +94,6 @@ impl Controller for Entering {
         Report::new(Outcome::Done)
             .field("parents", StatusField::Entries(entries))
             .note(false, word, "said of a parent")
-    }
-    fn conditions(_: &Route) -> &[MetaCondition] {
-        &[]
-    }
-    fn status_field(route: &Route, field: &str) -> Option<Value> {
-        route.status.get(field).cloned()
-    }
-    fn report_error(_: &Route, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
     }
 }
 
@@ -141,7 +124,7 @@ struct Process<K: kube::Resource<DynamicType = ()>> {
 }
 
 impl<K: Cached + kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned> Process<K> {
-    fn start<P: Controller<Object = K>>(
+    fn start<P: Controller<Object = K, Done = ()>>(
         server: &ApiServer,
         user: &str,
         planner: P,

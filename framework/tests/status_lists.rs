@@ -14,11 +14,19 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use common::{Gateway, Route, USER, eventually, of_operator, quiet};
 use fake_apiserver::{ApiServer, Call, ResourceDef, Verb};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use reconcile_kit::{
-    owner::{OwnerWrite, OwnerWriter},
+    BoxReconcile, Entries, Entry, Note,
+    cache::{Scope, Selector, WatchHub},
+    layers::report::Reporter,
+    metrics::Metrics,
+    owner::{KubeOwnerWriter, OwnerWrite, OwnerWriter},
     prelude::*,
-    status::writer::{StatusError, StatusWriter},
+    run::{ControllerSpec, WorkQueue, run_controller, workqueue::on_change_of_self},
+    stack::Parts,
+    status::{
+        StatusMode,
+        writer::{KubeStatusWriter, StatusError, StatusWriter},
+    },
 };
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;
@@ -37,16 +45,17 @@ fn parents(route: &Route) -> Vec<Value> {
 
 impl Controller for Accepting {
     type Object = Route;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "accepting";
 
-    fn needs(_: &Route) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Route>) -> Result<Plan<()>, ReconcileError> {
-        Ok(Plan::report(()))
+        Ok(Plan::new(()))
     }
-    fn report(route: &Route, _: &Verdict<()>, _: &Children) -> Report {
+    fn report(&self, route: &Route, end: End<'_, Self>) -> Report {
+        let End::Settled { .. } = end else {
+            return Report::untouched(Outcome::Done);
+        };
         let mut report = Report::new(Outcome::Done);
         let entries = parents(route)
             .into_iter()
@@ -78,15 +87,6 @@ impl Controller for Accepting {
         };
         report.field("parents", StatusField::Entries(entries))
     }
-    fn conditions(_: &Route) -> &[MetaCondition] {
-        &[]
-    }
-    fn status_field(route: &Route, field: &str) -> Option<Value> {
-        route.status.get(field).cloned()
-    }
-    fn report_error(_: &Route, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
-    }
 }
 
 /// Says of every listener that it is accepted.
@@ -94,16 +94,17 @@ struct Listening;
 
 impl Controller for Listening {
     type Object = Gateway;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "listening";
 
-    fn needs(_: &Gateway) -> Needs {
-        Needs::default()
-    }
     async fn plan(&self, _: &Request<Gateway>) -> Result<Plan<()>, ReconcileError> {
-        Ok(Plan::report(()))
+        Ok(Plan::new(()))
     }
-    fn report(gateway: &Gateway, _: &Verdict<()>, _: &Children) -> Report {
+    fn report(&self, gateway: &Gateway, end: End<'_, Self>) -> Report {
+        let End::Settled { .. } = end else {
+            return Report::untouched(Outcome::Done);
+        };
         let listeners = gateway.spec["listeners"].as_array().cloned().unwrap_or_default();
         let entries = listeners.into_iter().map(|listener| Entry {
             identity: listener["name"].clone(),
@@ -120,15 +121,6 @@ impl Controller for Listening {
             limits: reconcile_kit::Limits::default(),
         };
         Report::new(Outcome::Done).field("listeners", StatusField::Entries(entries))
-    }
-    fn conditions(_: &Gateway) -> &[MetaCondition] {
-        &[]
-    }
-    fn status_field(gateway: &Gateway, field: &str) -> Option<Value> {
-        gateway.status.get(field).cloned()
-    }
-    fn report_error(_: &Gateway, _: &ReconcileError) -> Report {
-        Report::untouched(Outcome::Done)
     }
 }
 

@@ -12,7 +12,7 @@ use reconcile_kit::{
     metrics::Metrics,
     run::{WriteGuard, leadership::Leadership},
 };
-use routewright::app::{App, Options, Overrides, lease_config};
+use routewright::app::{App, Options, Overrides};
 use routewright_garage::{admin::BucketInfo, admin_access::HttpAccess, exposure::guards::Guards};
 use routewright_tyk::{
     self as tyk,
@@ -314,7 +314,12 @@ impl World {
         let (client_net, ears_net) = (net.clone(), net.clone());
         let (app, leadership) = host.run(async move {
             let metrics = Metrics::new("routewright");
-            let lease = lease_config(OPERATOR_NAMESPACE, &flags.instance, &identity);
+            let lease = reconcile_kit::run::LeaseConfig::new(
+                OPERATOR_NAMESPACE,
+                format!("{}-leader", flags.instance),
+                &identity,
+                "routewright-lease",
+            );
             let lease_client = ClientBuilder::new(lease_net, "default").build();
             let leadership = Leadership::start(lease, lease_client, &metrics).expect("the lease is valid");
             let client = ClientBuilder::new(client_net, "default")
@@ -334,21 +339,21 @@ impl World {
             let wire = sites.wire(&who.to_string(), seed ^ 2, heard);
             let overrides = Overrides {
                 garage: Some(Arc::new(HttpAccess::connecting(client.clone(), DOMAIN, connect))),
-                tyk: Some(Arc::new(move |ground, drifted| {
+                tyk: Some(Arc::new(move |context, drifted| {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
                     let pools = Arc::new(pools.through(wire.clone()));
-                    let lease = Arc::clone(&ground.lease);
-                    let meter = TykMeter::new(&ground.metrics);
+                    let lease = context.leadership.clone();
+                    let meter = TykMeter::new(&context.metrics);
                     controllers::reach(
-                        &ground.client,
+                        &context.client,
                         pools,
-                        Arc::new(move || lease.held()),
+                        Arc::new(move || lease.may_act()),
                         drifted,
                         meter,
                     )
                 })),
             };
-            let app = App::start_with(client, leadership.clone(), metrics, &options, overrides)
+            let app = routewright::app::start(client, leadership.clone(), metrics, &options, overrides)
                 .expect("options are valid");
             (app, leadership)
         });

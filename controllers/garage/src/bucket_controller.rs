@@ -8,18 +8,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::ResourceExt;
 use reconcile_kit::{
-    Children, Condition, Controller, ErrorClass, Needs, Note, Outcome, Plan, ReconcileError, Report, Request,
-    Settled, StatusField, Verdict,
+    Condition, Controller, Effects, End as RunEnd, ErrorClass, Note, Outcome, Plan, ReconcileError, Report,
+    Request, StatusField, Undone,
     events::{EventSink, reference as event_reference},
-    layers::effects::Effects,
     owner::OwnerPatch,
     status::{StatusContract, StatusMode},
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
-use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::{
@@ -166,11 +163,6 @@ pub struct Work {
     pub wanted: Wanted,
     /// What was written down.
     pub known: Known,
-}
-
-/// Whether this bucket gets our finalizer.
-pub fn wants_finalizer(bucket: &GarageBucket) -> bool {
-    !is_foreign(bucket)
 }
 
 fn is_foreign(bucket: &GarageBucket) -> bool {
@@ -364,74 +356,48 @@ fn denied(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<String>, No
 
 impl Controller for BucketController {
     type Object = GarageBucket;
-    type Verdict = Finding;
+    type Plan = Finding;
+    type Done = Finding;
     const NAME: &'static str = "garage-bucket";
-
-    fn needs(_: &GarageBucket) -> Needs {
-        Needs::default()
-    }
 
     async fn plan(&self, request: &Request<GarageBucket>) -> Result<Plan<Finding>, ReconcileError> {
         let bucket = request.object.as_ref();
-        Ok(Plan::report(plan(
+        Ok(Plan::new(plan(
             bucket,
             self.facts.as_ref(),
             self.rivals.claimed_by(bucket),
         )?))
     }
 
-    fn report(bucket: &GarageBucket, verdict: &Verdict<Finding>, _: &Children) -> Report {
-        match verdict {
-            Verdict::Report(finding) => report(bucket, finding),
-            Verdict::Hold(_) => Report::untouched(Outcome::Done),
+    fn report(&self, bucket: &GarageBucket, end: RunEnd<'_, Self>) -> Report {
+        match end {
+            RunEnd::Settled { done, .. } => report(bucket, done),
+            RunEnd::Held(_) => Report::untouched(Outcome::Done),
+            RunEnd::Failed(error) => report_error(bucket, error),
         }
     }
+}
 
-    fn conditions(bucket: &GarageBucket) -> &[MetaCondition] {
-        bucket
-            .status
-            .as_ref()
-            .and_then(|s| s.conditions.as_deref())
-            .unwrap_or_default()
+/// Builds the report of a failed reconcile.
+pub fn report_error(bucket: &GarageBucket, error: &ReconcileError) -> Report {
+    if is_foreign(bucket) {
+        return Report::untouched(Outcome::Done);
     }
-
-    fn status_field(bucket: &GarageBucket, field: &str) -> Option<Value> {
-        let status = bucket.status.as_ref()?;
-        let text = |value: &Option<String>| value.clone().map(Value::from);
-        match field {
-            "bucketId" => text(&status.bucket_id),
-            "phase" => text(&status.phase),
-            "globalAlias" => text(&status.global_alias),
-            "size" => text(&status.size),
-            "websiteUrl" => text(&status.website_url),
-            "websiteEnabled" => status.website_enabled.map(Value::from),
-            "createdAt" => serde_json::to_value(status.created_at.as_ref()?).ok(),
-            "websiteConfig" => serde_json::to_value(status.website_config.as_ref()?).ok(),
-            "quotaUsage" => serde_json::to_value(status.quota_usage.as_ref()?).ok(),
-            _ => None,
-        }
+    let reason = match error.class {
+        ErrorClass::Transient | ErrorClass::Timeout | ErrorClass::RateLimited(_) => UNAVAILABLE_REASON,
+        _ => FAILED_REASON,
+    };
+    let deleting = bucket.metadata.deletion_timestamp.is_some();
+    let mut message = error.message.clone();
+    if deleting && error.class == ErrorClass::Forbidden {
+        message.push_str(". Or set spec.deletionPolicy: Retain, which leaves the bucket in Garage");
     }
-
-    fn report_error(bucket: &GarageBucket, error: &ReconcileError) -> Report {
-        if is_foreign(bucket) {
-            return Report::untouched(Outcome::Done);
-        }
-        let reason = match error.class {
-            ErrorClass::Transient | ErrorClass::Timeout | ErrorClass::RateLimited(_) => UNAVAILABLE_REASON,
-            _ => FAILED_REASON,
-        };
-        let deleting = bucket.metadata.deletion_timestamp.is_some();
-        let mut message = error.message.clone();
-        if deleting && error.class == ErrorClass::Forbidden {
-            message.push_str(". Or set spec.deletionPolicy: Retain, which leaves the bucket in Garage");
-        }
-        let report = Report::new(Outcome::Done).condition(Condition::new(READY, false, reason, message));
-        match (deleting, recorded(bucket).is_some()) {
-            (true, _) => phase(report, Phase::Deleting),
-            (false, false) => phase(report, Phase::Creating),
-            // A recorded bucket keeps its phase through a fault that passes.
-            (false, true) => report,
-        }
+    let report = Report::new(Outcome::Done).condition(Condition::new(READY, false, reason, message));
+    match (deleting, recorded(bucket).is_some()) {
+        (true, _) => phase(report, Phase::Deleting),
+        (false, false) => phase(report, Phase::Creating),
+        // A recorded bucket keeps its phase through a fault that passes.
+        (false, true) => report,
     }
 }
 
@@ -626,42 +592,63 @@ impl bucket::OwnerPatch for Claiming<'_> {
 }
 
 impl Effects<BucketController> for Drive {
+    fn finalizer(&self) -> Option<&str> {
+        Some(FINALIZER)
+    }
+
+    fn wants_finalizer(bucket: &GarageBucket) -> bool {
+        !is_foreign(bucket)
+    }
+
     async fn perform(
         &self,
         request: &Request<GarageBucket>,
-        mut settled: Settled<Finding>,
+        plan: &Finding,
         owner: &OwnerPatch,
-    ) -> Result<Settled<Finding>, ReconcileError> {
-        let work = match &settled.verdict {
-            Verdict::Report(Finding::Work(work)) => work,
-            Verdict::Report(Finding::Blocked {
-                released, message, ..
-            }) => {
-                settled.released = *released;
-                if settled.released {
-                    self.tell_left(&request.object, message).await;
-                }
-                self.forget_if(settled.released, &request.object);
-                return Ok(settled);
-            }
-            Verdict::Report(Finding::Ended { end, .. }) => {
-                settled.released = request.deleting && **end == End::Gone;
-                self.forget_if(settled.released, &request.object);
-                return Ok(settled);
-            }
-            _ => return Ok(settled),
-        };
+    ) -> Result<Finding, ReconcileError> {
+        match plan {
+            Finding::Work(work) => self.run(request, work, owner).await,
+            decided => Ok(decided.clone()),
+        }
+    }
+
+    async fn undo(
+        &self,
+        request: &Request<GarageBucket>,
+        plan: &Finding,
+        owner: &OwnerPatch,
+    ) -> Result<Undone<Finding>, ReconcileError> {
+        match self.perform(request, plan, owner).await? {
+            Finding::Blocked {
+                released: true,
+                message,
+                ..
+            } => self.tell_left(&request.object, &message).await,
+            Finding::Ended { end, .. } if *end == End::Gone => {}
+            pending => return Ok(Undone::Pending(pending)),
+        }
+        self.forget_if(true, &request.object);
+        Ok(Undone::Released)
+    }
+}
+
+impl Drive {
+    async fn run(
+        &self,
+        request: &Request<GarageBucket>,
+        work: &Work,
+        owner: &OwnerPatch,
+    ) -> Result<Finding, ReconcileError> {
         let admin = match self.access.admin(&work.cluster, false).await {
             Ok(admin) => admin,
             Err(NoAccess { message, .. }) => {
                 let (namespace, name) = cluster_of(&request.object);
                 let message = format!("GarageCluster {namespace}/{name}: {}{message}", work.prefix);
-                settled.verdict = Verdict::Report(Finding::Blocked {
+                return Ok(Finding::Blocked {
                     reason: BlockReason::ClusterNotReady,
                     message,
                     released: false,
                 });
-                return Ok(settled);
             }
         };
         let uid = work.wanted.uid.as_str();
@@ -696,19 +683,16 @@ impl Effects<BucketController> for Drive {
             ended = run(admin.as_ref(), &mut known).await;
         }
         let end = ended?;
-        settled.released = request.deleting && end == End::Gone;
         if creation == Creation::Late && matches!(end, End::Done(_)) {
             self.creations.forget(uid);
         }
-        self.forget_if(settled.released, &request.object);
         let usage = match &end {
             End::Done(projection) => Some(self.usage(&request.object, projection)),
             _ => None,
         };
-        settled.verdict = Verdict::Report(Finding::Ended {
+        Ok(Finding::Ended {
             end: Box::new(end),
             usage,
-        });
-        Ok(settled)
+        })
     }
 }

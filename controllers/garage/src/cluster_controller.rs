@@ -3,27 +3,21 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::runtime::reflector::ObjectRef;
 use reconcile_kit::{
-    Children, Condition, Controller, Needs, Outcome, Plan, ReconcileError, Report, Request, Settled,
-    StatusField, Verdict,
+    Condition, Controller, Effects, End, Outcome, Plan, ReconcileError, Report, Request, StatusField, Undone,
     cache::{Change, Handle, Listener},
-    layers::effects::Effects,
     owner::OwnerPatch,
     run::WorkQueue,
     status::{StatusContract, StatusMode},
 };
 use routewright_crds::GarageCluster;
-use serde_json::Value;
 
 use crate::{
     admin::AdminErrorClass,
     admin_access::{Access, admin_spec},
     cluster_ref::{Followed, follow, reference_of},
-    connect_only::{
-        HANDLE_INTERVAL, HandlePhase, HandleSpec, HandleVerdict, probed, probed_without_health, target,
-    },
+    connect_only::{HandlePhase, HandleSpec, HandleVerdict, probed, probed_without_health, target},
     exposure::{cluster::phase, plan::Facts},
 };
 
@@ -54,25 +48,28 @@ pub struct ClusterController(pub Arc<dyn Facts>);
 
 impl Controller for ClusterController {
     type Object = GarageCluster;
-    type Verdict = Finding;
+    type Plan = Finding;
+    type Done = Option<HandleVerdict>;
     const NAME: &'static str = "garage-cluster";
-
-    fn needs(_: &GarageCluster) -> Needs {
-        Needs::default()
-    }
 
     async fn plan(&self, request: &Request<GarageCluster>) -> Result<Plan<Finding>, ReconcileError> {
         let cluster = &request.object;
         if HandleSpec::of(cluster).is_none() || cluster.metadata.deletion_timestamp.is_some() {
-            return Ok(Plan::report(Finding::NotOurs));
+            return Ok(Plan::new(Finding::NotOurs));
         }
         let found = follow(cluster, &|namespace, name| self.0.cluster(namespace, name))?;
-        Ok(Plan::report(found.map_or_else(Finding::Probed, Finding::Handle)))
+        Ok(Plan::new(found.map_or_else(Finding::Probed, Finding::Handle)))
     }
 
-    fn report(_: &GarageCluster, verdict: &Verdict<Finding>, _: &Children) -> Report {
-        let Verdict::Report(Finding::Probed(probed)) = verdict else {
-            return Report::untouched(Outcome::Done);
+    fn report(&self, cluster: &GarageCluster, end: End<'_, Self>) -> Report {
+        let probed = match end {
+            End::Settled {
+                done: Some(probed), ..
+            } => probed,
+            End::Failed(error) if HandleSpec::of(cluster).is_some() => {
+                return Report::untouched(Outcome::Done).note(true, "ReconcileFailed", error.message.clone());
+            }
+            _ => return Report::untouched(Outcome::Done),
         };
         let running = probed.phase == HandlePhase::Running;
         let outcome = if running {
@@ -91,31 +88,6 @@ impl Controller for ClusterController {
                 probed.message.clone(),
             ))
             .field("phase", StatusField::Set(probed.phase.as_str().into()))
-    }
-
-    fn conditions(cluster: &GarageCluster) -> &[MetaCondition] {
-        cluster
-            .status
-            .as_ref()
-            .and_then(|s| s.conditions.as_deref())
-            .unwrap_or_default()
-    }
-
-    fn status_field(cluster: &GarageCluster, field: &str) -> Option<Value> {
-        let status = cluster.status.as_ref()?;
-        (field == "phase")
-            .then(|| status.phase.clone().map(Value::from))
-            .flatten()
-    }
-
-    fn report_error(cluster: &GarageCluster, error: &ReconcileError) -> Report {
-        let untouched = Report::untouched(Outcome::Done);
-        if HandleSpec::of(cluster).is_none() {
-            return untouched;
-        }
-        let mut report = untouched.note(true, "ReconcileFailed", error.message.clone());
-        report.outcome = Outcome::RequeueAfter(HANDLE_INTERVAL);
-        report
     }
 }
 
@@ -155,22 +127,36 @@ impl Probe {
 }
 
 impl Effects<ClusterController> for Probe {
+    fn finalizer(&self) -> Option<&str> {
+        None
+    }
+
     async fn perform(
         &self,
         _: &Request<GarageCluster>,
-        mut settled: Settled<Finding>,
+        plan: &Finding,
         _: &OwnerPatch,
-    ) -> Result<Settled<Finding>, ReconcileError> {
-        if let Verdict::Report(Finding::Handle(way)) = &settled.verdict {
-            let mut verdict = self.probe(way).await;
-            if verdict.phase == HandlePhase::Pending {
-                verdict.message.insert_str(0, &way.prefix);
+    ) -> Result<Option<HandleVerdict>, ReconcileError> {
+        Ok(match plan {
+            Finding::NotOurs => None,
+            Finding::Probed(verdict) => Some(verdict.clone()),
+            Finding::Handle(way) => {
+                let mut verdict = self.probe(way).await;
+                if verdict.phase == HandlePhase::Pending {
+                    verdict.message.insert_str(0, &way.prefix);
+                }
+                Some(verdict)
             }
-            settled.verdict = Verdict::Report(Finding::Probed(verdict));
-        }
-        // Nothing of a handle lives outside Kubernetes.
-        settled.released = true;
-        Ok(settled)
+        })
+    }
+
+    async fn undo(
+        &self,
+        _: &Request<GarageCluster>,
+        _: &Finding,
+        _: &OwnerPatch,
+    ) -> Result<Undone<Option<HandleVerdict>>, ReconcileError> {
+        Ok(Undone::Released)
     }
 }
 

@@ -1,157 +1,117 @@
-//! Joins the Garage controllers with the framework: which caches wake them, which layers get which seams. No decision.
+//! Registers the controllers of buckets and clusters, and the watches that they share with exposure. No decision lives here.
 
 use std::sync::Arc;
 
-use futures::FutureExt;
-use reconcile_kit::{
-    Controller, ErrorClass,
-    cache::hub::ListenGuard,
-    error::ReconcileError,
-    events::KubeEvents,
-    owner::KubeOwnerWriter,
-    run::{WorkQueue, workqueue::on_change_of_self},
-    stack::External,
-};
-use routewright_crds::{GarageBucket, GarageCluster};
+use reconcile_kit::{Context, ErrorClass, Operator, ReconcileError, cache::Origin};
+use tokio::sync::Notify;
 
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket_controller::{self, BucketController, Drive, wants_finalizer},
+    bucket_controller::{self, BucketController, Drive},
     claims::Claims,
     cluster_controller::{self, ClusterController, Probe, on_target},
-    exposure::caches::{BUCKETS, CLUSTERS, Caches, GRANTS, on_cluster, on_grant, on_namespace},
+    exposure::{
+        self,
+        caches::{BUCKETS, CLUSTERS, Caches, GRANTS, on_cluster, on_grant, on_namespace},
+        guards::Guards,
+    },
     rivals::Rivals,
 };
-use reconcile_kit::{
-    childless,
-    ground::{Ground, presence_and_cache},
-};
 
-/// Name of the feature.
+/// The feature that enables the controllers of buckets and clusters.
 pub const FEATURE: &str = "enable-garage-buckets";
 
-/// Puts both Garage controllers under supervision. Tests pass `access` to replace the HTTP client.
-///
-/// # Errors
-/// The extra CA bundle cannot be used.
-pub fn add(
-    ground: &Ground,
-    caches: &Caches,
-    enabled: bool,
-    cluster_domain: &str,
-    extra_ca: Option<&[u8]>,
-    access: Option<Arc<dyn Access>>,
-) -> Result<Vec<ListenGuard>, ReconcileError> {
-    let http = AdminHttp::new(extra_ca)
-        .map_err(|error| ReconcileError::new(ErrorClass::Invalid, format!("--extra-ca-file: {error}")))?;
-    let lease = Arc::clone(&ground.lease);
-    let may_write = Arc::new(move || lease.held());
-    let access = access.unwrap_or_else(|| {
-        Arc::new(HttpAccess::new(
-            ground.client.clone(),
-            http,
-            cluster_domain,
-            may_write,
-        ))
-    });
-    let mut listeners = Vec::new();
-
-    let triggers = triggers::<GarageBucket>(ground, BucketController::NAME);
-    let claims = Claims::default();
-    let rivals = Rivals::new(
-        Arc::new(caches.clone()),
-        caches.buckets.clone(),
-        claims.clone(),
-        cluster_domain,
-    );
-    if enabled {
-        listeners.extend([
-            // Before the one that wakes: who is woken finds the index up to date.
-            caches.buckets.listen(claims.listener(&triggers)),
-            caches.buckets.listen(on_change_of_self(&triggers, |_, _| false)),
-            caches.clusters.listen(on_cluster(caches, &triggers)),
-            caches.clusters.listen(rivals.on_cluster(&triggers)),
-            caches.grants.listen(on_grant(caches, &triggers)),
-            caches.namespaces.listen(on_namespace(caches, &triggers)),
-        ]);
-    }
-    let planner = BucketController::new(Arc::new(caches.clone()), rivals.clone());
-    let manager = bucket_controller::CONTRACT.manager;
-    let events = KubeEvents::new(ground.client.clone(), manager, ground.pod.clone());
-    let external = External {
-        effects: Arc::new(Drive::new(access.clone(), rivals, Arc::new(events))),
-        finalizer: bucket_controller::FINALIZER.into(),
-        wanted: wants_finalizer as fn(&GarageBucket) -> bool,
-        writer: Arc::new(KubeOwnerWriter(ground.client.clone())),
-        manager: bucket_controller::CONTRACT.manager,
-    };
-    let (parts, forget) = childless::parts(ground, planner, bucket_controller::CONTRACT, None);
-    let stack = parts.stack_with(external);
-    let presence = ground.presence.clone();
-    let waits = caches.clone();
-    let unit = ground.unit(
-        BucketController::NAME,
-        &caches.buckets,
-        triggers,
-        stack,
-        forget,
-        move |spec| {
-            spec.waits = vec![
-                presence_and_cache(&presence, CLUSTERS, &waits.clusters).boxed(),
-                presence_and_cache(&presence, GRANTS, &waits.grants).boxed(),
-            ];
-        },
-    );
-    let warm = caches.buckets.clone();
-    ground.supervisor.add(
-        unit.enabled(enabled)
-            .features(&[FEATURE])
-            .requires(&[BUCKETS])
-            .warm(move || vec![warm.start()]),
-    );
-
-    let triggers = self::triggers::<GarageCluster>(ground, ClusterController::NAME);
-    if enabled {
-        listeners.push(caches.clusters.listen(on_change_of_self(&triggers, |_, _| false)));
-        listeners.push(caches.clusters.listen(on_target(&caches.clusters, &triggers)));
-    }
-    let external = External {
-        effects: Arc::new(Probe {
-            access,
-            cluster_domain: cluster_domain.to_owned(),
-        }),
-        finalizer: "routewright.dev/garage-cluster".into(),
-        // Nothing of a handle lives outside Kubernetes.
-        wanted: (|_| false) as fn(&GarageCluster) -> bool,
-        writer: Arc::new(KubeOwnerWriter(ground.client.clone())),
-        manager: cluster_controller::CONTRACT.manager,
-    };
-    let (parts, forget) = childless::parts(
-        ground,
-        ClusterController(Arc::new(caches.clone())),
-        cluster_controller::CONTRACT,
-        None,
-    );
-    let stack = parts.stack_with(external);
-    let unit = ground.unit(
-        ClusterController::NAME,
-        &caches.clusters,
-        triggers,
-        stack,
-        forget,
-        |_| {},
-    );
-    let warm = caches.clusters.clone();
-    ground.supervisor.add(
-        unit.enabled(enabled)
-            .features(&[FEATURE])
-            .requires(&[CLUSTERS])
-            .warm(move || vec![warm.start()]),
-    );
-    Ok(listeners)
+/// The settings of this crate's controllers.
+pub struct Options {
+    /// `--enable-ingress`
+    pub ingress: bool,
+    /// `--enable-gateway-api`
+    pub gateway_api: bool,
+    /// `--enable-garage-buckets`
+    pub buckets: bool,
+    /// `--cluster-domain`
+    pub cluster_domain: String,
+    /// The `--allowed-*` flags.
+    pub guards: Guards,
+    /// Creates the clients of Garage's Admin API.
+    pub access: Arc<dyn Access>,
 }
 
-fn triggers<K: kube::Resource<DynamicType = ()>>(ground: &Ground, name: &'static str) -> WorkQueue<K> {
-    WorkQueue::new(ground.metrics.queue(name))
+/// Reaches Garage over HTTP. `extra_ca` holds PEM certificates to trust in addition to the system's.
+///
+/// # Errors
+/// The certificates cannot be used.
+pub fn connect_by_http(
+    context: &Context,
+    cluster_domain: &str,
+    extra_ca: Option<&[u8]>,
+) -> Result<Arc<dyn Access>, ReconcileError> {
+    let http = AdminHttp::new(extra_ca)
+        .map_err(|error| ReconcileError::new(ErrorClass::Invalid, format!("--extra-ca-file: {error}")))?;
+    let (client, leadership) = (context.client.clone(), context.leadership.clone());
+    let may_write = Arc::new(move || leadership.may_act());
+    Ok(Arc::new(HttpAccess::new(client, http, cluster_domain, may_write)))
+}
+
+/// Registers all four controllers.
+pub fn register(mut operator: Operator, options: &Options) -> Operator {
+    let caches = Caches::new(&operator.context(), options.ingress).guarded(options.guards.clone());
+    operator = operator
+        .presence(Origin::Crd, &[BUCKETS, CLUSTERS, GRANTS])
+        .task(follow_namespaces(caches.clone()));
+    operator = exposure::controllers::register(operator, &caches, options.ingress, options.gateway_api);
+    operator = register_buckets(operator, &caches, options);
+    register_clusters(operator, &caches, options)
+}
+
+fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
+    let (context, facts, claims) = (operator.context(), Arc::new(caches.clone()), Claims::default());
+    let queue = context.queue::<BucketController>();
+    let rivals = Rivals::new(
+        facts.clone(),
+        caches.buckets.clone(),
+        claims.clone(),
+        &options.cluster_domain,
+    );
+    let events = Arc::new(context.events::<BucketController>());
+    operator
+        .controller(BucketController::new(facts, rivals.clone()))
+        .enabled_by(FEATURE, options.buckets)
+        .predicate(|_, _| false)
+        .watches_cache(&caches.clusters, on_cluster(caches, &queue))
+        .watches_cache(&caches.grants, on_grant(caches, &queue))
+        .listens(&caches.buckets, claims.listener(&queue))
+        .listens(&caches.clusters, rivals.on_cluster(&queue))
+        .listens(&caches.namespaces, on_namespace(caches, &queue))
+        .effects(Drive::new(options.access.clone(), rivals, events))
+        .status(bucket_controller::CONTRACT)
+}
+
+fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
+    let queue = operator.context().queue::<ClusterController>();
+    operator
+        .controller(ClusterController(Arc::new(caches.clone())))
+        .enabled_by(FEATURE, options.buckets)
+        .predicate(|_, _| false)
+        .listens(&caches.clusters, on_target(&caches.clusters, &queue))
+        .effects(Probe {
+            access: options.access.clone(),
+            cluster_domain: options.cluster_domain.clone(),
+        })
+        .status(cluster_controller::CONTRACT)
+}
+
+/// Watches the labels of namespaces only while a grant selects by them.
+async fn follow_namespaces(caches: Caches) {
+    let changed = Arc::new(Notify::new());
+    let notify = Arc::clone(&changed);
+    let _listener = caches.grants.listen(Box::new(move |_| notify.notify_one()));
+    let mut watch = None;
+    loop {
+        if caches.wants_namespaces() != watch.is_some() {
+            watch = watch.is_none().then(|| caches.namespaces.start());
+        }
+        changed.notified().await;
+    }
 }

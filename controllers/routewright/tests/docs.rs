@@ -420,9 +420,7 @@ fn every_variable_that_the_chart_sets_is_a_flag() {
 /// Names of test functions in every crate of the workspace.
 fn test_names() -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    let mut folders: Vec<PathBuf> = ["framework", "crds", "controllers", "tyk-double", "e2e"]
-        .map(file)
-        .into();
+    let mut folders: Vec<PathBuf> = ["framework", "crds", "controllers", "e2e"].map(file).into();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).unwrap() {
             let path = entry.unwrap().path();

@@ -1,25 +1,15 @@
-//! Joins Gateway API on Tyk with the framework: what is watched while which APIs are served, which answers wake whom,
-//! which layers get which seams. No decision.
+//! Registers the controllers of Gateway API on Tyk, and connects the index to their queues. No decision lives here.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::FutureExt;
+use parking_lot::Mutex;
 use reconcile_kit::{
-    ApiKind, BoxReconcile, Controller,
-    cache::{
-        Change, Handle, Listener, Origin, Scope, Selector,
-        hub::{Cached, ListenGuard},
-    },
-    concurrency_limit::ConcurrencyLimit,
-    events::KubeEvents,
-    owner::KubeOwnerWriter,
-    run::{ControllerSpec, WorkQueue, supervisor::Unit, worker::Forget, workqueue::on_change_of_self},
-    stack::External,
+    Context, Controller, Operator,
+    cache::{Change, Handle, Listener, Origin, Scope, Selector, hub::Cached},
+    operator::ControllerBuilder,
+    run::{Unit, WorkQueue},
 };
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     Settings,
@@ -28,27 +18,24 @@ use crate::{
         connect::KubeConnector,
         http::{Limits, MayWrite, Pools},
     },
-    definition::{self, DefinitionController},
+    definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUse},
     httproute::{
-        Drive, Known, RouteController,
+        Drive, RouteController,
         contexts::KubeContexts,
-        markers,
         places::{InMemory, KubeRecord, Record},
         planner,
     },
     index::{
-        Caches, Index, WatchedRoute,
-        cached::{DEFINITIONS, Marker, Watched, WatchedContext, WatchedSecret},
+        Caches, Feeding, Index,
+        cached::{DEFINITIONS, WatchedContext, WatchedSecret},
         watches::REQUIRED,
     },
     metrics::TykMeter,
     objects::Key,
     sync::{self, Actors, Contexts, Drifted, Syncing},
-    verdict::Connection,
 };
-use reconcile_kit::{childless, ground::Ground};
 
 /// Feature of everything but definitions.
 pub const FEATURE: &str = "enable-tyk";
@@ -79,22 +66,6 @@ pub struct Options {
     pub record: Option<Key>,
 }
 
-/// Kinds whose presence decides when these controllers run. None, and so no request, while the flags are off.
-pub fn kinds(options: &Options) -> Vec<(ApiKind, Origin)> {
-    let kinds: &[ApiKind] = match (options.enabled, options.definitions) {
-        (true, _) => &REQUIRED,
-        (false, true) => &[DEFINITIONS],
-        (false, false) => &[],
-    };
-    kinds.iter().map(|kind| (*kind, Origin::Crd)).collect()
-}
-
-/// Keeps what the controllers hear through.
-pub struct Running {
-    _listening: Vec<ListenGuard>,
-    _tasks: Vec<AbortOnDropHandle<()>>,
-}
-
 /// How routes get to Tyk.
 pub struct Reach {
     /// The actors.
@@ -104,7 +75,7 @@ pub struct Reach {
 }
 
 /// Makes the way to Tyk for one process, given whom to tell that something drifted.
-pub type NewReach = Arc<dyn Fn(&Ground, Drifted) -> Reach + Send + Sync>;
+pub type NewReach = Arc<dyn Fn(&Context, Drifted) -> Reach + Send + Sync>;
 
 /// The way to Tyk by HTTP, with what contexts and Secrets of the cluster say. `extra_ca`: PEM certificates that are trusted
 /// besides the system's.
@@ -114,11 +85,11 @@ pub type NewReach = Arc<dyn Fn(&Ground, Drifted) -> Reach + Send + Sync>;
 pub fn by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
     // Connections are shared by everything that is made here.
     let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
-    Ok(Arc::new(move |ground: &Ground, drifted: Drifted| {
-        let lease = Arc::clone(&ground.lease);
-        let may_write = move || lease.held();
+    Ok(Arc::new(move |context: &Context, drifted: Drifted| {
+        let lease = context.leadership.clone();
+        let may_write = move || lease.may_act();
         reach(
-            &ground.client,
+            &context.client,
             Arc::clone(&pools),
             Arc::new(may_write),
             drifted,
@@ -146,320 +117,200 @@ pub fn reach(
     }
 }
 
-/// Puts the controllers under supervision. `reach` is the way to Tyk; tests have another one.
-pub fn add(ground: &Ground, options: &Options, reach: NewReach) -> Running {
-    let mut running = Running {
-        _listening: Vec::new(),
-        _tasks: Vec::new(),
-    };
-    if !options.enabled {
-        // Told in /readyz?verbose; nothing is looked at.
-        let names = [
-            INDEX,
-            ClassController::NAME,
-            GatewayController::NAME,
-            RouteController::NAME,
-        ];
-        for name in names {
-            ground.supervisor.add(off(name, FEATURE));
-        }
-        if options.definitions {
-            let caches = Caches::new(&ground.hub);
-            definitions(ground, &caches, None, &mut running);
-        } else {
-            ground
-                .supervisor
-                .add(off(DefinitionController::NAME, DEFINITIONS_FEATURE));
-        }
-        return running;
+/// Registers the index and the four controllers. While the flags are off, they send no request.
+pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> Operator {
+    let context = operator.context();
+    let (settings, cluster) = (options.settings.clone(), options.cluster.clone());
+    let (index, feeding, caches) = Index::of_cluster(&context.hub, context.client.clone(), settings, cluster);
+    if options.enabled {
+        operator = operator.presence(Origin::Crd, &REQUIRED);
     }
-    let (index, feeding, caches) = Index::of_cluster(
-        &ground.hub,
-        ground.client.clone(),
-        options.settings.clone(),
-        options.cluster.clone(),
-    );
-    let starts = feeding.clone();
-    ground.supervisor.add(
-        Unit::new(INDEX, move |start| {
-            let feeding = feeding.clone();
-            async move {
-                let stop = start.stop.clone();
-                feeding.run(stop, || start.running()).await;
-            }
-            .boxed()
-        })
-        .features(&[FEATURE])
-        .requires(&REQUIRED)
-        // Followers keep the model warm.
-        .without_lease()
-        .warm(move || starts.start()),
-    );
-
-    let triggers = WorkQueue::new(ground.metrics.queue(ClassController::NAME));
-    let wake = triggers.clone();
-    index.listen(Box::new(move |changes| {
-        changes.classes.iter().for_each(|name| wake.push_name(None, name));
-    }));
-    let external = External {
-        effects: Arc::new(InUse),
-        finalizer: gatewayclass::FINALIZER.into(),
-        // It comes and goes with Gateways: the effects put it on.
-        wanted: (|_| false) as fn(&_) -> bool,
-        writer: Arc::new(KubeOwnerWriter(ground.client.clone())),
-        manager: gatewayclass::CONTRACT.manager,
-    };
-    let (parts, forget) = childless::parts(
-        ground,
-        ClassController(index.clone()),
-        gatewayclass::CONTRACT,
-        None,
-    );
-    let stack = parts.stack_with(external);
-    let unit = unit(
-        ground,
-        ClassController::NAME,
-        &caches.classes,
-        triggers,
-        stack,
-        forget,
-        Some(&index),
-    );
-    ground
-        .supervisor
-        .add(unit.features(&[FEATURE]).requires(&REQUIRED));
-
-    let triggers = WorkQueue::new(ground.metrics.queue(GatewayController::NAME));
-    index.listen(wake_named(&triggers, |changes| &changes.gateways));
-    let (parts, forget) = childless::parts(
-        ground,
-        GatewayController(index.clone()),
-        gateway::CONTRACT,
-        Some(PACE),
-    );
-    let unit = self::unit(
-        ground,
-        GatewayController::NAME,
-        &caches.gateways,
-        triggers,
-        parts.stack(),
-        forget,
-        Some(&index),
-    );
-    ground
-        .supervisor
-        .add(unit.features(&[FEATURE]).requires(&REQUIRED));
-
-    routes(ground, &caches, &index, options, reach, &mut running);
-
     if options.definitions {
-        definitions(ground, &caches, Some(&index), &mut running);
-    } else {
-        ground
-            .supervisor
-            .add(off(DefinitionController::NAME, DEFINITIONS_FEATURE));
+        let task = enqueue_definitions_on_presence(context.clone(), caches.clone());
+        operator = operator.presence(Origin::Crd, &[DEFINITIONS]).task(task);
     }
-    running
+    operator = operator.unit(build_index_unit(feeding).enabled(options.enabled));
+    let wiring = Wiring {
+        context,
+        options,
+        index,
+        caches,
+    };
+    wiring.connect_queues();
+    operator = wiring.register_classes(operator);
+    operator = wiring.register_gateways(operator);
+    operator = wiring.register_routes(operator, &reach);
+    wiring.register_definitions(operator)
 }
 
-fn routes(
-    ground: &Ground,
-    caches: &Caches,
-    index: &Index,
-    options: &Options,
-    reach: NewReach,
-    running: &mut Running,
-) {
-    let triggers = WorkQueue::new(ground.metrics.queue(RouteController::NAME));
-    index.listen(wake_named(&triggers, |changes| &changes.routes));
-    let wake = triggers.clone();
-    let drifted: Drifted = Arc::new(move |key| wake.push_name(Some(&key.namespace), &key.name));
-    let Reach { sync, contexts } = reach(ground, drifted);
-    sync.ask(Arc::new(planner::Present {
-        index: index.clone(),
-        controller: options.settings.controller_name.clone(),
-    }));
-    let (swept, sweeping) = (index.clone(), Arc::clone(&sync));
-    let known: Arc<dyn Known> = Arc::new(index.clone());
-    let events = KubeEvents::new(
-        ground.client.clone(),
-        planner::CONTRACT.manager,
-        ground.pod.clone(),
-    );
-    let record: Arc<dyn Record> = match &options.record {
-        Some(key) => Arc::new(KubeRecord::new(ground.client.clone(), key.clone())),
-        None => Arc::new(InMemory::default()),
-    };
-    let (known_too, events) = (Arc::clone(&known), Arc::new(events));
-    let drive = Arc::new(Drive::new(sync, contexts, record, known_too, events));
-    // What waits for a way to Tyk waits for one of these.
-    let (scope, all) = (Scope::All, Selector::default());
-    let contexts = ground.hub.typed::<WatchedContext>(&scope, &all);
-    let secrets = ground.hub.metadata_as::<WatchedSecret>(&scope, &all);
-    running._listening.extend([
-        contexts.listen(wake_blocked(
-            &drive,
-            &triggers,
-            |drive, context: &WatchedContext| drive.blocked_by_context(&context.key()),
-        )),
-        secrets.listen(wake_blocked(
-            &drive,
-            &triggers,
-            |drive, secret: &WatchedSecret| drive.blocked_by_secret(&secret.key()),
-        )),
-    ]);
-    let (blocked, wake) = (Arc::clone(&drive), triggers.clone());
-    let (led, sync) = (swept.clone(), Arc::clone(&sweeping));
-    let before: Mutex<Vec<Arc<Connection>>> = Mutex::new(Vec::new());
-    index.listen(Box::new(move |changes| {
-        if changes.classes.is_empty() {
-            return;
-        }
-        for route in blocked.blocked() {
-            wake.push_name(Some(&route.namespace), &route.name);
-        }
-        // A Tyk may hold APIs of routes that went while no class led to it.
-        let now = led.connections();
-        let mut before = before.lock().unwrap_or_else(PoisonError::into_inner);
-        for connection in now.iter().filter(|one| !before.contains(one)) {
-            sync.sweep(connection);
-        }
-        *before = now;
-    }));
-    let external = External {
-        effects: Arc::clone(&drive),
-        finalizer: markers::finalizer(&options.settings.controller_name).into(),
-        // It comes with the memory, in one patch: the effects put it on.
-        wanted: (|_| false) as fn(&_) -> bool,
-        writer: Arc::new(ConcurrencyLimit::new(
-            KubeOwnerWriter(ground.client.clone()),
-            ground.concurrency,
-        )),
-        manager: planner::CONTRACT.manager,
-    };
-    let planner = RouteController::new(known, options.settings.clone());
-    let (parts, forget) = childless::parts(ground, planner, planner::CONTRACT, None);
-    let forget: Forget = Arc::new(move |namespace: &str, name: &str| {
-        forget(namespace, name);
-        drive.forget(&Key::new(namespace, name));
+/// Followers run the index too, so that a new leader starts with a complete model.
+fn build_index_unit(feeding: Feeding) -> Unit {
+    let watches = feeding.clone();
+    let unit = Unit::new(INDEX, move |start| {
+        let feeding = feeding.clone();
+        async move { feeding.run(start.stop.clone(), || start.running()).await }.boxed()
     });
-    let adjust = move |spec: &mut ControllerSpec<WatchedRoute>| {
-        let (index, sync) = (swept.clone(), Arc::clone(&sweeping));
-        let begins = async move {
-            index.catch_up().await;
-            // Also a Tyk that no route leads to may have what a route left there.
-            index
-                .connections()
+    unit.features(&[FEATURE])
+        .requires(&REQUIRED)
+        .without_lease()
+        .warm(move || watches.start())
+}
+
+struct Wiring<'a> {
+    context: Context,
+    options: &'a Options,
+    index: Index,
+    caches: Caches,
+}
+
+impl Wiring<'_> {
+    fn connect_queues(&self) {
+        let classes = self.context.queue::<ClassController>();
+        let gateways = self.context.queue::<GatewayController>();
+        let routes = self.context.queue::<RouteController>();
+        let definitions = self.context.queue::<DefinitionController>();
+        self.index.listen(Box::new(move |changes| {
+            changes
+                .classes
                 .iter()
-                .for_each(|connection| sync.sweep(connection));
-        };
-        spec.waits = vec![begins.boxed()];
-        spec.concurrency = spec.concurrency.saturating_mul(WAITING);
-    };
-    let warm = caches.routes.clone();
-    let (stack, objects) = (parts.stack_with(external), &caches.routes);
-    let unit = ground
-        .unit(RouteController::NAME, objects, triggers, stack, forget, adjust)
-        .warm(move || vec![warm.start()]);
-    ground
-        .supervisor
-        .add(unit.features(&[FEATURE]).requires(&REQUIRED));
-}
-
-/// Wakes the routes that wait for a way to Tyk that an object is a part of.
-fn wake_blocked<K: Cached>(
-    drive: &Arc<Drive>,
-    triggers: &WorkQueue<WatchedRoute>,
-    waiting: fn(&Drive, &K) -> std::collections::BTreeSet<Key>,
-) -> Listener<K> {
-    let (drive, triggers) = (Arc::clone(drive), triggers.clone());
-    Box::new(move |change| {
-        if let Change::Applied { new, .. } = change {
-            for route in waiting(&drive, new) {
-                triggers.push_name(Some(&route.namespace), &route.name);
-            }
-        }
-    })
-}
-
-fn definitions(ground: &Ground, caches: &Caches, index: Option<&Index>, running: &mut Running) {
-    let triggers = WorkQueue::new(ground.metrics.queue(DefinitionController::NAME));
-    let objects = caches.definitions.clone();
-    // What changes while there is no answer is looked at too: then that is what has to be said.
-    running
-        ._listening
-        .push(objects.listen(on_change_of_self(&triggers, |old, new| new.differs(old))));
-    if let Some(index) = index {
-        index.listen(wake_named(&triggers, |changes| &changes.definitions));
+                .for_each(|name| classes.push_name(None, name));
+            enqueue(&gateways, &changes.gateways);
+            enqueue(&routes, &changes.routes);
+            enqueue(&definitions, &changes.definitions);
+        }));
     }
-    let (all, wake, mut changed) = (objects.clone(), triggers.clone(), ground.presence.changed());
-    running
-        ._tasks
-        .push(AbortOnDropHandle::new(tokio::spawn(async move {
-            while changed.changed().await.is_ok() {
-                wake.push_all(&all.store());
+
+    /// Adds the settings of a controller that the index triggers.
+    fn drive<C: Controller>(
+        &self,
+        builder: ControllerBuilder<C>,
+        objects: &Handle<C::Object>,
+    ) -> ControllerBuilder<C> {
+        let index = self.index.clone();
+        builder
+            .enabled_by(FEATURE, self.options.enabled)
+            .requires(&REQUIRED)
+            .objects(objects)
+            .triggered_by_index()
+            .waits_for(move || index.ready().boxed())
+    }
+
+    fn register_classes(&self, operator: Operator) -> Operator {
+        let builder = operator.controller(ClassController(self.index.clone()));
+        self.drive(builder, &self.caches.classes)
+            .effects(InUse)
+            .status(gatewayclass::CONTRACT)
+    }
+
+    fn register_gateways(&self, operator: Operator) -> Operator {
+        let builder = operator.controller(GatewayController(self.index.clone()));
+        self.drive(builder, &self.caches.gateways)
+            .status_interval(PACE)
+            .status(gateway::CONTRACT)
+    }
+
+    fn register_routes(&self, operator: Operator, reach: &NewReach) -> Operator {
+        let (index, hub, all) = (self.index.clone(), &self.context.hub, Selector::default());
+        let controller = RouteController::new(Arc::new(index.clone()), self.options.settings.clone());
+        let (drive, sync) = self.build_route_effects(reach);
+        let on_context = self.enqueue_blocked(&drive, |d, c: &WatchedContext| d.blocked_by_context(&c.key()));
+        let on_secret = self.enqueue_blocked(&drive, |d, s: &WatchedSecret| d.blocked_by_secret(&s.key()));
+        self.drive(operator.controller(controller), &self.caches.routes)
+            .listens(&hub.typed(&Scope::All, &all), on_context)
+            .listens(&hub.metadata_as(&Scope::All, &all), on_secret)
+            .waits_for(move || sweep_at_start(index.clone(), Arc::clone(&sync)))
+            .concurrency(self.context.concurrency().saturating_mul(WAITING))
+            .shared_effects(drive)
+            .status(planner::CONTRACT)
+    }
+
+    fn register_definitions(&self, operator: Operator) -> Operator {
+        operator
+            .controller(DefinitionController {
+                index: self.options.enabled.then(|| self.index.clone()),
+                presence: self.context.presence.clone(),
+            })
+            .enabled_by(DEFINITIONS_FEATURE, self.options.definitions)
+            .objects(&self.caches.definitions)
+            .predicate(|old, new| new.differs(old))
+            .effects(AcceptedOwner(self.context.client.clone()))
+            .status(definition::CONTRACT)
+    }
+
+    fn build_route_effects(&self, reach: &NewReach) -> (Arc<Drive>, Arc<dyn Syncing>) {
+        let (context, name) = (&self.context, &self.options.settings.controller_name);
+        let queue = context.queue::<RouteController>();
+        let Reach { sync, contexts } = reach(context, Arc::new(move |route| enqueue(&queue, [route])));
+        sync.ask(Arc::new(planner::Present {
+            index: self.index.clone(),
+            controller: name.clone(),
+        }));
+        let record: Arc<dyn Record> = match &self.options.record {
+            Some(key) => Arc::new(KubeRecord::new(context.client.clone(), key.clone())),
+            None => Arc::new(InMemory::default()),
+        };
+        let (index, events) = (
+            Arc::new(self.index.clone()),
+            Arc::new(context.events::<RouteController>()),
+        );
+        let drive = Arc::new(Drive::new(sync.clone(), contexts, record, index, events, name));
+        self.follow_classes(Arc::clone(&drive), Arc::clone(&sync));
+        (drive, sync)
+    }
+
+    /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
+    fn follow_classes(&self, drive: Arc<Drive>, sync: Arc<dyn Syncing>) {
+        let (index, queue) = (self.index.clone(), self.context.queue::<RouteController>());
+        let swept = Mutex::new(Vec::new());
+        self.index.listen(Box::new(move |changes| {
+            if changes.classes.is_empty() {
+                return;
             }
-        })));
-    let planner = DefinitionController {
-        client: ground.client.clone(),
-        index: index.cloned(),
-        presence: ground.presence.clone(),
-    };
-    let (parts, forget) = childless::parts(ground, planner, definition::CONTRACT, None);
-    let unit = unit(
-        ground,
-        DefinitionController::NAME,
-        &objects,
-        triggers,
-        parts.stack(),
-        forget,
-        None,
-    );
-    ground
-        .supervisor
-        .add(unit.features(&[DEFINITIONS_FEATURE]).requires(&[DEFINITIONS]));
-}
+            enqueue(&queue, &drive.blocked());
+            let (current, mut swept) = (index.connections(), swept.lock());
+            for connection in current.iter().filter(|one| !swept.contains(*one)) {
+                sync.sweep(connection);
+            }
+            *swept = current;
+        }));
+    }
 
-/// Wakes the objects that a change names.
-pub(super) fn wake_named<M: Marker>(
-    triggers: &WorkQueue<Watched<M>>,
-    named: fn(&crate::verdict::Changes) -> &std::collections::BTreeSet<Key>,
-) -> crate::index::Told {
-    let triggers = triggers.clone();
-    Box::new(move |changes| {
-        for key in named(changes) {
-            triggers.push_name(Some(&key.namespace), &key.name);
-        }
-    })
-}
-
-/// A unit that never runs.
-fn off(name: &'static str, feature: &'static str) -> Unit {
-    Unit::new(name, |_| std::future::ready(()).boxed())
-        .features(match feature {
-            FEATURE => &[FEATURE],
-            _ => &[DEFINITIONS_FEATURE],
+    /// Enqueues the routes whose access to Tyk depends on the changed object.
+    fn enqueue_blocked<K: Cached>(
+        &self,
+        drive: &Arc<Drive>,
+        find: fn(&Drive, &K) -> BTreeSet<Key>,
+    ) -> Listener<K> {
+        let (drive, queue) = (Arc::clone(drive), self.context.queue::<RouteController>());
+        Box::new(move |change| {
+            if let Change::Applied { new, .. } = change {
+                enqueue(&queue, &find(&drive, new));
+            }
         })
-        .enabled(false)
+    }
 }
 
-/// A unit that reconciles what `triggers` name; it starts when the index can answer, if there is one to wait for.
-pub(super) fn unit<K: Cached + kube::Resource<DynamicType = ()>>(
-    ground: &Ground,
-    name: &'static str,
-    objects: &Handle<K>,
-    triggers: WorkQueue<K>,
-    stack: BoxReconcile<K>,
-    forget: Forget,
-    index: Option<&Index>,
-) -> Unit {
-    let (warm, index) = (objects.clone(), index.cloned());
-    let adjust = move |spec: &mut ControllerSpec<K>| {
-        if let Some(index) = &index {
-            spec.waits = vec![index.ready().boxed()];
-        }
-    };
-    ground
-        .unit(name, objects, triggers, stack, forget, adjust)
-        .warm(move || vec![warm.start()])
+fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIterator<Item = &'a Key>) {
+    for key in keys {
+        queue.push_name(Some(&key.namespace), &key.name);
+    }
+}
+
+/// A Tyk that no route leads to can still hold the APIs of a deleted route.
+async fn sweep_at_start(index: Index, sync: Arc<dyn Syncing>) {
+    index.catch_up().await;
+    for connection in &index.connections() {
+        sync.sweep(connection);
+    }
+}
+
+/// The condition of a definition names the missing CRDs.
+async fn enqueue_definitions_on_presence(context: Context, caches: Caches) {
+    let (queue, mut changed) = (
+        context.queue::<DefinitionController>(),
+        context.presence.changed(),
+    );
+    while changed.changed().await.is_ok() {
+        queue.push_all(&caches.definitions.store());
+    }
 }

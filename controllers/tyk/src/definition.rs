@@ -4,18 +4,18 @@
 //! targetRefs. The controller never touches an Accepted that another field manager owns: it writes without force and reports
 //! a conflict as an event.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, ManagedFieldsEntry};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{Api, Client, api::ListParams};
 use reconcile_kit::{
-    Children, Condition, Controller, Needs, Outcome, Plan, ReconcileError, Report, Request, Verdict,
+    Condition, Controller, Effects, End, Object as _, Outcome, OwnerPatch, Plan, ReconcileError, Report,
+    Request, Undone,
     cache::{ApiState, Presence},
     error::classify,
     status::{StatusContract, StatusMode},
 };
-use serde_json::Value;
 
 use crate::{
-    gatewayclass::{Found, failed, silent},
+    gatewayclass::{Found, report_without_status},
     index::{Answer, Index, WatchedDefinition, watches::REQUIRED},
     model::unavailable,
 };
@@ -35,8 +35,6 @@ const MANAGERS: &str = "routewright-tyk-";
 
 /// The controller.
 pub struct DefinitionController {
-    /// Asks whose an Accepted is. Watches do not show it.
-    pub client: Client,
     /// Who decides; `None` while Gateway API on Tyk is switched off.
     pub index: Option<Index>,
     /// What is served.
@@ -68,15 +66,41 @@ impl DefinitionController {
             Answer::Known(verdict) => Found::Known(Some(verdict.condition)),
         }
     }
+}
 
+/// Asks the API server which field manager owns an Accepted. The cache does not keep managedFields.
+pub struct AcceptedOwner(pub Client);
+
+impl Effects<DefinitionController> for AcceptedOwner {
+    fn finalizer(&self) -> Option<&str> {
+        None
+    }
+
+    async fn perform(
+        &self,
+        request: &Request<WatchedDefinition>,
+        plan: &Found<Option<Condition>>,
+        _: &OwnerPatch,
+    ) -> Result<bool, ReconcileError> {
+        Ok(*plan == Found::Known(None) && self.left_behind(&request.object).await?)
+    }
+
+    async fn undo(
+        &self,
+        _: &Request<WatchedDefinition>,
+        _: &Found<Option<Condition>>,
+        _: &OwnerPatch,
+    ) -> Result<Undone<bool>, ReconcileError> {
+        Ok(Undone::Released)
+    }
+}
+
+impl AcceptedOwner {
     /// Whether a definition without targetRefs still says what this operator once said of it. A list of one: it needs no
     /// right that watching does not need.
     async fn left_behind(&self, definition: &WatchedDefinition) -> Result<bool, ReconcileError> {
-        if !definition.conditions().iter().any(|c| c.type_ == ACCEPTED) {
-            return Ok(false);
-        }
         let key = definition.key();
-        let api: Api<WatchedDefinition> = Api::namespaced(self.client.clone(), &key.namespace);
+        let api: Api<WatchedDefinition> = Api::namespaced(self.0.clone(), &key.namespace);
         let one = ListParams::default().fields(&format!("metadata.name={}", key.name));
         let found = api.list_metadata(&one).await.map_err(|error| {
             let (class, why) = classify(&error);
@@ -113,47 +137,30 @@ pub fn owns_accepted(managed: &[ManagedFieldsEntry]) -> bool {
 
 impl Controller for DefinitionController {
     type Object = WatchedDefinition;
-    type Verdict = Found<Option<Condition>>;
+    type Plan = Found<Option<Condition>>;
+    /// Whether the definition has an Accepted to withdraw.
+    type Done = bool;
     const NAME: &'static str = "tyk-oas-definition";
 
-    fn needs(_: &WatchedDefinition) -> Needs {
-        Needs::default()
-    }
-
-    async fn plan(
-        &self,
-        request: &Request<WatchedDefinition>,
-    ) -> Result<Plan<Self::Verdict>, ReconcileError> {
+    async fn plan(&self, request: &Request<WatchedDefinition>) -> Result<Plan<Self::Plan>, ReconcileError> {
         let definition = &request.object;
-        Ok(Plan::report(if definition.has_targets() {
+        Ok(Plan::new(if definition.has_targets() {
             self.find(definition)
-        } else if self.left_behind(definition).await? {
+        } else if definition.conditions().iter().any(|c| c.type_ == ACCEPTED) {
             Found::Known(None)
         } else {
             Found::NotOurs
         }))
     }
 
-    fn report(_: &WatchedDefinition, verdict: &Verdict<Self::Verdict>, _: &Children) -> Report {
-        match verdict {
-            Verdict::Report(Found::Known(said)) => {
-                let mut report = Report::new(Outcome::Done);
-                report.conditions.extend(said.clone());
-                report
-            }
-            _ => silent(verdict),
+    fn report(&self, _: &WatchedDefinition, end: End<'_, Self>) -> Report {
+        match end {
+            End::Settled {
+                plan: Found::Known(Some(accepted)),
+                ..
+            } => Report::new(Outcome::Done).condition(accepted.clone()),
+            End::Settled { done: true, .. } => Report::new(Outcome::Done),
+            end => report_without_status(end),
         }
-    }
-
-    fn conditions(definition: &WatchedDefinition) -> &[MetaCondition] {
-        definition.conditions()
-    }
-
-    fn status_field(definition: &WatchedDefinition, field: &str) -> Option<Value> {
-        definition.status_field(field)
-    }
-
-    fn report_error(_: &WatchedDefinition, error: &ReconcileError) -> Report {
-        failed(error)
     }
 }

@@ -2,16 +2,15 @@
 //! attached routes. The model decides the status. The controller never touches a Gateway of another class. A Gateway that
 //! leaves our classes keeps its last status, as Gateway API allows: the next controller writes its own.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use reconcile_kit::{
-    Children, Controller, Entries, Entry, Limits, Needs, Note, Outcome, Plan, ReconcileError, Report,
-    Request, StatusField, Verdict,
+    Controller, End, Entries, Entry, Limits, Note, Outcome, Plan, ReconcileError, Report, Request,
+    StatusField,
     status::{StatusContract, StatusMode},
 };
 use serde_json::{Map, Value, json};
 
 use crate::{
-    gatewayclass::{Found, failed, silent},
+    gatewayclass::{Found, report_without_status},
     index::{Index, WatchedGateway},
     verdict::{GatewayVerdict, ListenerVerdict},
 };
@@ -42,20 +41,21 @@ pub struct GatewayController(pub Index);
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;
-    type Verdict = Found<GatewayVerdict>;
+    type Plan = Found<GatewayVerdict>;
+    type Done = ();
     const NAME: &'static str = "tyk-gateway";
 
-    fn needs(_: &WatchedGateway) -> Needs {
-        Needs::default()
+    async fn plan(&self, request: &Request<WatchedGateway>) -> Result<Plan<Self::Plan>, ReconcileError> {
+        Ok(Plan::new(self.0.gateway(&request.object.key()).into()))
     }
 
-    async fn plan(&self, request: &Request<WatchedGateway>) -> Result<Plan<Self::Verdict>, ReconcileError> {
-        Ok(Plan::report(self.0.gateway(&request.object.key()).into()))
-    }
-
-    fn report(_: &WatchedGateway, verdict: &Verdict<Self::Verdict>, _: &Children) -> Report {
-        let Verdict::Report(Found::Known(gateway)) = verdict else {
-            return silent(verdict);
+    fn report(&self, _: &WatchedGateway, end: End<'_, Self>) -> Report {
+        let End::Settled {
+            plan: Found::Known(gateway),
+            ..
+        } = end
+        else {
+            return report_without_status(end);
         };
         let addresses: Vec<Value> = gateway
             .addresses
@@ -79,18 +79,6 @@ impl Controller for GatewayController {
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(note).collect();
         report
-    }
-
-    fn conditions(gateway: &WatchedGateway) -> &[MetaCondition] {
-        gateway.conditions()
-    }
-
-    fn status_field(gateway: &WatchedGateway, field: &str) -> Option<Value> {
-        gateway.status_field(field)
-    }
-
-    fn report_error(_: &WatchedGateway, error: &ReconcileError) -> Report {
-        failed(error)
     }
 }
 

@@ -3,12 +3,9 @@
 
 use std::time::Duration;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::Resource;
 use reconcile_kit::{
-    Children, Controller, Needs, Outcome, Plan, ReconcileError, Report, Request, Settled, StatusField,
-    Verdict,
-    layers::effects::Effects,
+    Controller, Effects, End, Outcome, Plan, ReconcileError, Report, Request, StatusField, Undone,
     owner::{OwnerPatch, OwnerWrite},
     status::{StatusContract, StatusMode},
 };
@@ -55,21 +52,20 @@ impl<V> From<Answer<V>> for Found<V> {
     }
 }
 
-/// The report while nothing can be said.
-pub(super) fn silent<V>(verdict: &Verdict<Found<V>>) -> Report {
-    let outcome = match verdict {
-        Verdict::Report(Found::Waiting) => Outcome::Waiting {
+/// Reports an end without a verdict. A failure becomes an event: conditions hold only the model's verdicts.
+pub(super) fn report_without_status<V, C: Controller<Plan = Found<V>>>(end: End<'_, C>) -> Report {
+    match end {
+        End::Failed(error) => {
+            Report::untouched(Outcome::Done).note(true, "ReconcileFailed", error.message.clone())
+        }
+        End::Settled {
+            plan: Found::Waiting, ..
+        } => Report::untouched(Outcome::Waiting {
             reason: "content",
             retry: NET,
-        },
-        _ => Outcome::Done,
-    };
-    Report::untouched(outcome)
-}
-
-/// The report of a failure: an event; conditions say what the model knows and nothing about our troubles.
-pub(super) fn failed(error: &ReconcileError) -> Report {
-    Report::untouched(Outcome::Done).note(true, "ReconcileFailed", error.message.clone())
+        }),
+        _ => Report::untouched(Outcome::Done),
+    }
 }
 
 /// The controller.
@@ -77,20 +73,21 @@ pub struct ClassController(pub Index);
 
 impl Controller for ClassController {
     type Object = WatchedClass;
-    type Verdict = Found<ClassVerdict>;
+    type Plan = Found<ClassVerdict>;
+    type Done = ();
     const NAME: &'static str = "tyk-gatewayclass";
 
-    fn needs(_: &WatchedClass) -> Needs {
-        Needs::default()
+    async fn plan(&self, request: &Request<WatchedClass>) -> Result<Plan<Self::Plan>, ReconcileError> {
+        Ok(Plan::new(self.0.class(&request.object.key().name).into()))
     }
 
-    async fn plan(&self, request: &Request<WatchedClass>) -> Result<Plan<Self::Verdict>, ReconcileError> {
-        Ok(Plan::report(self.0.class(&request.object.key().name).into()))
-    }
-
-    fn report(_: &WatchedClass, verdict: &Verdict<Self::Verdict>, _: &Children) -> Report {
-        let Verdict::Report(Found::Known(class)) = verdict else {
-            return silent(verdict);
+    fn report(&self, _: &WatchedClass, end: End<'_, Self>) -> Report {
+        let End::Settled {
+            plan: Found::Known(class),
+            ..
+        } = end
+        else {
+            return report_without_status(end);
         };
         let features: Vec<Value> = class
             .supported_features
@@ -102,52 +99,47 @@ impl Controller for ClassController {
         report.conditions = class.conditions.clone();
         report
     }
-
-    fn conditions(class: &WatchedClass) -> &[MetaCondition] {
-        class.conditions()
-    }
-
-    fn status_field(class: &WatchedClass, field: &str) -> Option<Value> {
-        class.status_field(field)
-    }
-
-    fn report_error(_: &WatchedClass, error: &ReconcileError) -> Report {
-        failed(error)
-    }
 }
 
 /// Puts the finalizer on a class that is in use, and takes it off one that is not.
 pub struct InUse;
 
 impl Effects<ClassController> for InUse {
+    fn finalizer(&self) -> Option<&str> {
+        Some(FINALIZER)
+    }
+
+    // The finalizer comes and goes with the Gateways.
+    fn wants_finalizer(_: &WatchedClass) -> bool {
+        false
+    }
+
     async fn perform(
         &self,
         request: &Request<WatchedClass>,
-        mut settled: Settled<Found<ClassVerdict>>,
+        plan: &Found<ClassVerdict>,
         owner: &OwnerPatch,
-    ) -> Result<Settled<Found<ClassVerdict>>, ReconcileError> {
-        let Verdict::Report(found) = &settled.verdict else {
-            return Ok(settled);
-        };
-        let in_use = match found {
-            Found::Known(class) => class.in_use,
-            Found::NotOurs | Found::Waiting => return Ok(settled),
-        };
-        if request.deleting {
-            // The Finalizer layer takes it off then.
-            settled.released = !in_use;
-            return Ok(settled);
-        }
-        let list = request.object.meta().finalizers.clone().unwrap_or_default();
-        let has = list.iter().any(|name| name == FINALIZER);
-        if in_use != has {
-            let mut list = list;
+    ) -> Result<(), ReconcileError> {
+        let mut list = request.object.meta().finalizers.clone().unwrap_or_default();
+        if let Found::Known(class) = plan
+            && class.in_use != list.iter().any(|name| name == FINALIZER)
+        {
             list.retain(|name| name != FINALIZER);
-            if in_use {
-                list.push(FINALIZER.to_owned());
-            }
+            list.extend(class.in_use.then(|| FINALIZER.to_owned()));
             owner.write(&OwnerWrite::Finalizers(list)).await?;
         }
-        Ok(settled)
+        Ok(())
+    }
+
+    async fn undo(
+        &self,
+        _: &Request<WatchedClass>,
+        plan: &Found<ClassVerdict>,
+        _: &OwnerPatch,
+    ) -> Result<Undone<()>, ReconcileError> {
+        Ok(match plan {
+            Found::Known(class) if !class.in_use => Undone::Released,
+            _ => Undone::Pending(()),
+        })
     }
 }

@@ -22,11 +22,31 @@ use crate::{
     ApiKind,
     backoff::{Backoff, Jitter},
     error::classify,
-    layers::api_presence::PresenceSnapshot,
     metrics::{KindLabel, Metrics},
 };
 
-pub use crate::layers::api_presence::Presence as ApiState;
+/// Whether the API server serves a kind, as far as is known now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ApiState {
+    /// Not determined yet.
+    Unknown,
+    /// Served in the version asked for.
+    Served,
+    /// Not served.
+    Absent,
+}
+
+/// A snapshot of what is served. Cheap: asked before every plan.
+pub trait PresenceSnapshot: Send + Sync + 'static {
+    /// Whether this kind is served in this version.
+    fn presence(&self, kind: &ApiKind) -> ApiState;
+}
+
+impl<F: Fn(&ApiKind) -> ApiState + Send + Sync + 'static> PresenceSnapshot for F {
+    fn presence(&self, kind: &ApiKind) -> ApiState {
+        self(kind)
+    }
+}
 
 /// Discovery is asked so often while the CRDs cannot be watched, or disagree with it.
 const POLL: Duration = Duration::from_secs(30);
@@ -60,7 +80,7 @@ type Snapshot = HashMap<ApiKind, ApiState>;
 #[derive(Clone, Debug)]
 pub struct Presence {
     board: Arc<Board>,
-    _tasks: Arc<Vec<AbortOnDropHandle<()>>>,
+    tasks: Arc<parking_lot::Mutex<Vec<AbortOnDropHandle<()>>>>,
 }
 
 #[derive(Debug)]
@@ -104,14 +124,22 @@ impl Board {
 }
 
 impl Presence {
-    /// Begins to watch these kinds.
-    pub fn start(
+    /// Creates a snapshot that follows no kind yet.
+    pub fn new(metrics: &Metrics) -> Self {
+        Self {
+            board: Arc::new(Board::new(Some(metrics.clone()))),
+            tasks: Arc::default(),
+        }
+    }
+
+    /// Begins to follow these kinds. The first mention of a kind counts.
+    pub fn follow(
+        &self,
         client: &Client,
         hub: &WatchHub,
-        metrics: &Metrics,
         kinds: impl IntoIterator<Item = (ApiKind, Origin)>,
-    ) -> Self {
-        let board = Arc::new(Board::new(Some(metrics.clone())));
+    ) {
+        let board = &self.board;
         let mut groups = HashMap::<(&str, &str), Vec<Member>>::new();
         for (kind, origin) in kinds {
             if board.snapshot.load().contains_key(&kind) {
@@ -138,16 +166,9 @@ impl Presence {
                     missing_since: None,
                 });
         }
-        let tasks = groups
-            .into_values()
-            .map(|members| {
-                let (client, board) = (client.clone(), Arc::clone(&board));
-                AbortOnDropHandle::new(tokio::spawn(follow(client, board, members)))
-            })
-            .collect();
-        Self {
-            board,
-            _tasks: Arc::new(tasks),
+        for members in groups.into_values() {
+            let task = tokio::spawn(follow(client.clone(), Arc::clone(board), members));
+            self.tasks.lock().push(AbortOnDropHandle::new(task));
         }
     }
 
@@ -159,7 +180,7 @@ impl Presence {
         }
         Self {
             board: Arc::new(board),
-            _tasks: Arc::default(),
+            tasks: Arc::default(),
         }
     }
 

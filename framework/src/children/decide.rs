@@ -420,7 +420,7 @@ pub fn ownership(live: &Child, stamp: &Stamp) -> Ownership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::ApplyOptions;
+    use crate::children::plan::ApplyOptions;
 
     const KIND: ApiKind = ApiKind::new("networking.k8s.io", "v1", "Ingress", "ingresses");
 

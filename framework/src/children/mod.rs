@@ -6,6 +6,8 @@ pub mod caches;
 pub mod compare;
 pub mod decide;
 pub mod memory;
+pub mod plan;
+pub mod state;
 pub mod writer;
 
 pub use decide::{Decision, Stamp};

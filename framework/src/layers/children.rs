@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource, core::ObjectMeta};
 use tower::{Layer, Service};
 
-use super::{labels::Labelled, planner::Boxed};
+use super::{labels::Labelled, plan::Boxed};
 use crate::{
     ApiKind, Child, ChildPlan, ChildState, Children, Desired, ErrorClass, HoldReason, Plan, ReconcileError,
     Request, Settled, Verdict,
@@ -21,10 +21,10 @@ use crate::{
         blocker::Blockers,
         decide::{Intent, Ownership, ownership, rendering, trimming, want},
         memory::{ChildKey, Remembered},
+        state::SettledChild,
         writer::WriteError,
     },
     metrics::{ApplyLabel, Metrics},
-    settled::SettledChild,
 };
 
 /// Everything that applying children needs besides the plan.
@@ -120,7 +120,7 @@ where
             return applying.as_mut().poll(cx);
         }
         let Labelled(mut plan) = ready!(this.plan.poll(cx))?;
-        if plan.children.is_empty() {
+        if plan.children.is_empty() || matches!(plan.verdict, Verdict::Hold(_)) {
             return Poll::Ready(Ok(this.owned.finish_plan(this.owner.meta(), plan, Vec::new())));
         }
         let (owner, owned) = (Arc::clone(this.owner), Arc::clone(this.owned));
@@ -170,11 +170,16 @@ impl Applier {
 
     fn finish_plan<V>(&self, owner: &ObjectMeta, plan: Plan<V>, children: Vec<SettledChild>) -> Settled<V> {
         self.keep_planned(owner, &plan.verdict, &children);
-        Settled {
-            verdict: plan.verdict,
-            children: Children(children),
-            requeue: plan.requeue,
-            released: false,
+        match plan.verdict {
+            Verdict::Hold(reason) => Settled::Held(reason),
+            Verdict::Planned(result) => Settled::Applied(
+                crate::Applied {
+                    plan: result,
+                    children: Children(children),
+                    requeue: plan.requeue,
+                },
+                (),
+            ),
         }
     }
 
@@ -736,7 +741,7 @@ mod tests {
     use super::*;
     use crate::{
         HoldReason, Plan,
-        layers::tests::{TOY_API, desired, object},
+        layers::tests::{TOY_API, children_of, desired, object},
     };
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::ConfigMap;
@@ -907,7 +912,7 @@ mod tests {
                 .service(service_fn(move |_| {
                     let plan = Plan {
                         children: children.clone(),
-                        ..Plan::report(0)
+                        ..Plan::new(0)
                     };
                     async move { Ok(Labelled(plan)) }
                 })),
@@ -929,8 +934,8 @@ mod tests {
             .clone()
             .oneshot(object("owner"))
             .await
+            .map(children_of)
             .unwrap()
-            .children
             .0
             .remove(0)
             .state
@@ -1127,7 +1132,7 @@ mod tests {
         let settled = stack_on(Arc::clone(&owned), wanted())
             .oneshot(object("owner"))
             .await;
-        let answer = settled.unwrap().children.0.remove(0).live.unwrap();
+        let answer = children_of(settled.unwrap()).0.remove(0).live.unwrap();
         assert_eq!(Arc::strong_count(&answer), 2);
         let new = Arc::new(Child::clone(&answer));
         owned.memory.follow(TOY_API)(&crate::cache::Change::Applied { old: None, new });
@@ -1213,7 +1218,7 @@ mod tests {
         let settled = stack(&world, vec![ChildPlan::Want(Box::new(foreign("")))])
             .oneshot(request)
             .await;
-        let state = settled.unwrap().children.0.remove(0).state;
+        let state = children_of(settled.unwrap()).0.remove(0).state;
         assert!(matches!(state, ChildState::Failed(ErrorClass::Invalid, _)));
         assert_eq!(world.calls(), [""; 0]);
     }
@@ -1324,7 +1329,7 @@ mod tests {
             .oneshot(object("owner"))
             .await
             .unwrap();
-        assert!(held.children.0.is_empty());
+        assert!(matches!(held, Settled::Held(_)), "{held:?}");
         assert_eq!(world.calls(), [""; 0]);
     }
 }

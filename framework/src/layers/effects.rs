@@ -9,23 +9,11 @@ use std::{
 
 use tower::{Layer, Service};
 
-use super::planner::Boxed;
+use super::plan::Boxed;
 use crate::{
-    Controller, ReconcileError, Request, Settled,
+    Controller, Effects, ReconcileError, Request, Settled, Undone,
     owner::{OwnerPatch, OwnerWriter},
 };
-
-/// Makes an external system agree with a plan.
-pub trait Effects<P: Controller>: Send + Sync + 'static {
-    /// Performs what the verdict wants (or, with `request.deleting`, undoes it and sets `released` when it is gone).
-    /// May change the verdict to say what came of it. Must be safe to drop at any await and to run again.
-    fn perform(
-        &self,
-        request: &Request<P::Object>,
-        settled: Settled<P::Verdict>,
-        owner: &OwnerPatch,
-    ) -> impl Future<Output = Result<Settled<P::Verdict>, ReconcileError>> + Send;
-}
 
 /// Layer of [`EffectsService`].
 pub struct EffectsLayer<P, E> {
@@ -85,12 +73,12 @@ impl<P, E, S> Service<Request<P::Object>> for EffectsService<P, E, S>
 where
     P: Controller,
     E: Effects<P>,
-    S: Service<Request<P::Object>, Response = Settled<P::Verdict>, Error = ReconcileError>,
+    S: Service<Request<P::Object>, Response = Settled<P::Plan>, Error = ReconcileError>,
     S::Future: Send + 'static,
 {
-    type Response = Settled<P::Verdict>;
+    type Response = Settled<P::Plan, P::Done>;
     type Error = ReconcileError;
-    type Future = Boxed<Settled<P::Verdict>>;
+    type Future = Boxed<Self::Response>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         self.inner.poll_ready(cx)
@@ -100,7 +88,21 @@ where
         let inner = self.inner.call(request.clone());
         let effects = Arc::clone(&self.effects);
         let owner = OwnerPatch::new(&request, Arc::clone(&self.manager), Arc::clone(&self.writer));
-        Box::pin(async move { effects.perform(&request, inner.await?, &owner).await })
+        Box::pin(async move {
+            let applied = match inner.await? {
+                Settled::Applied(applied, ()) => applied,
+                Settled::Held(reason) => return Ok(Settled::Held(reason)),
+                Settled::Released => return Ok(Settled::Released),
+            };
+            if !request.deleting {
+                let done = effects.perform(&request, &applied.plan, &owner).await?;
+                return Ok(Settled::Applied(applied, done));
+            }
+            Ok(match effects.undo(&request, &applied.plan, &owner).await? {
+                Undone::Released => Settled::Released,
+                Undone::Pending(done) => Settled::Applied(applied, done),
+            })
+        })
     }
 }
 
@@ -108,45 +110,63 @@ where
 mod tests {
     use super::*;
     use crate::{
-        ErrorClass, Verdict,
-        layers::tests::{OwnerLog, Toy, object},
+        End, ErrorClass, Outcome, Plan, Report,
+        layers::tests::{OwnerLog, applied, object},
         owner::{OwnerWrite, Patched},
-        settled::Children,
     };
     use k8s_openapi::api::core::v1::ConfigMap;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
-    /// Notes its doing on the owner and doubles the verdict, or fails after the note.
+    /// A controller whose effects have a result.
+    struct Numbers;
+    impl Controller for Numbers {
+        const NAME: &'static str = "numbers";
+        type Object = ConfigMap;
+        type Plan = u32;
+        type Done = u32;
+
+        async fn plan(&self, _: &Request<ConfigMap>) -> Result<Plan<u32>, ReconcileError> {
+            Ok(Plan::new(21))
+        }
+        fn report(&self, _: &ConfigMap, _: End<'_, Self>) -> Report {
+            Report::untouched(Outcome::Done)
+        }
+    }
+
+    /// Notes its doing on the owner and doubles the plan, or fails after the note.
     struct Doubling(bool);
-    impl Effects<Toy> for Doubling {
+    impl Effects<Numbers> for Doubling {
+        fn finalizer(&self) -> Option<&str> {
+            None
+        }
         async fn perform(
             &self,
-            request: &Request<ConfigMap>,
-            mut settled: Settled<u32>,
+            _: &Request<ConfigMap>,
+            plan: &u32,
             owner: &OwnerPatch,
-        ) -> Result<Settled<u32>, ReconcileError> {
+        ) -> Result<u32, ReconcileError> {
             owner.annotate("kit/doing", Some("it")).await?;
             if self.0 {
                 return Err(ReconcileError::new(ErrorClass::Transient, "no"));
             }
-            if let Verdict::Report(n) = &mut settled.verdict {
-                *n *= 2;
-            }
-            settled.released = request.deleting;
-            Ok(settled)
+            Ok(plan * 2)
+        }
+        async fn undo(
+            &self,
+            _: &Request<ConfigMap>,
+            _: &u32,
+            _: &OwnerPatch,
+        ) -> Result<Undone<u32>, ReconcileError> {
+            Ok(Undone::Released)
         }
     }
 
-    async fn run(fails: bool, log: &OwnerLog) -> (Result<Settled<u32>, ReconcileError>, Option<Patched>) {
-        let inner = service_fn(|_| async {
-            Ok(Settled {
-                verdict: Verdict::Report(21),
-                children: Children::default(),
-                requeue: None,
-                released: false,
-            })
-        });
-        let layer = EffectsLayer::<Toy, _>::new(Arc::new(Doubling(fails)), Arc::new(log.clone()), "kit");
+    async fn run(
+        fails: bool,
+        log: &OwnerLog,
+    ) -> (Result<Settled<u32, u32>, ReconcileError>, Option<Patched>) {
+        let inner = service_fn(|_| async { Ok(Settled::Applied(applied(21), ())) });
+        let layer = EffectsLayer::<Numbers, _>::new(Arc::new(Doubling(fails)), Arc::new(log.clone()), "kit");
         let request = object("n");
         let patches = request.patches.clone();
         let stack = ServiceBuilder::new().layer(layer).service(inner);
@@ -164,7 +184,7 @@ mod tests {
     async fn effects_run_after_the_children_and_their_patch_moves_the_owner_on() {
         let log = OwnerLog::default();
         let (settled, patched) = run(false, &log).await;
-        assert_eq!(settled.unwrap().verdict, Verdict::Report(42));
+        assert!(matches!(settled, Ok(Settled::Applied(_, 42))), "{settled:?}");
         assert_eq!(patched, at("6"));
         let value = Some("it".to_owned());
         assert_eq!(

@@ -10,11 +10,10 @@ use kube::Resource;
 use serde::de::DeserializeOwned;
 use tower::{Layer, Service};
 
-use super::planner::Boxed;
+use super::plan::Boxed;
 use crate::{
-    ErrorClass, HoldReason, ReconcileError, Request, Settled, Verdict,
+    ErrorClass, ReconcileError, Request, Settled,
     owner::{OwnerPatch, OwnerWrite, OwnerWriter},
-    settled::Children,
 };
 
 /// Layer of [`Finalizer`].
@@ -76,16 +75,17 @@ impl<K, S: Clone> Clone for Finalizer<K, S> {
     }
 }
 
-impl<S, K, V> Service<Request<K>> for Finalizer<K, S>
+impl<S, K, V, D> Service<Request<K>> for Finalizer<K, S>
 where
-    S: Service<Request<K>, Response = Settled<V>, Error = ReconcileError> + Clone + Send + 'static,
+    S: Service<Request<K>, Response = Settled<V, D>, Error = ReconcileError> + Clone + Send + 'static,
     S::Future: Send + 'static,
     K: Resource<DynamicType = ()> + DeserializeOwned + Send + Sync + 'static,
     V: Send + 'static,
+    D: Send + 'static,
 {
-    type Response = Settled<V>;
+    type Response = Settled<V, D>;
     type Error = ReconcileError;
-    type Future = Boxed<Settled<V>>;
+    type Future = Boxed<Settled<V, D>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         self.inner.poll_ready(cx)
@@ -98,13 +98,7 @@ where
         let deleting = meta.deletion_timestamp.is_some();
         if deleting && !has {
             // We have nothing to clean up; the remaining finalizers belong to other controllers.
-            let settled = Settled {
-                verdict: Verdict::Hold(HoldReason::Terminating),
-                children: Children::default(),
-                requeue: None,
-                released: true,
-            };
-            return Box::pin(std::future::ready(Ok(settled)));
+            return Box::pin(std::future::ready(Ok(Settled::Released)));
         }
         let add = !deleting && !has && (self.wanted)(&request.object);
         request.deleting = deleting;
@@ -125,16 +119,14 @@ where
                 })?;
                 request.object = Arc::new(object);
             }
-            let mut settled = inner.call(request.clone()).await?;
-            if deleting && settled.released {
+            let settled = inner.call(request.clone()).await?;
+            if deleting && matches!(settled, Settled::Released) {
                 let finalizers = list.into_iter().filter(|f| **f != *name).collect();
                 match owner.write(&OwnerWrite::Finalizers(finalizers)).await {
                     // The object is already gone: another client removed all finalizers, including ours.
                     Err(error) if error.class == ErrorClass::NotFound => {}
                     other => drop(other?),
                 }
-            } else {
-                settled.released = false;
             }
             Ok(settled)
         })
@@ -144,7 +136,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layers::tests::{OwnerLog, object};
+    use crate::layers::tests::{OwnerLog, applied, object};
     use kube::core::ObjectMeta;
     use serde_json::json;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
@@ -155,11 +147,10 @@ mod tests {
         let saw = Arc::clone(&seen);
         let inner = service_fn(move |r: Request<_>| {
             saw.lock().unwrap().push(r.deleting);
-            std::future::ready(Ok(Settled {
-                verdict: Verdict::Report(1_u32),
-                children: Children::default(),
-                requeue: None,
-                released,
+            std::future::ready(Ok(if released {
+                Settled::Released
+            } else {
+                Settled::Applied(applied(1), ())
             }))
         });
         let mut request = object("n");

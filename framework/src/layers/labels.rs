@@ -134,7 +134,7 @@ mod tests {
             child.labels.insert("team".into(), "web".into());
             Ok(Plan {
                 children: vec![ChildPlan::Want(Box::new(child))],
-                ..Plan::report(0_u32)
+                ..Plan::new(0_u32)
             })
         });
         let Labelled(plan) = ServiceBuilder::new()

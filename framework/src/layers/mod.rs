@@ -1,5 +1,5 @@
 //! One concern, one layer, one file. Outermost first: Trace, Metrics, Retry, LeaderGate, CatchPanic, Timeout,
-//! Conditions, Timeout, CatchPanic, Finalizer, Effects, OwnedChildren, Metadata, ApiPresence, FeatureGate, planner.
+//! Conditions, Timeout, CatchPanic, Finalizer, Effects, OwnedChildren, Metadata, Requirements, planner.
 
 /// One example of [`order`]: a stack that must (or must not) answer `$answer`.
 macro_rules! story {
@@ -9,15 +9,15 @@ macro_rules! story {
             $kind,
             "\n",
             "# use std::sync::Arc;\n",
-            "# use reconcile_kit::{*, owner::OwnerWriter, layers::{api_presence::*, report::*, effects::*,\n",
-            "# feature_gate::*, labels::*, children::*, planner::*, retry::*}};\n",
+            "# use reconcile_kit::{*, owner::OwnerWriter, cache::presence::PresenceSnapshot, layers::{report::*, effects::*,\n",
+            "# requirements::*, labels::*, children::*, plan::*, retry::*}};\n",
             "# use tower::{Service, ServiceBuilder};\n",
             "# fn answers<P: Controller, S>(_: S) where S: Service<Request<P::Object>, Response = ",
             $answer,
             ", Error = ReconcileError> {}\n",
-            "# fn stack<P: Controller, E: Effects<P>>(planner: Arc<P>, effects: Arc<E>, reporting: Arc<Reporter>,\n",
+            "# fn stack<P: Controller<Done = ()>, E: Effects<P>>(planner: Arc<P>, effects: Arc<E>, reporting: Arc<Reporter>,\n",
             "# owned: Arc<Applier>, metadata: Arc<OperatorMetadata>, presence: Arc<dyn PresenceSnapshot>,\n",
-            "# writer: Arc<dyn OwnerWriter>) {\n",
+            "# writer: Arc<dyn OwnerWriter>, features: Features) {\n",
             "# answers::<P, _>(\n",
             "ServiceBuilder::new()",
             $layers,
@@ -27,18 +27,17 @@ macro_rules! story {
     };
 }
 
-pub mod api_presence;
 pub mod children;
 pub mod effects;
-pub mod feature_gate;
 pub mod finalizer;
 pub mod labels;
 pub mod leader_gate;
 pub mod metrics;
 pub mod order;
 pub mod panic;
-pub mod planner;
+pub mod plan;
 pub mod report;
+pub mod requirements;
 pub mod retry;
 pub mod timeout;
 pub mod trace;

@@ -7,12 +7,11 @@
 //! [`Outcome`](crate::Outcome). This order compiles:
 #![doc = story!("", "Outcome", "
     .layer(RetryLayer(Backoff::default()))
-    .layer(ReportLayer::<P>::new(reporting))
+    .layer(ReportLayer::new(planner.clone(), reporting))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
-    .layer(ApiPresenceLayer::<P>::new(presence))
-    .layer(FeatureGateLayer::<P>::new(Arc::from([])))")]
+    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
 //! # Removed
 //!
 //! Without `Conditions`, no layer turns the settled result into an outcome:
@@ -20,29 +19,29 @@
     .layer(RetryLayer(Backoff::default()))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
-    .layer(ApiPresenceLayer::<P>::new(presence))")]
+    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
 //! Without `OwnedChildren` nothing is settled:
 #![doc = story!("compile_fail", "Outcome", "
-    .layer(ReportLayer::<P>::new(reporting))
+    .layer(ReportLayer::new(planner.clone(), reporting))
     .layer(LabelsLayer(metadata))
-    .layer(ApiPresenceLayer::<P>::new(presence))")]
+    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
 //! Without `Labels` children would be created without labels, never seen by the cache, and created again:
-#![doc = story!("compile_fail", "Settled<P::Verdict>", "
+#![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
-    .layer(ApiPresenceLayer::<P>::new(presence))")]
+    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
 //! # Swapped
 //!
 //! `OwnedChildren` outside `Effects`: effects work on what was settled, and children are applied before:
-#![doc = story!("compile_fail", "Settled<P::Verdict>", "
+#![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(LabelsLayer(metadata))")]
 //! `Labels` outside `OwnedChildren`: what is applied cannot be labelled afterwards:
-#![doc = story!("compile_fail", "Settled<P::Verdict>", "
+#![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(LabelsLayer(metadata))
     .layer(ChildrenLayer(owned))")]
-//! `ApiPresence` outside `Labels`: what holds answers a plan, and only a plan can be labelled:
-#![doc = story!("compile_fail", "Settled<P::Verdict>", "
+//! `Requirements` outside `Labels`: what holds answers a plan, and only a plan can be labelled:
+#![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
-    .layer(ApiPresenceLayer::<P>::new(presence))
+    .layer(RequirementsLayer::new(planner.clone(), presence, features))
     .layer(LabelsLayer(metadata))")]

@@ -5,7 +5,6 @@
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     fmt,
-    marker::PhantomData,
     sync::{Arc, Mutex, PoisonError},
     task::{Context, Poll},
     time::Duration,
@@ -21,10 +20,10 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 use tower::{Layer, Service};
 
-use super::{planner::Boxed, retry::delay};
+use super::{plan::Boxed, retry::delay};
 use crate::{
-    ApiKind, ChildState, Children, Controller, ErrorClass, Note, Outcome, ReconcileError, Report, Request,
-    Settled, StatusField,
+    ApiKind, ChildState, Children, Controller, End, ErrorClass, Note, Object, Outcome, ReconcileError,
+    Report, Request, Settled, StatusField,
     api::Target,
     events::{EventSink, KubeEvents, reference},
     metrics::{ControllerLabel, Metrics},
@@ -157,16 +156,16 @@ impl Reporter {
 pub struct ReportLayer<P> {
     reporting: Arc<Reporter>,
     rewrites: Counter,
-    planner: PhantomData<fn() -> P>,
+    controller: Arc<P>,
 }
 
 impl<P> ReportLayer<P> {
     /// Reports through this.
-    pub fn new(reporting: Arc<Reporter>) -> Self {
+    pub fn new(controller: Arc<P>, reporting: Arc<Reporter>) -> Self {
         Self {
             reporting,
             rewrites: Counter::default(),
-            planner: PhantomData,
+            controller,
         }
     }
 
@@ -191,7 +190,7 @@ impl<P, S> Layer<S> for ReportLayer<P> {
             inner,
             reporting: Arc::clone(&self.reporting),
             rewrites: self.rewrites.clone(),
-            planner: PhantomData,
+            controller: Arc::clone(&self.controller),
         }
     }
 }
@@ -201,7 +200,7 @@ pub struct Conditions<P, S> {
     inner: S,
     reporting: Arc<Reporter>,
     rewrites: Counter,
-    planner: PhantomData<fn() -> P>,
+    controller: Arc<P>,
 }
 
 impl<P, S: Clone> Clone for Conditions<P, S> {
@@ -210,7 +209,7 @@ impl<P, S: Clone> Clone for Conditions<P, S> {
             inner: self.inner.clone(),
             reporting: Arc::clone(&self.reporting),
             rewrites: self.rewrites.clone(),
-            planner: PhantomData,
+            controller: Arc::clone(&self.controller),
         }
     }
 }
@@ -235,7 +234,7 @@ const REFUSED_RETRY: Duration = Duration::from_secs(300);
 impl<P, S> Service<Request<P::Object>> for Conditions<P, S>
 where
     P: Controller,
-    S: Service<Request<P::Object>, Response = Settled<P::Verdict>, Error = ReconcileError>,
+    S: Service<Request<P::Object>, Response = Settled<P::Plan, P::Done>, Error = ReconcileError>,
     S::Future: Send + 'static,
 {
     type Response = Outcome;
@@ -252,13 +251,14 @@ where
         let since = request.failing_since.unwrap_or_else(Instant::now);
         let inner = self.inner.call(request);
         let (reporting, rewrites) = (Arc::clone(&self.reporting), self.rewrites.clone());
+        let controller = Arc::clone(&self.controller);
         Box::pin(async move {
             let (report, failure, of_api_server) = match inner.await {
-                Ok(settled) => {
-                    if settled.released && object.meta().deletion_timestamp.is_some() {
-                        return Ok(Outcome::Done);
-                    }
-                    let mut report = P::report(&object, &settled.verdict, &settled.children);
+                Ok(Settled::Released) => return Ok(Outcome::Done),
+                Ok(Settled::Held(reason)) => (controller.report(&object, End::Held(&reason)), None, true),
+                Ok(Settled::Applied(settled, ref done)) => {
+                    let (plan, children) = (&settled.plan, &settled.children);
+                    let mut report = controller.report(&object, End::Settled { plan, children, done });
                     report.outcome = report.outcome.no_later_than(settled.requeue);
                     add_retries(&mut report, &settled.children);
                     let mut failure = failed_child(&settled.children);
@@ -268,7 +268,10 @@ where
                     (report, failure, true)
                 }
                 Err(error) => (
-                    P::report_error(&object, &error),
+                    Report {
+                        keep_conditions: true,
+                        ..controller.report(&object, End::Failed(&error))
+                    },
                     Some(error.clone()),
                     error.of_api_server,
                 ),
@@ -693,7 +696,7 @@ impl Reporter {
     }
 
     fn live<P: Controller>(&self, object: &P::Object) -> LiveStatus {
-        let conditions = P::conditions(object);
+        let conditions = object.conditions();
         // A patch has to carry everybody's conditions.
         let all = self.contract.mode == StatusMode::Patch;
         let ours = |c: &&_| all || self.contract.conditions.iter().any(|t| type_is(c, t));
@@ -703,7 +706,7 @@ impl Reporter {
                 .contract
                 .fields
                 .iter()
-                .filter_map(|name| Some((*name, P::status_field(object, name)?)))
+                .filter_map(|name| Some((*name, object.status_field(name)?)))
                 .collect(),
         }
     }
@@ -1000,15 +1003,15 @@ fn transition_notes(change: &StatusChange, report: &Report) -> Vec<Note> {
 mod tests {
     use super::*;
     use crate::{
-        Verdict,
+        Applied, Effects, Undone,
+        children::state::SettledChild,
         layers::{
-            effects::{Effects, EffectsLayer},
+            effects::EffectsLayer,
             panic::CatchPanicLayer,
-            tests::{OwnerLog, TOY_API, Toy, object},
+            tests::{OwnerLog, TOY_API, Toy, applied, object},
             timeout::TimeoutLayer,
         },
         owner::OwnerPatch,
-        settled::SettledChild,
     };
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
@@ -1105,7 +1108,7 @@ mod tests {
         crate::Condition::new(type_, true, "R", "").stamped(None, None, &Time(Timestamp::UNIX_EPOCH))
     }
 
-    type Answer = Result<Settled<u32>, ReconcileError>;
+    type Answer = Result<Applied<u32>, ReconcileError>;
     type Stack = tower::util::BoxCloneSyncService<Request<ConfigMap>, Outcome, ReconcileError>;
 
     const CONTRACT: StatusContract = StatusContract {
@@ -1120,20 +1123,15 @@ mod tests {
         let reporting = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
         Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::<Toy>::new(Arc::new(reporting)))
+                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporting)))
                 .service(service_fn(move |_| {
                     let answer = answer();
-                    async move { answer }
+                    async move { answer.map(|applied| Settled::Applied(applied, ())) }
                 })),
         )
     }
     fn fine() -> Answer {
-        Ok(Settled {
-            verdict: Verdict::Report(7),
-            children: Children::default(),
-            requeue: None,
-            released: false,
-        })
+        Ok(applied(7))
     }
     #[tokio::test]
     async fn a_failure_is_written_to_the_version_that_the_run_left_behind() {
@@ -1170,18 +1168,29 @@ mod tests {
     /// Records a field of status on the owner, and then ends in this way.
     struct Ending(&'static str);
     impl Effects<Toy> for Ending {
+        fn finalizer(&self) -> Option<&str> {
+            None
+        }
         async fn perform(
             &self,
             _: &Request<ConfigMap>,
-            _: Settled<u32>,
+            _: &u32,
             owner: &OwnerPatch,
-        ) -> Result<Settled<u32>, ReconcileError> {
+        ) -> Result<(), ReconcileError> {
             owner.status(json!({"size": "7"})).await?;
             match self.0 {
                 "slow" => std::future::pending().await,
                 "panic" => panic!("as the story wants it"),
                 _ => Err(ReconcileError::new(ErrorClass::Invalid, "no")),
             }
+        }
+        async fn undo(
+            &self,
+            _: &Request<ConfigMap>,
+            _: &u32,
+            _: &OwnerPatch,
+        ) -> Result<Undone<()>, ReconcileError> {
+            Ok(Undone::Released)
         }
     }
 
@@ -1191,7 +1200,7 @@ mod tests {
             let seam = Seam::default();
             let reporting = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
             let stack = ServiceBuilder::new()
-                .layer(ReportLayer::<Toy>::new(Arc::new(reporting)))
+                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporting)))
                 .layer(TimeoutLayer(Duration::from_secs(60)))
                 .layer(CatchPanicLayer)
                 .layer(EffectsLayer::<Toy, _>::new(
@@ -1199,7 +1208,9 @@ mod tests {
                     Arc::new(OwnerLog::default()),
                     "kit",
                 ))
-                .service(service_fn(|_: Request<ConfigMap>| async { fine() }));
+                .service(service_fn(|_: Request<ConfigMap>| async {
+                    Ok(Settled::Applied(applied(7), ()))
+                }));
             stack.oneshot(object("n")).await.unwrap_err();
             let (version, body) = seam.written.lock().unwrap().remove(0);
             assert_eq!((version.as_str(), &body["size"]), ("6", &json!("7")), "{how}");
@@ -1214,7 +1225,7 @@ mod tests {
             state,
             live: None,
         };
-        fine().map(|settled| Settled {
+        fine().map(|settled| Applied {
             children: Children(vec![child]),
             ..settled
         })
@@ -1356,7 +1367,7 @@ mod tests {
     async fn a_plan_that_polls_does_so_while_a_child_fails() {
         let seam = Seam::default();
         let answer = || {
-            with_child(ChildState::Failed(ErrorClass::Forbidden, "no right".into())).map(|settled| Settled {
+            with_child(ChildState::Failed(ErrorClass::Forbidden, "no right".into())).map(|settled| Applied {
                 requeue: Some(Duration::from_secs(60)),
                 ..settled
             })
@@ -1395,8 +1406,8 @@ mod tests {
         ));
         let stack = Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::<Toy>::new(reporting))
-                .service(service_fn(|_| async { fine() })),
+                .layer(ReportLayer::new(Arc::new(Toy), reporting))
+                .service(service_fn(|_| async { Ok(Settled::Applied(applied(7), ())) })),
         );
         for _ in 0..3 {
             let error = stack.clone().oneshot(object("n")).await.unwrap_err();
@@ -1533,12 +1544,7 @@ mod tests {
         );
         let seam = Seam::default();
         seam.left.lock().unwrap().push("Ready");
-        let quiet = || {
-            fine().map(|s| Settled {
-                verdict: Verdict::Report(0),
-                ..s
-            })
-        };
+        let quiet = || Ok(applied(0));
         stack(&seam, quiet).oneshot(object("n")).await.unwrap();
         assert_eq!(
             seam.removed.lock().unwrap().len(),

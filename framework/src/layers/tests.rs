@@ -10,11 +10,11 @@ use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::C
 use serde_json::{Value, json};
 
 use crate::{
-    ApiKind, Children, Condition, Controller, Desired, Needs, Outcome, Plan, ReconcileError, Report, Request,
-    Verdict,
+    ApiKind, Applied, Children, Condition, Controller, Desired, End, Object, Outcome, Plan, ReconcileError,
+    Report, Request, Requirements, Settled,
     api::Target,
+    children::plan::ApplyOptions,
     owner::{OwnerWrite, OwnerWriter},
-    plan::ApplyOptions,
 };
 
 /// The API that toys need.
@@ -25,32 +25,45 @@ pub(crate) struct Toy;
 
 impl Controller for Toy {
     type Object = ConfigMap;
-    type Verdict = u32;
+    type Plan = u32;
+    type Done = ();
     const NAME: &'static str = "toy";
 
-    fn needs(_: &ConfigMap) -> Needs {
-        Needs {
+    fn requirements(&self, _: &ConfigMap) -> Requirements {
+        Requirements {
             features: &["toys"],
             apis: &[TOY_API],
         }
     }
     async fn plan(&self, _: &Request<ConfigMap>) -> Result<Plan<u32>, ReconcileError> {
-        Ok(Plan::report(7))
+        Ok(Plan::new(7))
     }
-    fn report(_: &ConfigMap, verdict: &Verdict<u32>, children: &Children) -> Report {
+    fn report(&self, _: &ConfigMap, end: End<'_, Self>) -> Report {
+        let (plan, children) = match end {
+            End::Settled { plan, children, .. } => (plan, children),
+            End::Held(_) => return Report::untouched(Outcome::Done),
+            End::Failed(error) => {
+                return Report::new(Outcome::Done).condition(Condition::new(
+                    "Ready",
+                    false,
+                    "Failed",
+                    error.message.clone(),
+                ));
+            }
+        };
         let message = format!(
-            "{verdict:?} {:?}",
+            "{plan} {:?}",
             children.0.iter().map(|c| &c.state).collect::<Vec<_>>()
         );
         Report::new(Outcome::Done).condition(Condition::new("Ready", true, "Fine", message))
     }
-    fn report_error(_: &ConfigMap, error: &ReconcileError) -> Report {
-        Report::new(Outcome::Done).condition(Condition::new("Ready", false, "Failed", error.message.clone()))
-    }
-    fn conditions(_: &ConfigMap) -> &[MetaCondition] {
+}
+
+impl Object for ConfigMap {
+    fn conditions(&self) -> &[MetaCondition] {
         &[]
     }
-    fn status_field(_: &ConfigMap, _: &str) -> Option<Value> {
+    fn status_field(&self, _: &str) -> Option<Value> {
         None
     }
 }
@@ -64,6 +77,23 @@ pub(crate) fn object(name: &str) -> Request<ConfigMap> {
     object.metadata.resource_version = Some("5".into());
     object.metadata.generation = Some(1);
     Request::new(Arc::new(object))
+}
+
+/// A plan without children, carried out.
+pub(crate) fn applied(plan: u32) -> Applied<u32> {
+    Applied {
+        plan,
+        children: Children::default(),
+        requeue: None,
+    }
+}
+
+/// The children of a plan that must have been carried out.
+pub(crate) fn children_of(settled: Settled<u32>) -> Children {
+    match settled {
+        Settled::Applied(applied, ()) => applied.children,
+        other => panic!("not applied: {other:?}"),
+    }
 }
 
 /// A wanted child `ns/name`.

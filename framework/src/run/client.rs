@@ -42,6 +42,17 @@ impl std::fmt::Debug for Clients {
 }
 
 impl Clients {
+    /// Counts and guards the requests of an existing client.
+    pub fn around(client: Client, metrics: &Metrics, guard: &WriteGuard) -> Self {
+        let namespace = client.default_namespace().to_owned();
+        let send = tower::service_fn(move |request| {
+            let client = client.clone();
+            async move { client.send(request).await }
+        });
+        let counted = ClientBuilder::new(send, namespace).with_layer(&metrics.api_layer());
+        counted.with_layer(&guard.layer()).build().into()
+    }
+
     /// Clients of one configuration.
     ///
     /// # Errors

@@ -152,6 +152,15 @@ impl Unit {
         }
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the kinds that the unit waits for. A disabled unit waits for none.
+    pub(crate) fn required(&self) -> &[ApiKind] {
+        if self.enabled { &self.requires } else { &[] }
+    }
+
     /// Names of the features that switch it on, for `/readyz?verbose`.
     #[must_use]
     pub fn features(mut self, features: &[&'static str]) -> Self {
@@ -382,7 +391,7 @@ impl Supervisor {
             .iter()
             .map(|board| {
                 let now = *lock(&board.now);
-                let missing = board.unit.requires.iter().copied();
+                let missing = board.unit.required().iter().copied();
                 UnitStatus {
                     name: board.unit.name.clone(),
                     features: board.unit.features.clone(),

@@ -59,6 +59,8 @@ pub struct ControllerSpec<K: Cached + Resource<DynamicType = ()>> {
     pub concurrency: u16,
     /// How long running reconciles may go on after the stop.
     pub drain: Duration,
+    /// The longest time between two reconciles of an object, apart from jitter and back-off. `None`: no limit.
+    pub resync: Option<Duration>,
     /// Jitter of the requeues.
     pub jitter: Jitter,
 }
@@ -80,6 +82,7 @@ impl<K: Cached + Resource<DynamicType = ()>> ControllerSpec<K> {
             forget: None,
             concurrency: CONCURRENCY,
             drain: DRAIN,
+            resync: None,
             jitter: Jitter::random(),
         }
     }
@@ -130,6 +133,7 @@ where
         forget,
         concurrency,
         drain,
+        resync,
         jitter,
     } = spec;
     // `applier` has no way out before its store is ready, so nothing is handed to it before.
@@ -181,7 +185,7 @@ where
                 let (ran, retry) = match &result {
                     Ok(outcome) => {
                         last_resort.worked(object.as_ref());
-                        (ran(outcome), retry(outcome))
+                        (ran(outcome), retry(outcome, resync))
                     }
                     Err(_) => (Ran::Worked, Some(last_resort.failed(object.as_ref()))),
                 };
@@ -248,10 +252,11 @@ where
 /// When to look at an object again that was skipped. A change of leadership looks at everything; this is the net below.
 const SKIPPED: Duration = Duration::from_secs(30);
 
-fn retry(outcome: &Outcome) -> Option<Duration> {
+fn retry(outcome: &Outcome, resync: Option<Duration>) -> Option<Duration> {
     match outcome {
         Outcome::Skipped(_) => Some(SKIPPED),
-        outcome => outcome.retry(),
+        Outcome::Failed { retry, .. } => retry.or(resync),
+        outcome => outcome.retry().into_iter().chain(resync).min(),
     }
 }
 

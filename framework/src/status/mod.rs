@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// What one status contract covers. Several controllers may share one contract, and then its field manager.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StatusContract {
     /// The field manager. It must never change.
     pub manager: &'static str,
@@ -44,6 +44,18 @@ pub struct StatusContract {
     pub fields: &'static [&'static str],
     /// How it is written.
     pub mode: StatusMode,
+}
+
+impl StatusContract {
+    /// Owns these condition types and no other field, in [`StatusMode::Apply`].
+    pub const fn apply(manager: &'static str, conditions: &'static [&'static str]) -> Self {
+        Self {
+            manager,
+            conditions,
+            fields: &[],
+            mode: StatusMode::Apply,
+        }
+    }
 }
 
 /// How status is written. Each way is guarded by the resourceVersion that was planned from, and none may be chosen for

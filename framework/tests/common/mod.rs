@@ -25,9 +25,18 @@ use fake_apiserver::{ApiServer, Call, Mark, ResourceDef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::{CustomResource, ResourceExt, core::ObjectMeta};
 use reconcile_kit::{
-    children::{ChildCache, Lookup},
-    layers::retry::Backoff,
+    cache::{Scope, Selector, WatchHub},
+    children::{ChildCache, Lookup, blocker::Blockers},
+    layers::{children::Applier, labels::OperatorMetadata, report::Reporter, retry::Backoff},
+    metrics::Metrics,
+    owner::KubeOwnerWriter,
     prelude::*,
+    run::{
+        ControllerSpec, WorkQueue, run_controller,
+        workqueue::{on_change_of_child, on_change_of_self},
+    },
+    stack::Parts,
+    status::StatusMode,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -100,6 +109,14 @@ macro_rules! kind {
             #[serde(default)]
             pub status: Value,
         }
+        impl Object for $type {
+            fn conditions(&self) -> &[MetaCondition] {
+                &[]
+            }
+            fn status_field(&self, field: &str) -> Option<Value> {
+                self.status.get(field).cloned()
+            }
+        }
         impl kube::Resource for $type {
             type DynamicType = ();
             type Scope = kube::core::NamespaceResourceScope;
@@ -159,16 +176,13 @@ fn body(site: &Site) -> Value {
 
 impl Controller for Lab {
     type Object = Site;
-    type Verdict = ();
+    type Plan = ();
+    type Done = ();
     const NAME: &'static str = "lab";
-
-    fn needs(_: &Site) -> Needs {
-        Needs::default()
-    }
 
     async fn plan(&self, request: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
         let site = request.object.as_ref();
-        let mut plan = Plan::report(());
+        let mut plan = Plan::new(());
         for (kind, name) in [(MAP, "map"), (INGRESS, "ingress")] {
             if site.spec.serve == name && site.metadata.deletion_timestamp.is_none() {
                 let mut child = Desired::new(kind, site, body(site));
@@ -186,7 +200,15 @@ impl Controller for Lab {
         Ok(plan)
     }
 
-    fn report(site: &Site, _: &Verdict<()>, children: &Children) -> Report {
+    fn report(&self, site: &Site, end: End<'_, Self>) -> Report {
+        let children = match end {
+            End::Settled { children, .. } => children,
+            End::Held(_) => return Report::untouched(Outcome::Done),
+            End::Failed(error) => {
+                let condition = Condition::new("Ready", false, "Failed", error.class.label());
+                return Report::new(Outcome::Done).condition(condition);
+            }
+        };
         let kind = match site.spec.serve.as_str() {
             "map" => MAP,
             "ingress" => INGRESS,
@@ -213,19 +235,15 @@ impl Controller for Lab {
             .condition(Condition::new("Ready", yes, reason, message))
             .field("place", StatusField::Set(place))
     }
+}
 
-    fn report_error(_: &Site, error: &ReconcileError) -> Report {
-        let condition = Condition::new("Ready", false, "Failed", error.class.label());
-        Report::new(Outcome::Done).condition(condition)
+impl Object for Site {
+    fn conditions(&self) -> &[MetaCondition] {
+        self.status.as_ref().map_or(&[], |s| &s.conditions)
     }
-
-    fn conditions(site: &Site) -> &[MetaCondition] {
-        site.status.as_ref().map_or(&[], |s| &s.conditions)
-    }
-
-    fn status_field(site: &Site, field: &str) -> Option<Value> {
+    fn status_field(&self, field: &str) -> Option<Value> {
         (field == "place")
-            .then(|| site.status.as_ref()?.place.clone())
+            .then(|| self.status.as_ref()?.place.clone())
             .flatten()
     }
 }
@@ -241,24 +259,31 @@ impl Outside {
 }
 
 impl Effects<Lab> for Outside {
+    fn finalizer(&self) -> Option<&str> {
+        Some(FINALIZER)
+    }
     async fn perform(
         &self,
         request: &Request<Site>,
-        mut settled: Settled<()>,
+        _: &(),
         owner: &OwnerPatch,
-    ) -> Result<Settled<()>, ReconcileError> {
+    ) -> Result<(), ReconcileError> {
         let (name, text) = (request.object.name_any(), request.object.spec.text.clone());
-        if request.deleting {
-            self.0.lock().unwrap().remove(&name);
-            settled.released = true;
-            return Ok(settled);
-        }
         // Record the effect before performing it, so that the next process knows about it after a crash.
         if request.object.annotations().get(FINALIZER) != Some(&text) {
             owner.annotate(FINALIZER, Some(&text)).await?;
         }
         self.0.lock().unwrap().insert(name, text);
-        Ok(settled)
+        Ok(())
+    }
+    async fn undo(
+        &self,
+        request: &Request<Site>,
+        _: &(),
+        _: &OwnerPatch,
+    ) -> Result<Undone<()>, ReconcileError> {
+        self.0.lock().unwrap().remove(&request.object.name_any());
+        Ok(Undone::Released)
     }
 }
 
@@ -310,13 +335,7 @@ impl Operator {
         let forget = Arc::new(parts.forget());
         let stack = match outside {
             None => parts.stack(),
-            Some(outside) => parts.stack_with(External {
-                effects: Arc::new(outside),
-                finalizer: FINALIZER.into(),
-                wanted: |_| true,
-                writer: Arc::new(KubeOwnerWriter(client)),
-                manager: "lab",
-            }),
+            Some(outside) => parts.stack_with(Arc::new(outside), Arc::new(KubeOwnerWriter(client))),
         };
         let mut spec = ControllerSpec::new(Lab::NAME, sites, triggers.clone(), stack)
             .wait_for(&maps)

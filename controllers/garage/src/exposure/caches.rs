@@ -11,11 +11,10 @@ use kube::{ResourceExt, core::PartialObjectMeta, runtime::reflector::ObjectRef};
 use reconcile_kit::{
     ApiKind, Child,
     cache::{
-        Change, Handle, Listener, Scope, Selector, WatchHub,
+        ApiState, Change, Handle, Listener, Scope, Selector,
         hub::{self, Coverage, Undecodable},
     },
     children::{ChildCache, Lookup},
-    layers::api_presence::{Presence, PresenceSnapshot},
     run::WorkQueue,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
@@ -77,23 +76,18 @@ pub struct Caches {
 }
 
 impl Caches {
-    /// `children`: label selector of the children of this installation. `enable_ingress`: Ingresses may be looked at.
-    pub fn new(
-        hub: &WatchHub,
-        scope: &Scope,
-        children: &Selector,
-        presence: Arc<dyn PresenceSnapshot>,
-        enable_ingress: bool,
-    ) -> Self {
+    /// Takes the caches from the operator. IngressClasses are watched only with `enable_ingress`.
+    pub fn new(context: &reconcile_kit::Context, enable_ingress: bool) -> Self {
+        let (hub, scope, presence) = (&context.hub, context.scope(), Arc::new(context.presence.clone()));
         let all = Selector::default();
         Self {
-            buckets: hub.typed(scope, &all),
-            clusters: hub.typed(scope, &all),
-            grants: hub.typed(scope, &all),
+            buckets: context.cache(),
+            clusters: context.cache(),
+            grants: context.cache(),
             namespaces: hub.metadata::<Namespace>(&Scope::All, &all),
             classes: hub.typed(&Scope::All, &all),
-            ingresses: hub.children(ExposureKind::Ingress.api(), scope, children),
-            routes: hub.children(ExposureKind::HttpRoute.api(), scope, children),
+            ingresses: context.children(ExposureKind::Ingress.api()),
+            routes: context.children(ExposureKind::HttpRoute.api()),
             shared: SharedIndex::default(),
             guards: Arc::default(),
             view: View { presence },
@@ -148,9 +142,9 @@ impl Facts for Caches {
 
     fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
         match self.view.presence.presence(&GRANTS) {
-            Presence::Absent => return Ok(Vec::new()),
-            Presence::Unknown => return Err(NotReady(GRANTS.kind)),
-            Presence::Served => {}
+            ApiState::Absent => return Ok(Vec::new()),
+            ApiState::Unknown => return Err(NotReady(GRANTS.kind)),
+            ApiState::Served => {}
         }
         match self.view.blind_spot(&GRANTS, &self.grants, namespace)? {
             Some(_) => Ok(Vec::new()),
@@ -162,7 +156,7 @@ impl Facts for Caches {
     }
 
     fn unseen_grants(&self, namespace: &str) -> Option<Unseen> {
-        if self.view.presence.presence(&GRANTS) != Presence::Served {
+        if self.view.presence.presence(&GRANTS) != ApiState::Served {
             return None;
         }
         let blind = self.view.blind_spot(&GRANTS, &self.grants, namespace).ok()?;

@@ -6,10 +6,10 @@ use std::{fmt, sync::Arc};
 use reconcile_kit::{
     ApiKind,
     cache::{
-        Handle,
+        ApiState, Handle,
         hub::{self, Cached, Coverage, Problem},
+        presence::PresenceSnapshot,
     },
-    layers::api_presence::{Presence, PresenceSnapshot},
 };
 
 use super::plan::NotReady;
@@ -115,9 +115,9 @@ impl View {
         name: &str,
     ) -> Result<Found<K>, NotReady> {
         match self.presence.presence(kind) {
-            Presence::Absent => return Ok(Found::NotServed),
-            Presence::Unknown => return Err(NotReady(kind.kind)),
-            Presence::Served => {}
+            ApiState::Absent => return Ok(Found::NotServed),
+            ApiState::Unknown => return Err(NotReady(kind.kind)),
+            ApiState::Served => {}
         }
         // An object that fitted its type before is still known as it was then.
         Ok(match handle.find(namespace, name).or_last() {

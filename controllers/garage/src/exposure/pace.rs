@@ -1,12 +1,9 @@
 //! Limits how often the load-balancer addresses in a bucket's status change: a controller whose replicas disagree writes
 //! another set every few seconds. Memory of one process; no write.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
+use reconcile_kit::PerObject;
 use tokio::time::Instant;
 
 /// Addresses that are shown change at most this often.
@@ -14,11 +11,10 @@ pub const INTERVAL: Duration = Duration::from_secs(60);
 
 /// The addresses shown last, by namespace and name of the bucket. A bucket without addresses has no entry.
 #[derive(Debug, Default)]
-pub struct AddressPace(Mutex<HashMap<(String, String), Shown>>);
+pub struct AddressPace(pub(super) PerObject<Shown>);
 
-#[derive(Debug)]
-struct Shown {
-    uid: String,
+#[derive(Clone, Debug)]
+pub(super) struct Shown {
     addresses: Vec<String>,
     at: Instant,
 }
@@ -33,9 +29,7 @@ impl AddressPace {
         uid: &str,
         fresh: &[String],
     ) -> Option<(Vec<String>, Duration)> {
-        let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (namespace.to_owned(), name.to_owned());
-        if let Some(shown) = map.get(&key).filter(|shown| shown.uid == uid) {
+        if let Some(shown) = self.0.with(namespace, name, uid, |shown| shown.clone()) {
             if shown.addresses == fresh {
                 return None;
             }
@@ -45,22 +39,15 @@ impl AddressPace {
             }
         }
         if fresh.is_empty() {
-            map.remove(&key);
+            self.0.remove(namespace, name);
             return None;
         }
         let shown = Shown {
-            uid: uid.to_owned(),
             addresses: fresh.to_vec(),
             at: Instant::now(),
         };
-        map.insert(key, shown);
+        self.0.insert(namespace, name, uid, shown);
         None
-    }
-
-    /// Drops what is known of a bucket that is gone.
-    pub fn forget(&self, namespace: &str, name: &str) {
-        let mut map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        map.remove(&(namespace.to_owned(), name.to_owned()));
     }
 }
 
@@ -90,7 +77,7 @@ mod tests {
             None,
             "a bucket of the same name is another one"
         );
-        pace.forget("web", "blog");
+        pace.0.remove("web", "blog");
         assert_eq!(hold(&["a"]), None);
     }
 }

@@ -3,13 +3,12 @@
 
 use std::{collections::BTreeMap, marker::PhantomData, sync::Arc};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::ResourceExt;
 use reconcile_kit::{
-    ApiKind, Child, ChildPlan, Children, Controller, Desired, ErrorClass, Needs, Plan, ReconcileError,
-    Report, Request, Verdict,
-    layers::api_presence::{Presence, PresenceSnapshot},
-    plan::ApplyOptions,
+    ApiKind, Child, ChildPlan, Children, Controller, Desired, End, ErrorClass, Plan, ReconcileError, Report,
+    Request, Requirements, Verdict,
+    cache::{ApiState, presence::PresenceSnapshot},
+    children::plan::ApplyOptions,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
 use serde_json::{Value, json};
@@ -40,7 +39,7 @@ pub trait Exposer: Send + Sync + 'static {
     /// The feature flag that lets it touch its kind.
     const FEATURE: &'static str;
     /// What an object needs that selects it.
-    const NEEDS: Needs;
+    const REQUIREMENTS: Requirements;
 }
 
 const INGRESS: ApiKind = ExposureKind::Ingress.api();
@@ -54,7 +53,7 @@ impl Exposer for IngressExposer {
     const KIND: ExposureKind = ExposureKind::Ingress;
     const NAME: &'static str = "ingress-exposure";
     const FEATURE: &'static str = "enable-ingress";
-    const NEEDS: Needs = Needs {
+    const REQUIREMENTS: Requirements = Requirements {
         features: &[Self::FEATURE],
         apis: &[INGRESS],
     };
@@ -68,7 +67,7 @@ impl Exposer for HttpRouteExposer {
     const KIND: ExposureKind = ExposureKind::HttpRoute;
     const NAME: &'static str = "httproute-exposure";
     const FEATURE: &'static str = "enable-gateway-api";
-    const NEEDS: Needs = Needs {
+    const REQUIREMENTS: Requirements = Requirements {
         features: &[Self::FEATURE],
         apis: &[HTTP_ROUTE],
     };
@@ -191,30 +190,30 @@ pub struct ExposureController<E> {
     facts: Arc<dyn Facts>,
     enabled: bool,
     presence: Arc<dyn PresenceSnapshot>,
-    pace: Arc<AddressPace>,
+    pace: AddressPace,
     exposer: PhantomData<fn() -> E>,
 }
 
 impl<E: Exposer> ExposureController<E> {
     /// `enabled`: the feature flag.
-    pub fn new(facts: Arc<dyn Facts>, enabled: bool, presence: Arc<dyn PresenceSnapshot>) -> Self {
+    pub fn new(
+        facts: Arc<dyn Facts>,
+        enabled: bool,
+        presence: Arc<dyn PresenceSnapshot>,
+        pace: AddressPace,
+    ) -> Self {
         Self {
             facts,
             enabled,
             presence,
-            pace: Arc::default(),
+            pace,
             exposer: PhantomData,
         }
     }
 
-    /// What the planner keeps per bucket: to be forgotten with it.
-    pub fn pace(&self) -> Arc<AddressPace> {
-        Arc::clone(&self.pace)
-    }
-
     /// Shows load-balancer addresses that change too fast later.
     fn hold_addresses(&self, bucket: &GarageBucket, plan: &mut Plan<Finding>) {
-        let Verdict::Report(Finding::Exposed { resolved, held, .. }) = &mut plan.verdict else {
+        let Verdict::Planned(Finding::Exposed { resolved, held, .. }) = &mut plan.verdict else {
             return;
         };
         let (namespace, uid) = (&resolved.namespace, bucket.uid().unwrap_or_default());
@@ -241,25 +240,16 @@ pub fn speaks(kind: ExposureKind, bucket: &GarageBucket) -> bool {
 
 impl<E: Exposer> Controller for ExposureController<E> {
     type Object = GarageBucket;
-    type Verdict = Finding;
+    type Plan = Finding;
+    type Done = ();
     const NAME: &'static str = E::NAME;
-
-    fn needs(bucket: &GarageBucket) -> Needs {
-        let mine = selection(bucket) == Selection::Kind(E::KIND);
-        // A bucket that nothing is done about needs nothing.
-        if mine && set_aside(bucket).is_none() {
-            E::NEEDS
-        } else {
-            Needs::default()
-        }
-    }
 
     async fn plan(&self, request: &Request<GarageBucket>) -> Result<Plan<Finding>, ReconcileError> {
         let reach = match self.presence.presence(&E::KIND.api()) {
             _ if !self.enabled => Reach::FlagOff,
-            Presence::Served => Reach::Full,
-            Presence::Absent => Reach::NotServed,
-            Presence::Unknown => Reach::Unknown,
+            ApiState::Served => Reach::Full,
+            ApiState::Absent => Reach::NotServed,
+            ApiState::Unknown => Reach::Unknown,
         };
         let mut plan = plan(E::KIND, &request.object, reach, self.facts.as_ref())?;
         if E::KIND == ExposureKind::Ingress {
@@ -268,25 +258,29 @@ impl<E: Exposer> Controller for ExposureController<E> {
         Ok(plan)
     }
 
-    fn report(bucket: &GarageBucket, verdict: &Verdict<Finding>, children: &Children) -> Report {
-        status::report(E::KIND, bucket, verdict, children)
+    fn requirements(&self, bucket: &GarageBucket) -> Requirements {
+        let mine = selection(bucket) == Selection::Kind(E::KIND);
+        // A bucket that nothing is done about needs nothing.
+        if mine && set_aside(bucket).is_none() {
+            E::REQUIREMENTS
+        } else {
+            Requirements::default()
+        }
     }
 
-    fn conditions(bucket: &GarageBucket) -> &[MetaCondition] {
-        bucket
-            .status
-            .as_ref()
-            .and_then(|s| s.conditions.as_deref())
-            .unwrap_or_default()
-    }
-
-    fn status_field(bucket: &GarageBucket, field: &str) -> Option<Value> {
-        let exposure = bucket.status.as_ref()?.website_exposure.as_ref()?;
-        (field == status::FIELD).then(|| json!(exposure))
-    }
-
-    fn report_error(bucket: &GarageBucket, error: &ReconcileError) -> Report {
-        status::report_error(E::KIND, bucket, error)
+    fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
+        match end {
+            End::Held(reason) => status::report(
+                E::KIND,
+                bucket,
+                &Verdict::Hold(reason.clone()),
+                &Children::default(),
+            ),
+            End::Settled { plan, children, .. } => {
+                status::report(E::KIND, bucket, &Verdict::Planned(plan.clone()), children)
+            }
+            End::Failed(error) => status::report_error(E::KIND, bucket, error),
+        }
     }
 }
 
@@ -298,7 +292,7 @@ pub fn plan(
     facts: &dyn Facts,
 ) -> Result<Plan<Finding>, ReconcileError> {
     if let Some(blocked) = set_aside(bucket) {
-        return Ok(Plan::report(match blocked {
+        return Ok(Plan::new(match blocked {
             Blocked::Paused if speaks(kind, bucket) => Finding::Blocked {
                 blocked,
                 serving: Vec::new(),
@@ -312,7 +306,7 @@ pub fn plan(
             let (children, leftover) = removal(kind, bucket, reach, facts)?;
             Plan {
                 children,
-                ..Plan::report(Finding::Aside { leftover })
+                ..Plan::new(Finding::Aside { leftover })
             }
         }
         Selection::Unset => {
@@ -325,10 +319,10 @@ pub fn plan(
             };
             Plan {
                 children,
-                ..Plan::report(finding)
+                ..Plan::new(finding)
             }
         }
-        both @ (Selection::Both | Selection::Neither) => Plan::report(if kind == ExposureKind::Ingress {
+        both @ (Selection::Both | Selection::Neither) => Plan::new(if kind == ExposureKind::Ingress {
             let blocked = Blocked::Ambiguous {
                 both: both == Selection::Both,
             };
@@ -440,7 +434,7 @@ fn wanted(
             let children = vec![ChildPlan::Want(Box::new(desired(&resolved)))];
             Plan {
                 children,
-                ..Plan::report(Finding::Exposed {
+                ..Plan::new(Finding::Exposed {
                     resolved: Box::new(resolved),
                     classes,
                     shared,
@@ -460,7 +454,7 @@ fn wanted(
             }
             Plan {
                 children,
-                ..Plan::report(Finding::Blocked { blocked, serving })
+                ..Plan::new(Finding::Blocked { blocked, serving })
             }
         }
     })

@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use proptest::prelude::*;
 use reconcile_kit::{
     ChildState, HoldReason, Outcome, StatusField,
-    layers::{api_presence::ApiPresenceLayer, feature_gate::FeatureGateLayer, planner::PlanService},
-    settled::SettledChild,
+    children::state::SettledChild,
+    layers::{plan::PlanService, requirements::RequirementsLayer},
 };
 use serde_json::from_value;
 use tower::{ServiceBuilder, ServiceExt};
@@ -133,17 +133,25 @@ fn selections() -> [(&'static str, Value); 5] {
 fn gated<E: Exposer>(
     bucket: &GarageBucket,
     flag: bool,
-    api: Presence,
+    api: ApiState,
     world: &World,
 ) -> Result<Plan<Finding>, ReconcileError> {
-    let api = if flag { api } else { Presence::Served };
+    let api = if flag { api } else { ApiState::Served };
     let presence: Arc<dyn PresenceSnapshot> = Arc::new(move |_: &ApiKind| api);
-    let planner = ExposureController::<E>::new(Arc::new(world.clone()), flag, Arc::clone(&presence));
+    let planner = Arc::new(ExposureController::<E>::new(
+        Arc::new(world.clone()),
+        flag,
+        Arc::clone(&presence),
+        Default::default(),
+    ));
     let features: &[&'static str] = if flag { &[E::FEATURE] } else { &[] };
     let stack = ServiceBuilder::new()
-        .layer(ApiPresenceLayer::<ExposureController<E>>::new(presence))
-        .layer(FeatureGateLayer::<ExposureController<E>>::new(features.into()))
-        .service(PlanService::new(Arc::new(planner)));
+        .layer(RequirementsLayer::new(
+            Arc::clone(&planner),
+            presence,
+            features.into(),
+        ))
+        .service(PlanService::new(planner));
     let request = Request::new(Arc::new(bucket.clone()));
     futures::executor::block_on(stack.oneshot(request))
 }
@@ -212,11 +220,11 @@ fn said(report: &Report) -> String {
 }
 
 /// One cell: what `E` does and says.
-fn cell<E: Exposer>(bucket: &GarageBucket, flag: bool, api: Presence) -> (String, Option<Report>) {
+fn cell<E: Exposer>(bucket: &GarageBucket, flag: bool, api: ApiState) -> (String, Option<Report>) {
     match gated::<E>(bucket, flag, api, &World::running()) {
         Err(error) => (format!("looks again ({})", error.class.label()), None),
         Ok(plan) => {
-            let report = ExposureController::<E>::report(bucket, &plan.verdict, &applied(&plan));
+            let report = status::report(E::KIND, bucket, &plan.verdict, &applied(&plan));
             (
                 format!("{} | {}", children_of(&plan), said(&report)),
                 Some(report),
@@ -225,7 +233,7 @@ fn cell<E: Exposer>(bucket: &GarageBucket, flag: bool, api: Presence) -> (String
     }
 }
 
-const APIS: [Presence; 3] = [Presence::Served, Presence::Absent, Presence::Unknown];
+const APIS: [ApiState; 3] = [ApiState::Served, ApiState::Absent, ApiState::Unknown];
 
 fn grid<E: Exposer>() -> Vec<String> {
     let mut rows = Vec::new();
@@ -344,7 +352,7 @@ fn exactly_one_controller_speaks() {
                 let speaks = |report: Option<Report>| report.is_some_and(|report| !report.untouched);
                 let ingress = speaks(cell::<IngressExposer>(&bucket, flags.0, apis.0).1);
                 let route = speaks(cell::<HttpRouteExposer>(&bucket, flags.1, apis.1).1);
-                let unknown = |flag: bool, api: Presence| flag && api == Presence::Unknown;
+                let unknown = |flag: bool, api: ApiState| flag && api == ApiState::Unknown;
                 let expected = match name {
                     "ingress" => (!unknown(flags.0, apis.0), false),
                     "gateway" => (false, !unknown(flags.1, apis.1)),
@@ -437,7 +445,7 @@ fn a_kind_that_is_not_served_has_left_nothing_behind() {
         Reach::NotServed,
         &World::running(),
     );
-    assert_eq!(plan, Plan::report(Finding::Aside { leftover: None }));
+    assert_eq!(plan, Plan::new(Finding::Aside { leftover: None }));
 }
 
 #[test]
@@ -583,7 +591,7 @@ fn what_goes_on_being_served_is_read_from_our_own_child_only() {
             ..World::running()
         };
         match plan_of(kind, bucket, Reach::Full, &world).verdict {
-            Verdict::Report(Finding::Blocked { serving, .. }) => serving,
+            Verdict::Planned(Finding::Blocked { serving, .. }) => serving,
             other => panic!("{other:?}"),
         }
     };
@@ -613,7 +621,7 @@ struct Case {
     cluster: FoundCluster,
     granted: bool,
     flag: bool,
-    api: Presence,
+    api: ApiState,
     refused: bool,
     state: ChildState,
 }
@@ -669,7 +677,7 @@ prop_compose! {
         marks in (any::<bool>(), 0..8u8, 0..8u8, 0..8u8),
         cluster in 0..9usize,
         (granted, flag, refused) in (any::<bool>(), prop::bool::weighted(0.8), prop::bool::weighted(0.1)),
-        api in prop::sample::select(vec![Presence::Served, Presence::Served, Presence::Absent, Presence::Unknown]),
+        api in prop::sample::select(vec![ApiState::Served, ApiState::Served, ApiState::Absent, ApiState::Unknown]),
         state in any_state(),
     ) -> Case {
         let (elsewhere, website, paused, deleting) = marks;
@@ -733,7 +741,7 @@ impl Case {
                 for child in &mut children.0 {
                     child.state = self.state.clone();
                 }
-                let report = ExposureController::<E>::report(&self.bucket, &plan.verdict, &children);
+                let report = status::report(E::KIND, &self.bucket, &plan.verdict, &children);
                 (Some(plan), report)
             }
         }
@@ -875,12 +883,12 @@ fn the_generator_reaches_every_kind_of_plan() {
         for plan in [case.run::<IngressExposer>().0, case.run::<HttpRouteExposer>().0] {
             let key = plan.map_or("error".to_owned(), |plan| match plan.verdict {
                 Verdict::Hold(_) => "hold".to_owned(),
-                Verdict::Report(Finding::Blocked { blocked, .. }) => format!("{blocked:?}")
+                Verdict::Planned(Finding::Blocked { blocked, .. }) => format!("{blocked:?}")
                     .split([' ', '('])
                     .next()
                     .unwrap()
                     .to_owned(),
-                Verdict::Report(_) => children_of(&plan),
+                Verdict::Planned(_) => children_of(&plan),
             });
             *seen.entry(key).or_default() += 1;
         }

@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use reconcile_kit::{
     Child, ChildState, Children, Condition, ConditionStatus, ErrorClass, HoldReason, Outcome, ReconcileError,
     Report, StatusField, Verdict,
-    settled::SettledChild,
+    children::state::SettledChild,
     status::{StatusContract, StatusMode, condition::find},
 };
 use routewright_crds::{GarageBucket, WebsiteExposureStatus};
@@ -135,7 +135,7 @@ pub fn report(
 ) -> Report {
     match verdict {
         Verdict::Hold(reason) => held(kind, bucket, reason),
-        Verdict::Report(finding) => match finding {
+        Verdict::Planned(finding) => match finding {
             Finding::Silent => Report::untouched(Outcome::Done),
             Finding::Aside { leftover } => with_removal(
                 kind,

@@ -140,7 +140,7 @@ fn told(report: &Report) -> Vec<String> {
 }
 
 fn found(kind: ExposureKind, bucket: &GarageBucket, finding: Finding, children: &Children) -> Vec<String> {
-    told(&report(kind, bucket, &Verdict::Report(finding), children))
+    told(&report(kind, bucket, &Verdict::Planned(finding), children))
 }
 
 fn blocked(kind: ExposureKind, bucket: &GarageBucket, blocked: Blocked) -> Vec<String> {

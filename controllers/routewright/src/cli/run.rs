@@ -1,24 +1,18 @@
 //! `routewright run`: flags and environment to options, then the operator until a signal. Every flag has an environment
 //! variable; the flag wins.
 
-use std::{
-    hash::{BuildHasher, RandomState},
-    net::SocketAddr,
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 
 use clap::{ArgAction, Args};
 use kube::Client;
 use reconcile_kit::{
     cache::Scope,
-    metrics::Metrics,
     run::probes::{Endpoint, ServeError},
 };
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::{Failure, connect, logging, namespaces::WatchNamespaces, parse_switch};
-use crate::app::{self, App, METRICS_PREFIX, Options};
+use crate::app::{self, Options, Overrides};
 use crate::telemetry::traces::{Traces, environment};
 use routewright_garage::admin::AdminHttp;
 use routewright_garage::exposure::guards::{self, Guards};
@@ -282,14 +276,6 @@ impl RunArgs {
             Err(error) => Err(failed(error.to_string())),
         }
     }
-
-    /// Unique per process, also after a restart of the container: there the process has the same id again, and would take
-    /// the Lease of the one before for its own.
-    fn identity(&self) -> String {
-        let host = self.pod_name.as_deref().unwrap_or("local");
-        let random = RandomState::new().hash_one(std::process::id());
-        format!("{host}-{random:016x}")
-    }
 }
 
 /// A DNS label.
@@ -304,7 +290,8 @@ fn is_label(text: &str) -> bool {
 /// Runs until SIGTERM or SIGINT.
 pub async fn run(args: RunArgs) -> Result<(), Failure> {
     let options = args.options()?;
-    let mut stop_signal = StopSignal::new()?;
+    let signal = reconcile_kit::operator::stop_signal()
+        .map_err(|error| Failure::other(format!("signals: {error}")))?;
     let traces = Traces::start(&environment, options.extra_ca.as_deref()).map_err(Failure::usage)?;
     let level = logging::start(args.log_format, &args.log_level, traces.as_ref())?;
     let config = connect::config().await?;
@@ -319,13 +306,13 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     let scrapes = Endpoint::open("--metrics-addr", args.metrics_addr)
         .await
         .map_err(busy)?;
-    let metrics = Metrics::new(METRICS_PREFIX);
-    let lease = args
-        .leader_elect
-        .then(|| app::lease_config(&args.pod_namespace, &args.instance, &args.identity()));
-    let leadership =
-        app::leadership(&config, lease, &metrics).map_err(|error| Failure::usage(error.to_string()))?;
-    let clients = app::clients(&config, &metrics, &leadership).map_err(unusable)?;
+    let builder = match args.leader_elect {
+        true => app::configure(&options).leader_election(&args.pod_namespace),
+        false => app::configure(&options),
+    };
+    let operator = builder
+        .connect(config.clone())
+        .map_err(|error| Failure::usage(error.to_string()))?;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         api_server = %config.cluster_url,
@@ -340,10 +327,20 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
         "routewright starts"
     );
     let stop = CancellationToken::new();
-    let operator =
-        App::start(clients, leadership, metrics, &options).map_err(|error| Failure::usage(error.message))?;
-    let _servers = operator.serve(probes, scrapes, logging::router(level), &stop);
-    let name = stop_signal.received().await;
+    let operator = app::register(operator, &options, Overrides::default())
+        .map_err(|error| Failure::usage(error.message))?;
+    let (probe_routes, metric_routes) = (
+        operator.probe_router().merge(logging::router(level)),
+        operator.metrics_router(),
+    );
+    let operator = operator
+        .start()
+        .map_err(|error| Failure::usage(error.to_string()))?;
+    let _servers = (
+        probes.serve(probe_routes, stop.clone()),
+        scrapes.serve(metric_routes, stop.clone()),
+    );
+    let name = signal.await;
     tracing::info!(signal = name, "stopping: finishing what runs");
     if tokio::time::timeout(STOP_LIMIT, operator.shutdown())
         .await
@@ -357,27 +354,4 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     }
     tracing::info!("stopped");
     Ok(())
-}
-
-/// SIGTERM and SIGINT, from the moment on when this is made: one that comes while the operator starts is not lost.
-struct StopSignal {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl StopSignal {
-    fn new() -> Result<Self, Failure> {
-        let failed = |error: std::io::Error| Failure::other(format!("signals: {error}"));
-        Ok(Self {
-            terminate: signal(SignalKind::terminate()).map_err(failed)?,
-            interrupt: signal(SignalKind::interrupt()).map_err(failed)?,
-        })
-    }
-
-    async fn received(&mut self) -> &'static str {
-        tokio::select! {
-            _ = self.terminate.recv() => "SIGTERM",
-            _ = self.interrupt.recv() => "SIGINT",
-        }
-    }
 }

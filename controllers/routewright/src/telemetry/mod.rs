@@ -7,7 +7,7 @@ use reconcile_kit::metrics::Metrics;
 
 /// The names of all metrics of the operator, for documentation and dashboards to be compared with.
 pub fn metric_names() -> Vec<String> {
-    let metrics = Metrics::new(crate::app::METRICS_PREFIX);
+    let metrics = Metrics::new(routewright_crds::MANAGED_BY);
     routewright_garage::exposure::metrics::Exposures::new(&metrics);
     routewright_tyk::metrics::TykMeter::new(&metrics);
     metrics.names()

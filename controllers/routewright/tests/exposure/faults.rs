@@ -6,17 +6,15 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use fake_apiserver::{Fault, Matcher, Times, Verb};
 use reconcile_kit::{
     ApiKind, Child, Outcome, Request,
+    cache::ApiState,
     children::{ChildCache, KubeChildWriter, Lookup, WriteMemory},
     events::NoEvents,
-    layers::{
-        api_presence::Presence, children::Applier, labels::OperatorMetadata, report::Reporter, retry::Backoff,
-    },
+    layers::{children::Applier, labels::OperatorMetadata, report::Reporter, retry::Backoff},
     metrics::Metrics,
     run::{leadership::Leadership, write_guard::WriteGuard},
     stack::{Parts, Timeouts},
     status::writer::KubeStatusWriter,
 };
-use routewright::app::App;
 use routewright_crds::{GarageBucket, GarageReferenceGrant};
 use routewright_garage::exposure::{
     ExposureKind,
@@ -459,7 +457,14 @@ async fn after_the_lease_is_lost_nothing_is_written() {
         .layer(WriteGuard::new(lease.clone()).layer())
         .service(server.service_as(OPERATOR));
     let client = kube::Client::new(service, "default");
-    let operator = App::start(client, lease.clone(), Metrics::default(), &both()).unwrap();
+    let operator = routewright::app::start(
+        client,
+        lease.clone(),
+        Metrics::default(),
+        &both(),
+        Default::default(),
+    )
+    .unwrap();
     reason(&server, "blog", "Exposed").await;
     let mark = server.mark();
     quiet(&server, mark).await;
@@ -507,11 +512,12 @@ async fn a_follower_watches_and_writes_nothing_until_it_leads() {
     put(&server, cluster());
     put(&server, bucket(by_ingress()));
     let lease = Leadership::fixed(false);
-    let operator = App::start(
+    let operator = routewright::app::start(
         server.client_as(OPERATOR),
         lease.clone(),
         Metrics::default(),
         &both(),
+        Default::default(),
     )
     .unwrap();
     tokio::time::sleep(Duration::from_secs(60)).await;
@@ -567,7 +573,7 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
     let server = server(false);
     put(&server, bucket(by_ingress()));
     let client = server.client_as(OPERATOR);
-    let presence = Arc::new(|_: &ApiKind| Presence::Served);
+    let presence = Arc::new(|_: &ApiKind| ApiState::Served);
     let metrics = Metrics::default();
     let reporting = Reporter::new(
         CONTRACT,
@@ -575,10 +581,11 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
         Arc::new(NoEvents),
     );
     let parts = Parts {
-        planner: Arc::new(ExposureController::<IngressExposer>::new(
+        controller: Arc::new(ExposureController::<IngressExposer>::new(
             Arc::new(Broken),
             true,
             presence.clone(),
+            Default::default(),
         )),
         features: [IngressExposer::FEATURE].into(),
         presence,
@@ -587,7 +594,7 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
             "one",
             IngressExposer::NAME,
         )),
-        owned: Arc::new(Applier {
+        applier: Arc::new(Applier {
             manager: "m".into(),
             prefix: "routewright.dev".into(),
             cache: Arc::new(NoChildren),
@@ -596,7 +603,7 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
             metrics: metrics.clone(),
             blockers: None,
         }),
-        reporting: Arc::new(reporting),
+        reporter: Arc::new(reporting),
         lease: Arc::new(|| true),
         metrics: metrics.clone(),
         backoff: Backoff::default(),

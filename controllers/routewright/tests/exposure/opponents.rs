@@ -182,7 +182,7 @@ fn start_saying_the_time(server: &fake_apiserver::ApiServer) -> routewright::app
         }
     });
     let client = kube::Client::new(service, "default");
-    routewright::app::App::start_with(
+    routewright::app::start(
         client,
         reconcile_kit::run::leadership::Leadership::always(),
         reconcile_kit::metrics::Metrics::default(),

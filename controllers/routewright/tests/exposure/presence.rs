@@ -66,6 +66,7 @@ async fn a_gateway_api_that_goes_flips_the_condition_without_a_storm_and_may_com
         .operator
         .as_ref()
         .unwrap()
+        .context
         .hub
         .status()
         .into_iter()

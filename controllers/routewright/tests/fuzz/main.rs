@@ -74,7 +74,7 @@ fn corpus() -> Vec<Value> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
     walk(&root.join("tests/translate/stories"), &mut found);
-    walk(&root.join("../samples"), &mut found);
+    walk(&root.join("../../samples"), &mut found);
     assert!(found.len() > 80, "only {} objects", found.len());
     found
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use reconcile_kit::{
-    Child, Children, Controller, ErrorClass, Outcome, ReconcileError, Report, StatusField, Verdict,
+    Child, Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
     status::condition::ConditionStatus,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
@@ -11,7 +11,7 @@ use routewright_garage::{
     admin::BucketId,
     admin_access::admin_spec,
     bucket::{End, Phase, Refusal, RefusalReason, StatusProjection, Usage},
-    bucket_controller::{self as bucket, BlockReason, BucketController, DRIFT, plan, report},
+    bucket_controller::{self as bucket, BlockReason, DRIFT, plan, report},
     cluster_controller::{self as cluster, ClusterController},
     connect_only::{HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec, HandleVerdict, TokenRef},
     exposure::{
@@ -650,16 +650,13 @@ fn every_field_of_the_contract_is_read_back_as_it_is_written() {
     let shown = blog(json!({}), json!({"status": status}));
     for name in bucket::CONTRACT.fields {
         assert_eq!(
-            BucketController::status_field(&shown, name),
+            Object::status_field(&shown, name),
             Some(status[name].clone()),
             "{name}"
         );
-        assert_eq!(
-            BucketController::status_field(&blog(json!({}), json!({})), name),
-            None
-        );
+        assert_eq!(Object::status_field(&blog(json!({}), json!({})), name), None);
     }
-    assert_eq!(BucketController::status_field(&shown, "websiteExposure"), None);
+    assert!(!bucket::CONTRACT.fields.contains(&"websiteExposure"));
 }
 
 #[test]
@@ -683,7 +680,7 @@ fn an_error_keeps_the_phase_of_what_is_recorded_and_says_whose_fault_it_is() {
             (&known, None),
             (&deleted(known.clone()), Some("Deleting")),
         ] {
-            let report = BucketController::report_error(bucket, &error);
+            let report = bucket::report_error(bucket, &error);
             assert_eq!(only(&report), ("Ready", false, reason));
             match phase {
                 Some(phase) => assert!(phase_is(&report, phase), "{report:?}"),
@@ -691,10 +688,10 @@ fn an_error_keeps_the_phase_of_what_is_recorded_and_says_whose_fault_it_is() {
             }
         }
         let foreign = blog(json!({}), json!({"finalizers": [bucket::FOREIGN_FINALIZER]}));
-        assert!(BucketController::report_error(&foreign, &error).untouched);
-        assert!(!bucket::wants_finalizer(&foreign));
+        assert!(bucket::report_error(&foreign, &error).untouched);
+        assert!(!bucket::Drive::wants_finalizer(&foreign));
     }
-    assert!(bucket::wants_finalizer(&living));
+    assert!(bucket::Drive::wants_finalizer(&living));
 }
 
 // ---- handles --------------------------------------------------------------------------------------------------------
@@ -707,41 +704,44 @@ fn typed(cluster: Value) -> GarageCluster {
 fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
     let none = Children::default();
     let verdict = |phase, reason| {
-        Verdict::Report(cluster::Finding::Probed(HandleVerdict {
+        Some(HandleVerdict {
             phase,
             reason,
             message: "why".into(),
             retry: HANDLE_INTERVAL,
-        }))
+        })
     };
     let handle = typed(handle());
-    let report = ClusterController::report(
-        &handle,
-        &verdict(HandlePhase::Running, HandleReason::AdminAPIReachable),
-        &none,
-    );
+    let controller = ClusterController(Arc::new(World::with(super::support::cluster())));
+    let report_on = |probed| {
+        controller.report(
+            &handle,
+            reconcile_kit::End::Settled {
+                plan: &cluster::Finding::NotOurs,
+                children: &none,
+                done: &probed,
+            },
+        )
+    };
+    let report = report_on(verdict(HandlePhase::Running, HandleReason::AdminAPIReachable));
     assert_eq!(only(&report), ("Ready", true, "AdminAPIReachable"));
     assert!(phase_is(&report, "Running"));
     assert_eq!(report.outcome, Outcome::RequeueAfter(HANDLE_INTERVAL));
 
-    let report = ClusterController::report(
-        &handle,
-        &verdict(HandlePhase::Pending, HandleReason::Unauthorized),
-        &none,
-    );
+    let report = report_on(verdict(HandlePhase::Pending, HandleReason::Unauthorized));
     assert_eq!(only(&report), ("Ready", false, "Unauthorized"));
     assert!(phase_is(&report, "Pending"));
     assert!(matches!(report.outcome, Outcome::Waiting { retry, .. } if retry == HANDLE_INTERVAL));
 
-    let report = ClusterController::report(&handle, &Verdict::Report(cluster::Finding::NotOurs), &none);
+    let report = report_on(None);
     assert_eq!(report, Report::untouched(Outcome::Done));
 
     let error = ReconcileError::new(ErrorClass::Transient, "why");
-    let report = ClusterController::report_error(&handle, &error);
+    let report = controller.report(&handle, reconcile_kit::End::Failed(&error));
     assert!(report.untouched && report.notes.len() == 1, "{report:?}");
     let tiers = typed(super::support::cluster());
     assert_eq!(
-        ClusterController::report_error(&tiers, &error),
+        controller.report(&tiers, reconcile_kit::End::Failed(&error)),
         Report::untouched(Outcome::Done)
     );
 }

@@ -17,7 +17,7 @@ use std::{
 };
 
 use fake_apiserver::{Answer, ApiServer, Call, Mark, ResourceDef, Verb};
-use reconcile_kit::ground::Ground;
+use reconcile_kit::Context;
 use reconcile_kit::{
     cache::Scope,
     metrics::Metrics,
@@ -196,14 +196,14 @@ pub fn start(server: &ApiServer, options: &Options) -> App {
 
 /// Starts the operator with this way to Garage; `None`: HTTP.
 pub fn start_beside(server: &ApiServer, options: &Options, access: Option<Arc<dyn Access>>) -> App {
-    App::start_with(
+    routewright::app::start(
         server.client_as(OPERATOR),
         Leadership::always(),
         Metrics::default(),
         options,
         Overrides {
             garage: access,
-            tyk: Some(Arc::new(|_: &Ground, _| Reach {
+            tyk: Some(Arc::new(|_: &Context, _| Reach {
                 sync: Arc::new(Willing),
                 contexts: Arc::new(Willing),
             })),
@@ -549,7 +549,7 @@ impl Story {
 
     /// What the metrics endpoint shows.
     pub fn metrics(&self) -> String {
-        self.operator.as_ref().unwrap().metrics.encode()
+        self.operator.as_ref().unwrap().context.metrics.encode()
     }
 
     /// What `/readyz?verbose` says.
@@ -563,8 +563,8 @@ pub async fn verbose(operator: &App) -> String {
     use tower::ServiceExt;
     let router = probe_router(Probes {
         supervisor: operator.supervisor.clone(),
-        hub: operator.hub.clone(),
-        leadership: operator.leadership.clone(),
+        hub: operator.context.hub.clone(),
+        leadership: operator.context.leadership.clone(),
     });
     let request = http::Request::get("/readyz?verbose")
         .body(axum::body::Body::empty())

@@ -14,13 +14,13 @@ use reconcile_kit::{
     layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
     metrics::Metrics,
     owner::KubeOwnerWriter,
-    stack::{External, Parts},
+    stack::Parts,
 };
 use routewright_tyk::{
     Settings,
     httproute::{
         Drive, RouteController,
-        markers::{self, ANNOTATION, FINALIZER},
+        markers::{ANNOTATION, FINALIZER},
         places::InMemory,
         planner::{CONTRACT, Known},
     },
@@ -402,6 +402,7 @@ fn process(
         Arc::new(record.clone()),
         Arc::clone(&known),
         Arc::new(events),
+        &settings.controller_name,
     ));
     let owned = Applier {
         manager: CONTRACT.manager.into(),
@@ -419,13 +420,7 @@ fn process(
         OperatorMetadata::default(),
         metrics,
     );
-    let stack = parts.stack_with(External {
-        effects: Arc::clone(&drive),
-        finalizer: markers::finalizer(&settings.controller_name).into(),
-        wanted: |_| false,
-        writer: Arc::new(KubeOwnerWriter(client)),
-        manager: CONTRACT.manager,
-    });
+    let stack = parts.stack_with(Arc::clone(&drive), Arc::new(KubeOwnerWriter(client)));
     Process { stack, drive }
 }
 

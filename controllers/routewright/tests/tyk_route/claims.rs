@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use fake_apiserver::{Fault as ServerFault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
+use routewright::app::{Options, Overrides};
 use routewright_tyk::{
     controllers,
     httproute::places::{KubeRecord, Record, whole},
@@ -147,7 +147,7 @@ async fn an_annotation_leads_no_credential_to_an_address_of_ones_choice() {
         ..support::options()
     };
     let client = server.client_as(OPERATOR);
-    let app = App::start_with(
+    let app = routewright::app::start(
         client,
         Leadership::always(),
         Metrics::default(),

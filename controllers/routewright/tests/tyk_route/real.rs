@@ -10,7 +10,7 @@ use std::{
 };
 
 use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
-use reconcile_kit::ground::Ground;
+use reconcile_kit::Context;
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
@@ -96,10 +96,10 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
         sweep_after,
         ..Settings::default()
     };
-    let reach = move |ground: &Ground, drifted| {
+    let reach = move |context: &Context, drifted| {
         let may_write: MayWrite = Arc::new(|| true);
         let pools = Arc::new(Pools::new(None, Limits::default()).unwrap());
-        let client = ground.client.clone();
+        let client = context.client.clone();
         let connector =
             KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), TykMeter::default());
         Reach {
@@ -117,7 +117,7 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
         ..Overrides::default()
     };
     let client = server.client_as(OPERATOR);
-    App::start_with(
+    routewright::app::start(
         client,
         Leadership::always(),
         Metrics::default(),

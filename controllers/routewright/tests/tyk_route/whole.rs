@@ -70,17 +70,17 @@ impl Whole {
         };
         let (tyk, kept) = (self.tyk.clone(), Arc::clone(&self.drifted));
         let overrides = Overrides {
-            tyk: Some(Arc::new(move |ground, drifted| {
+            tyk: Some(Arc::new(move |context, drifted| {
                 *kept.lock().unwrap() = Some(drifted);
                 Reach {
                     sync: Arc::new(Actors::new(&tyk)),
-                    contexts: Arc::new(KubeContexts(ground.client.clone())),
+                    contexts: Arc::new(KubeContexts(context.client.clone())),
                 }
             })),
             ..Overrides::default()
         };
         let client = self.server.client_as(OPERATOR);
-        let app = App::start_with(client, leadership, Metrics::default(), &options, overrides);
+        let app = routewright::app::start(client, leadership, Metrics::default(), &options, overrides);
         self.app = Some(app.unwrap());
     }
 

@@ -10,9 +10,9 @@ use std::{
 
 use kube::ResourceExt;
 use reconcile_kit::{
-    ErrorClass, Note, Outcome, ReconcileError, Request, Settled, Verdict,
+    Effects, ErrorClass, Note, Outcome, ReconcileError, Request, Undone,
     events::{EventSink, reference},
-    layers::{effects::Effects, retry::delay},
+    layers::retry::delay,
     owner::{OwnerPatch, OwnerWrite},
 };
 use tokio::time::Instant;
@@ -23,7 +23,7 @@ use super::{
     markers,
     outcome::Ledger,
     places::{Record, lead},
-    planner::{Finding, Known, RouteController, Said, Work},
+    planner::{Known, RouteController, Said, Work},
     sync_plan::{Intent, Leftover, Task, intent},
 };
 use crate::{
@@ -41,6 +41,7 @@ const BELIEVED: Duration = Duration::from_secs(2);
 
 /// Makes Tyk agree.
 pub struct Drive {
+    finalizer: Cow<'static, str>,
     sync: Arc<dyn Syncing>,
     contexts: Arc<dyn Contexts>,
     record: Arc<dyn Record>,
@@ -66,8 +67,10 @@ impl Drive {
         record: Arc<dyn Record>,
         index: Arc<dyn Known>,
         events: Arc<dyn EventSink>,
+        controller_name: &str,
     ) -> Self {
         Self {
+            finalizer: markers::finalizer(controller_name),
             sync,
             contexts,
             record,
@@ -442,15 +445,48 @@ impl Noted<'_> {
 }
 
 impl Effects<RouteController> for Drive {
+    fn finalizer(&self) -> Option<&str> {
+        Some(&self.finalizer)
+    }
+
+    // The finalizer comes with the annotation, in one patch.
+    fn wants_finalizer(_: &WatchedRoute) -> bool {
+        false
+    }
+
+    fn on_gone(&self, namespace: &str, name: &str) {
+        self.forget(&Key::new(namespace, name));
+    }
+
     async fn perform(
         &self,
         request: &Request<WatchedRoute>,
-        mut settled: Settled<Finding>,
+        plan: &Box<Work>,
         owner: &OwnerPatch,
-    ) -> Result<Settled<Finding>, ReconcileError> {
-        let Verdict::Report(Finding::Work(work)) = &settled.verdict else {
-            return Ok(settled);
-        };
+    ) -> Result<Said, ReconcileError> {
+        Ok(self.run(request, plan, owner).await?.0)
+    }
+
+    async fn undo(
+        &self,
+        request: &Request<WatchedRoute>,
+        plan: &Box<Work>,
+        owner: &OwnerPatch,
+    ) -> Result<Undone<Said>, ReconcileError> {
+        Ok(match self.run(request, plan, owner).await? {
+            (_, true) => Undone::Released,
+            (said, false) => Undone::Pending(said),
+        })
+    }
+}
+
+impl Drive {
+    async fn run(
+        &self,
+        request: &Request<WatchedRoute>,
+        work: &Work,
+        owner: &OwnerPatch,
+    ) -> Result<(Said, bool), ReconcileError> {
         let key = &work.owner.route;
         let memory = self.recalled(work).await;
         let remembered = !memory.is_empty();
@@ -517,10 +553,7 @@ impl Effects<RouteController> for Drive {
             ));
         }
         let nothing_left = ledger.memory.is_empty();
-        if request.deleting && nothing_left {
-            // The layer that called takes the finalizer off.
-            settled.released = true;
-        } else {
+        if !(request.deleting && nothing_left) {
             // Without any document of its own a route keeps what was written last, and the digest of it.
             let made = !work.wanted.made.is_empty();
             let stands = made && unreached.is_empty() && ledger.failing().is_empty();
@@ -552,7 +585,6 @@ impl Effects<RouteController> for Drive {
                 .collect(),
             outcome,
         };
-        settled.verdict = Verdict::Report(Finding::Said(Box::new(said)));
-        Ok(settled)
+        Ok((said, nothing_left))
     }
 }

@@ -3,14 +3,12 @@
 
 use std::{fmt, sync::Arc};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Children, Condition, Controller, ErrorClass, Needs, Note, Outcome, Plan, ReconcileError, Report, Request,
-    StatusField, Verdict,
+    Condition, Controller, End, ErrorClass, Note, Object as _, Outcome, Plan, ReconcileError, Report,
+    Request, StatusField,
     status::{StatusContract, StatusMode},
 };
-use serde_json::Value;
 
 use super::{
     annotation::Memory,
@@ -90,15 +88,6 @@ impl Routes for Present {
         let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
         self.index.names(&connection.context) || self.index.connections().iter().any(same)
     }
-}
-
-/// What is known of a route.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Finding {
-    /// This is to be made true.
-    Work(Box<Work>),
-    /// This came of it.
-    Said(Box<Said>),
 }
 
 /// What a run needs.
@@ -225,15 +214,11 @@ impl RouteController {
 
 impl Controller for RouteController {
     type Object = WatchedRoute;
-    type Verdict = Finding;
+    type Plan = Box<Work>;
+    type Done = Said;
     const NAME: &'static str = "tyk-httproute";
 
-    fn needs(_: &WatchedRoute) -> Needs {
-        // Flag and APIs decide whether the controller runs at all.
-        Needs::default()
-    }
-
-    async fn plan(&self, request: &Request<WatchedRoute>) -> Result<Plan<Finding>, ReconcileError> {
+    async fn plan(&self, request: &Request<WatchedRoute>) -> Result<Plan<Box<Work>>, ReconcileError> {
         let deleting = request.deleting || request.object.meta().deletion_timestamp.is_some();
         let mut work = self.look(&request.object, deleting)?;
         while !work.reservation.covers(work.wanted.bytes()) {
@@ -249,14 +234,16 @@ impl Controller for RouteController {
                 ..self.look(&request.object, deleting)?
             };
         }
-        Ok(Plan::report(Finding::Work(Box::new(work))))
+        Ok(Plan::new(Box::new(work)))
     }
 
-    fn report(route: &WatchedRoute, verdict: &Verdict<Finding>, _: &Children) -> Report {
-        let said = match verdict {
-            Verdict::Report(Finding::Said(said)) => said,
-            // Nothing was done, so there is nothing to say.
-            Verdict::Report(Finding::Work(_)) | Verdict::Hold(_) => return Report::untouched(Outcome::Done),
+    fn report(&self, route: &WatchedRoute, end: End<'_, Self>) -> Report {
+        let said = match end {
+            End::Settled { done, .. } => done,
+            End::Held(_) => return Report::untouched(Outcome::Done),
+            End::Failed(error) => {
+                return Report::untouched(Outcome::Done).note(true, FAILED_REASON, error.message.clone());
+            }
         };
         let mut report = match route.meta().deletion_timestamp.is_some() {
             // A route that is being deleted needs no status; an event reports what blocks the deletion.
@@ -268,18 +255,5 @@ impl Controller for RouteController {
         };
         report.notes.clone_from(&said.notes);
         report
-    }
-
-    fn conditions(route: &WatchedRoute) -> &[MetaCondition] {
-        route.conditions()
-    }
-
-    fn status_field(route: &WatchedRoute, field: &str) -> Option<Value> {
-        route.status_field(field)
-    }
-
-    fn report_error(_: &WatchedRoute, error: &ReconcileError) -> Report {
-        // What stands in Tyk and in status is as it was.
-        Report::untouched(Outcome::Done).note(true, FAILED_REASON, error.message.clone())
     }
 }

@@ -155,18 +155,6 @@ impl<M> Watched<M> {
         self.content.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// status.conditions, as far as they are conditions.
-    pub fn conditions(&self) -> &[Condition] {
-        &self.conditions
-    }
-
-    /// A top-level field of status.
-    pub fn status_field(&self, field: &str) -> Option<Value> {
-        let mut status: serde_json::Map<String, Value> =
-            serde_json::from_str(self.status.as_deref()?).ok()?;
-        status.remove(field)
-    }
-
     /// Namespace (empty for a cluster-scoped kind) and name.
     pub fn key(&self) -> Key {
         Key::new(
@@ -190,6 +178,18 @@ impl<M> Watched<M> {
             || a.finalizers != b.finalizers
             || a.annotations != b.annotations
             || self.status != old.status
+    }
+}
+
+impl<M: Marker> reconcile_kit::Object for Watched<M> {
+    fn conditions(&self) -> &[Condition] {
+        &self.conditions
+    }
+
+    fn status_field(&self, field: &str) -> Option<Value> {
+        let mut status: serde_json::Map<String, Value> =
+            serde_json::from_str(self.status.as_deref()?).ok()?;
+        status.remove(field)
     }
 }
 
@@ -315,6 +315,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use reconcile_kit::Object as _;
 
     fn cacheable<K: Cached + Resource<DynamicType = ()>>() {}
 

@@ -44,7 +44,8 @@ fn crd(kind: &ApiKind, versions: &[(&str, bool)]) -> Value {
 
 fn watch(server: &ApiServer, kinds: &[(ApiKind, Origin)]) -> (Presence, WatchHub) {
     let hub = WatchHub::new(server.client(), Metrics::default());
-    let presence = Presence::start(&server.client(), &hub, &Metrics::default(), kinds.iter().copied());
+    let presence = Presence::new(&Metrics::default());
+    presence.follow(&server.client(), &hub, kinds.iter().copied());
     (presence, hub)
 }
 
@@ -167,12 +168,8 @@ async fn without_the_right_to_watch_crds_discovery_is_polled() {
         server.deny("op", "list", "customresourcedefinitions"),
         server.deny("op", "watch", "customresourcedefinitions"),
     ];
-    let presence = Presence::start(
-        &server.client_as("op"),
-        &hub,
-        &Metrics::default(),
-        [(ROUTE, Origin::Crd)],
-    );
+    let presence = Presence::new(&Metrics::default());
+    presence.follow(&server.client_as("op"), &hub, [(ROUTE, Origin::Crd)]);
     until("an answer", || presence.get(&ROUTE) == ApiState::Absent).await;
     server.create(crd(&ROUTE, &[("v1", true)]));
     until("appears", || presence.get(&ROUTE) == ApiState::Served).await;

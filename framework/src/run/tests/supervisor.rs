@@ -375,7 +375,8 @@ struct Operator {
 fn operator(server: &ApiServer, leads: bool) -> Operator {
     let metrics = Metrics::default();
     let hub = WatchHub::new(server.client_as("op"), metrics.clone());
-    let presence = Presence::start(&server.client_as("op"), &hub, &metrics, [(THING, Origin::Crd)]);
+    let presence = Presence::new(&metrics);
+    presence.follow(&server.client_as("op"), &hub, [(THING, Origin::Crd)]);
     let leadership = Leadership::fixed(leads);
     let supervisor = Supervisor::new(presence, leadership.clone(), metrics);
     let runs = Arc::new(Mutex::new(Vec::new()));
@@ -585,7 +586,8 @@ async fn a_child_cache_is_not_ready_without_its_kind_and_its_owners_hear_of_both
     let server = ApiServer::new();
     let metrics = Metrics::default();
     let hub = WatchHub::new(server.client(), metrics.clone());
-    let presence = Presence::start(&server.client(), &hub, &metrics, [(THING, Origin::Crd)]);
+    let presence = Presence::new(&metrics);
+    presence.follow(&server.client(), &hub, [(THING, Origin::Crd)]);
     let supervisor = Supervisor::new(presence, Leadership::always(), metrics);
     let things = hub.children(
         THING,

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kube::ResourceExt;
 use reconcile_kit::{
-    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict, settled::SettledChild,
+    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict, children::state::SettledChild,
 };
 use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};
 use serde::de::DeserializeOwned;
@@ -186,7 +186,7 @@ impl Buckets {
                     }
                 }
                 match planned.verdict {
-                    Verdict::Report(finding) => Some(finding),
+                    Verdict::Planned(finding) => Some(finding),
                     Verdict::Hold(_) => None,
                 }
             }
@@ -227,7 +227,7 @@ impl Buckets {
         Some(status::report(
             exposed.kind,
             &exposed.bucket,
-            &Verdict::Report(finding),
+            &Verdict::Planned(finding),
             &Children(vec![settled]),
         ))
     }

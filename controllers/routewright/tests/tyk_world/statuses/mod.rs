@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fake_apiserver::ApiServer;
-use reconcile_kit::ground::Ground;
+use reconcile_kit::Context;
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
@@ -133,14 +133,14 @@ impl Syncing for Choosy {
 
 fn start(server: &ApiServer, options: &Options) -> App {
     let overrides = Overrides {
-        tyk: Some(Arc::new(|ground: &Ground, _| Reach {
+        tyk: Some(Arc::new(|context: &Context, _| Reach {
             sync: Arc::new(Choosy),
-            contexts: Arc::new(KubeContexts(ground.client.clone())),
+            contexts: Arc::new(KubeContexts(context.client.clone())),
         })),
         ..Overrides::default()
     };
     let client = server.client_as(support::OPERATOR);
-    App::start_with(
+    routewright::app::start(
         client,
         Leadership::always(),
         Metrics::default(),

@@ -46,9 +46,9 @@ pub fn now<T>(value: T) -> Now<T> {
 }
 
 impl<P: Controller> Service<Request<P::Object>> for PlanService<P> {
-    type Response = Plan<P::Verdict>;
+    type Response = Plan<P::Plan>;
     type Error = ReconcileError;
-    type Future = Boxed<Plan<P::Verdict>>;
+    type Future = Boxed<Plan<P::Plan>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
         Poll::Ready(Ok(()))

@@ -2,20 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{ApiKind, Child, ErrorClass, HoldReason, Verdict};
-
-/// A plan after its children were applied.
-#[derive(Debug)]
-pub struct Settled<V> {
-    /// The plan's finding.
-    pub verdict: Verdict<V>,
-    /// What became of its children.
-    pub children: Children,
-    /// Look again after this time even if nothing changes.
-    pub requeue: Option<Duration>,
-    /// External effects are undone (or there were none): the finalizer may go. Set by the Effects layer.
-    pub released: bool,
-}
+use crate::{ApiKind, Child, ErrorClass, HoldReason};
 
 /// What became of the children of a plan.
 #[derive(Clone, Debug, Default)]
@@ -88,6 +75,27 @@ impl ChildState {
 }
 
 impl Children {
+    /// Returns a reason and a message for the first child that differs from the plan; `None` if all match it.
+    pub fn problem(&self) -> Option<(&'static str, String)> {
+        self.0.iter().find_map(|child| {
+            let (reason, detail) = match &child.state {
+                ChildState::Failed(_, message) => return Some(("Failed", message.clone())),
+                ChildState::Foreign { owner } => ("NameTaken", format!("exists and is owned by {owner}")),
+                ChildState::Contested { manager, .. } => {
+                    ("Contested", format!("is changed again and again by {manager}"))
+                }
+                ChildState::Waiting => ("Terminating", "is still being deleted".into()),
+                ChildState::Held(reason) => ("Waiting", format!("is left as it is: {reason}")),
+                ChildState::Unchanged
+                | ChildState::Created
+                | ChildState::Updated
+                | ChildState::Absent
+                | ChildState::Removed => return None,
+            };
+            Some((reason, format!("{} {} {detail}", child.kind.kind, child.name)))
+        })
+    }
+
     /// The child of this kind and name, if the plan named it.
     pub fn find(&self, kind: &ApiKind, name: &str) -> Option<&SettledChild> {
         self.0.iter().find(|c| c.kind == *kind && c.name == name)

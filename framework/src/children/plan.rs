@@ -1,0 +1,160 @@
+//! The children of a plan, as data. Nothing here writes.
+
+use kube::{
+    Resource,
+    core::{NamespaceResourceScope, ObjectMeta},
+};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::{ApiKind, ErrorClass, ReconcileError};
+
+/// One child of a plan.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ChildPlan {
+    /// This object should stand like this.
+    Want(Box<Desired>),
+    /// This object should not stand, if it is ours.
+    Gone {
+        /// Kind of the child.
+        kind: ApiKind,
+        /// Its namespace.
+        namespace: String,
+        /// Its name.
+        name: String,
+        /// Ask the API server once if the cache lacks the child: its labels may have been stripped while no watch was
+        /// running.
+        verify: bool,
+    },
+}
+
+/// A child as it should be.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Desired {
+    /// Kind of the child.
+    pub kind: ApiKind,
+    /// Its namespace: the owner's.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// Labels that the object's owner asked for; operator keys are added by the Labels layer and win.
+    pub labels: std::collections::BTreeMap<String, String>,
+    /// Annotations that the object's owner asked for.
+    pub annotations: std::collections::BTreeMap<String, String>,
+    /// Everything but apiVersion, kind and metadata (usually `{"spec": …}`), API defaults written out, no nulls.
+    pub body: Value,
+    /// How it is compared and applied.
+    pub options: ApplyOptions,
+}
+
+impl From<Desired> for ChildPlan {
+    fn from(desired: Desired) -> Self {
+        Self::Want(Box::new(desired))
+    }
+}
+
+/// The API server stores no null, so a body with one would never equal the live object.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, field| !field.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
+impl Desired {
+    /// Takes a typed object, without its status. Name and namespace default to the owner's.
+    ///
+    /// # Errors
+    /// The child cannot be serialised, or sets other metadata than name, namespace, labels and annotations.
+    pub fn of<O, K>(owner: &O, child: &K) -> Result<Self, ReconcileError>
+    where
+        O: Resource<Scope = NamespaceResourceScope>,
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Serialize,
+    {
+        let (kind, mut meta) = (ApiKind::of::<K>(), child.meta().clone());
+        let invalid =
+            |why: &str| ReconcileError::new(ErrorClass::Invalid, format!("the planned {} {why}", kind.kind));
+        let Ok(Value::Object(mut body)) = serde_json::to_value(child) else {
+            return Err(invalid("does not serialise to a JSON object"));
+        };
+        body.retain(|key, _| !["apiVersion", "kind", "metadata", "status"].contains(&key.as_str()));
+        let mut desired = Self::new(kind, owner, body.into());
+        remove_nulls(&mut desired.body);
+        desired.name = meta.name.take().unwrap_or(desired.name);
+        desired.namespace = meta.namespace.take().unwrap_or(desired.namespace);
+        desired.labels = meta.labels.take().unwrap_or_default();
+        desired.annotations = meta.annotations.take().unwrap_or_default();
+        match meta == ObjectMeta::default() {
+            true => Ok(desired),
+            false => Err(invalid(
+                "may set only name, namespace, labels and annotations in its metadata",
+            )),
+        }
+    }
+
+    /// A child with its owner's namespace and name, and nothing but the operator's own labels.
+    ///
+    /// Owners and children are namespaced: an owner of a cluster-scoped kind does not compile.
+    ///
+    /// ```compile_fail
+    /// # use reconcile_kit::{ApiKind, Desired};
+    /// # const MAP: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
+    /// let owner = k8s_openapi::api::core::v1::Namespace::default();
+    /// Desired::new(MAP, &owner, serde_json::json!({}));
+    /// ```
+    ///
+    /// ```
+    /// # use reconcile_kit::{ApiKind, Desired};
+    /// # const MAP: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
+    /// let owner = k8s_openapi::api::core::v1::Secret::default();
+    /// Desired::new(MAP, &owner, serde_json::json!({}));
+    /// ```
+    pub fn new<K: Resource<Scope = NamespaceResourceScope>>(kind: ApiKind, owner: &K, body: Value) -> Self {
+        let meta = owner.meta();
+        Self {
+            kind,
+            namespace: meta.namespace.clone().unwrap_or_default(),
+            name: meta.name.clone().unwrap_or_default(),
+            labels: Default::default(),
+            annotations: Default::default(),
+            body,
+            options: ApplyOptions::default(),
+        }
+    }
+}
+
+/// Removes from a live object what is tolerated though it differs; gets the live object and the desired body.
+pub type Tolerate = fn(live: &mut Value, desired: &Value);
+
+/// Puts into a body that is about to be applied what of the live object is tolerated; gets the body and the live object.
+pub type Keep = fn(body: &mut Value, live: &Value);
+
+/// How a child is compared and applied.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ApplyOptions {
+    /// Differences that are not reverted.
+    pub tolerate: Option<Tolerate>,
+    /// What keeps them when something else of the object is applied: an atomic list would lose them otherwise.
+    pub keep: Option<Keep>,
+    /// JSON pointers (`/spec/rules`) below which the child holds what is desired and nothing else, tolerated differences
+    /// aside: a field that the body does not name is removed there, whichever manager set it. Elsewhere the fields of other
+    /// managers, and the API server's defaults, stay.
+    pub whole: &'static [&'static str],
+    /// The child is created and changed while its owner is being deleted, too. Without it the child is left to the
+    /// garbage collector from then on, or each would undo what the other does.
+    pub while_deleting: bool,
+}
+
+impl PartialEq for ApplyOptions {
+    // Function addresses are no identity; that there is one is what a plan says.
+    fn eq(&self, other: &Self) -> bool {
+        self.tolerate.is_some() == other.tolerate.is_some()
+            && self.keep.is_some() == other.keep.is_some()
+            && self.whole == other.whole
+            && self.while_deleting == other.while_deleting
+    }
+}

@@ -1,0 +1,23 @@
+//! Assembles and runs an operator. No decision of a controller lives here.
+//!
+//! [`Operator::builder`] takes the settings of the process, and [`Operator::controller`] registers one controller.
+//! [`Operator::run`] checks the registrations, runs the controllers, and drains them at the end.
+//!
+//! An operator whose child kind is a CRD that can come and go:
+//!
+//! ```no_run
+#![doc = include_str!("../../examples/optional_kind.rs")]
+//! ```
+
+mod builder;
+mod context;
+mod error;
+mod manager;
+mod registration;
+mod settings;
+
+pub use builder::{ControllerBuilder, NoEffects};
+pub use context::Context;
+pub use error::StartError;
+pub use manager::{Operator, Running, stop_signal};
+pub use settings::{ApiAccess, OperatorBuilder};

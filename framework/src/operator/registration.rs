@@ -1,0 +1,252 @@
+//! Wires the description of one controller into a supervised unit: listeners, layers, watches and waits.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{FutureExt, future::BoxFuture};
+
+use super::{context::Context, error::StartError, manager::Operator};
+use crate::{
+    ApiKind, BoxReconcile, Child, Controller, Object, StatusContract,
+    cache::{
+        ApiState, Handle, Presence,
+        hub::{Cached, ListenGuard, SourceStatus, WatchGuard},
+    },
+    children::{KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
+    concurrency_limit::ConcurrencyLimit,
+    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    owner::{KubeOwnerWriter, OwnerWriter},
+    run::{
+        ControllerSpec, Supervisor, Unit, WorkQueue, run_controller,
+        workqueue::{all_on_ready, on_change_of_self},
+    },
+    stack::{Parts, Timeouts},
+    status::{StatusMemory, writer::KubeStatusWriter},
+};
+
+pub(super) type BuildStack<C> =
+    Box<dyn FnOnce(Parts<C>, Arc<dyn OwnerWriter>) -> BoxReconcile<<C as Controller>::Object> + Send>;
+type Readiness = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+type StartWatch = Box<dyn Fn() -> WatchGuard + Send + Sync>;
+type SuperviseWatch = Box<dyn FnOnce(&Supervisor, Box<dyn Fn(ApiState) + Send + Sync>) + Send>;
+type Predicate<K> = fn(&K, &K) -> bool;
+
+/// A cache that a controller reads, without the type of its objects.
+pub(super) struct Dependency {
+    kind: ApiKind,
+    start: StartWatch,
+    supervise: SuperviseWatch,
+    synced: Readiness,
+}
+
+impl Dependency {
+    pub(super) fn new<K: Cached>(kind: ApiKind, cache: &Handle<K>) -> Self {
+        let (started, supervised, synced) = (cache.clone(), cache.clone(), cache.clone());
+        Self {
+            kind,
+            start: Box::new(move || started.start()),
+            supervise: Box::new(move |supervisor, after| {
+                supervisor.supervise_watch(kind, &supervised, after)
+            }),
+            synced: Arc::new(move || await_synced_or_refused(synced.clone()).boxed()),
+        }
+    }
+}
+
+/// The description of one controller. [`ControllerBuilder`](super::ControllerBuilder) documents the fields.
+pub(super) struct Registration<C: Controller> {
+    controller: Arc<C>,
+    pub objects: Handle<C::Object>,
+    pub queue: WorkQueue<C::Object>,
+    pub predicate: Option<Predicate<C::Object>>,
+    pub memory: WriteMemory,
+    pub children: Vec<(ApiKind, Handle<Child>)>,
+    pub dependencies: Vec<Dependency>,
+    pub listeners: Vec<Box<dyn FnOnce() -> ListenGuard + Send>>,
+    pub waits: Vec<Readiness>,
+    pub features: Vec<(&'static str, bool)>,
+    pub is_enabled: bool,
+    pub requires: Vec<ApiKind>,
+    pub concurrency: u16,
+    pub resync: Option<Duration>,
+    pub timeouts: Timeouts,
+    pub status_interval: Option<Duration>,
+}
+
+impl<C: Controller> Registration<C> {
+    pub(super) fn new(controller: C, context: &Context) -> Self {
+        Self {
+            controller: Arc::new(controller),
+            objects: context.cache(),
+            queue: context.queue::<C>(),
+            predicate: Some(|old, new| old.conditions() != new.conditions()),
+            memory: WriteMemory::default(),
+            children: Vec::new(),
+            dependencies: Vec::new(),
+            listeners: Vec::new(),
+            waits: Vec::new(),
+            features: Vec::new(),
+            is_enabled: true,
+            requires: Vec::new(),
+            concurrency: context.concurrency(),
+            resync: None,
+            timeouts: Timeouts::default(),
+            status_interval: None,
+        }
+    }
+
+    pub(super) fn wire(
+        mut self,
+        operator: &mut Operator,
+        contract: StatusContract,
+        build: BuildStack<C>,
+    ) -> Result<Unit, StartError> {
+        let (kind, context) = (ApiKind::of::<C::Object>(), operator.context());
+        let written = operator.share_status(kind, contract)?;
+        let parts = self.build_parts(operator, contract, &written);
+        context.on_gone::<C>(Arc::new(parts.forget()));
+        let stack = build(
+            parts,
+            self.limit_writes(&context, KubeOwnerWriter(context.client.clone())),
+        );
+        let mut watches = Vec::new();
+        if self.is_enabled {
+            operator.listeners.extend(self.attach_listeners(&written));
+            watches = self.resolve_dependencies(operator);
+        }
+        if operator.is_followed(&kind) && !self.requires.contains(&kind) {
+            self.requires.push(kind);
+        }
+        let (forget, drain) = (context.take_forget::<C>(), context.settings.drain);
+        let unit = Unit::new(C::NAME, move |start| {
+            let spec = ControllerSpec {
+                waits: self.waits.iter().map(|ready| ready()).collect(),
+                forget: Some(Arc::clone(&forget)),
+                concurrency: self.concurrency,
+                resync: self.resync,
+                drain,
+                ..ControllerSpec::new(C::NAME, self.objects.clone(), self.queue.clone(), stack.clone())
+            };
+            run_controller(spec, start.stop.clone(), move || start.running())
+                .map(drop)
+                .boxed()
+        });
+        let features: Vec<_> = self.features.iter().map(|(name, _)| *name).collect();
+        Ok(unit
+            .features(&features)
+            .enabled(self.is_enabled)
+            .requires(&self.requires)
+            .drain(drain)
+            .warm(move || watches.iter().map(|start| start()).collect()))
+    }
+
+    fn attach_listeners(&mut self, written: &StatusMemory) -> Vec<ListenGuard> {
+        let mut guards: Vec<_> = self.listeners.drain(..).map(|attach| attach()).collect();
+        // The trigger comes last, so that the reconcile finds every index up to date.
+        if let Some(matters) = self.predicate {
+            let trigger = written.without_echoes(on_change_of_self(&self.queue, matters));
+            guards.push(self.objects.listen(trigger));
+        }
+        for (_, cache) in &self.children {
+            guards.push(cache.listen(all_on_ready(&self.queue, &self.objects)));
+        }
+        guards
+    }
+
+    /// Returns the watches that run as long as the controller's own. The watch of a followed kind runs while it is served.
+    fn resolve_dependencies(&mut self, operator: &Operator) -> Vec<StartWatch> {
+        let objects = self.objects.clone();
+        let mut watches: Vec<StartWatch> = vec![Box::new(move || objects.start())];
+        for dependency in self.dependencies.drain(..) {
+            let (kind, synced) = (dependency.kind, dependency.synced);
+            if !operator.is_followed(&kind) {
+                watches.push(dependency.start);
+                self.waits.push(synced);
+                continue;
+            }
+            let (queue, objects) = (self.queue.clone(), self.objects.clone());
+            let enqueue_all = Box::new(move |_| queue.push_all(&objects.store()));
+            (dependency.supervise)(&operator.supervisor, enqueue_all);
+            let presence = operator.context.presence.clone();
+            self.waits.push(Arc::new(move || {
+                await_absent_or(presence.clone(), kind, Arc::clone(&synced)).boxed()
+            }));
+        }
+        watches
+    }
+
+    fn build_parts(&self, operator: &Operator, contract: StatusContract, written: &StatusMemory) -> Parts<C> {
+        let (context, settings) = (&operator.context, &operator.context.settings);
+        let (manager, queue) = (context.manager::<C>(), self.queue.clone());
+        let enqueue = Arc::new(move |namespace: &str, owner: &str| queue.push_name(Some(namespace), owner));
+        let applier = Applier {
+            manager: manager.as_str().into(),
+            prefix: settings.domain.as_str().into(),
+            cache: Arc::new(ChildCaches::new(self.children.clone())),
+            writer: Arc::new(KubeChildWriter::new(context.client.clone(), &manager)),
+            memory: self.memory.clone(),
+            metrics: context.metrics.clone(),
+            blockers: Some(Blockers::new(context.watch_client.clone(), enqueue)),
+        };
+        let writer = self.limit_writes(context, KubeStatusWriter(context.client.clone()));
+        let mut reporter = Reporter::new(contract, writer, Arc::new(context.events::<C>())).sharing(written);
+        if let Some(interval) = self.status_interval {
+            reporter = reporter.paced(interval);
+        }
+        let followed: Vec<_> = operator.followed.iter().map(|(kind, _)| *kind).collect();
+        let presence = context.presence.clone();
+        let enabled = self.features.iter().filter(|(_, is_enabled)| *is_enabled);
+        Parts {
+            controller: Arc::clone(&self.controller),
+            features: enabled.map(|(name, _)| *name).collect(),
+            presence: Arc::new(move |kind: &ApiKind| match followed.contains(kind) {
+                true => presence.get(kind),
+                false => ApiState::Served,
+            }),
+            metadata: Arc::new(OperatorMetadata::standard(
+                &settings.name,
+                &settings.instance,
+                C::NAME,
+            )),
+            applier: Arc::new(applier),
+            reporter: Arc::new(reporter),
+            lease: Arc::new(context.leadership.clone()),
+            metrics: context.metrics.clone(),
+            backoff: Default::default(),
+            timeouts: self.timeouts,
+        }
+    }
+
+    fn limit_writes<W>(&self, context: &Context, writer: W) -> Arc<ConcurrencyLimit<W>> {
+        let usual = context.concurrency();
+        let permits = if self.concurrency > usual { usual } else { u16::MAX };
+        Arc::new(ConcurrencyLimit::new(writer, permits))
+    }
+}
+
+/// A missing permission must not keep the controller from starting: its reports name the permission.
+async fn await_synced_or_refused<K: Cached>(cache: Handle<K>) {
+    let is_settled = |source: &SourceStatus| source.synced || source.refusal().is_some();
+    loop {
+        let sources = cache.sources();
+        if !sources.is_empty() && sources.iter().all(is_settled) {
+            return;
+        }
+        if tokio::time::timeout(Duration::from_millis(200), cache.ready())
+            .await
+            .is_ok()
+        {
+            return;
+        }
+    }
+}
+
+/// Completes when the kind is known to be absent, or is served and `synced`.
+async fn await_absent_or(presence: Presence, kind: ApiKind, synced: Readiness) {
+    let mut changed = presence.changed();
+    while presence.get(&kind) != ApiState::Absent {
+        tokio::select! {
+            () = synced(), if presence.get(&kind) == ApiState::Served => return,
+            _ = changed.changed() => {}
+        }
+    }
+}

@@ -29,7 +29,6 @@
 #![allow(clippy::duplicated_attributes)]
 
 pub mod bucket;
-pub mod cases;
 pub mod cluster;
 pub mod common;
 pub mod generate;

@@ -15,6 +15,7 @@
     )
 )]
 
+pub mod admission_cases;
 pub mod audit;
 pub mod bench;
 pub mod cluster;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
-use routewright_crds::cases::{CelCase, Expected, cel_cases};
+use routewright_e2e::admission_cases::{CelCase, Expected, cel_cases};
 use routewright_e2e::cluster::switched_on;
 use routewright_e2e::garage::{Garage, GarageOptions, PAGE};
 use routewright_e2e::{Scenario, audit, contour, scenario, wait};

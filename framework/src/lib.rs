@@ -1,17 +1,6 @@
-//! `reconcile-kit`: how a controller runs, and nothing about what it decides.
+#![doc = include_str!("../README.md")]
 //!
-//! A reconcile is a [`tower::Service`] from [`Request`] to [`Outcome`]; every concern (tracing, metrics, back-off,
-//! leadership, panics, time-outs, conditions, finalizers, external effects, owned children, metadata, API presence,
-//! feature flags) is one layer in one file of [`layers`], usable and tested alone. A [`Controller`] holds the only part
-//! that a domain has to write: a pure plan and a pure report.
-//!
-//! This crate names no product: prefixes, managers and label values are parameters.
-//!
-//! A whole operator (`examples/operator.rs`, which the tests run against an API server):
-//!
-//! ```no_run
-#![doc = include_str!("../examples/operator.rs")]
-//! ```
+//! This crate names no product: prefixes, field managers and label values are parameters.
 #![cfg_attr(
     test,
     allow(

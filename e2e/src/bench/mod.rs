@@ -48,6 +48,10 @@ struct Figures {
     raw_writes: usize,
     /// Time per write, operator over raw.
     ratio: f64,
+    /// One event per bucket, as the operator publishes them, by a loop of creates.
+    raw_event_seconds: f64,
+    /// The same ratio after `raw_event_seconds` is taken from the operator's time.
+    ratio_without_events: f64,
     /// Requests of the operator in that time, by `verb resource code`.
     requests: BTreeMap<String, usize>,
     /// Resident memory after it, MiB.
@@ -147,7 +151,10 @@ async fn measure(cluster: &'static Cluster, size: usize) -> Result<Figures> {
     let (raw_seconds, raw_writes) = raw_writes(cluster, &raw, size, &template, &mut log).await?;
     let per = |seconds: f64, writes: usize| seconds / f64::from(u32::try_from(writes.max(1)).unwrap_or(1));
     let ratio = per(operator_seconds, operator_writes) / per(raw_seconds, raw_writes);
+    let raw_event_seconds = time_raw_events(cluster, &bench, &raw, size).await?;
     Ok(Figures {
+        raw_event_seconds,
+        ratio_without_events: ratio * (1.0 - raw_event_seconds / operator_seconds),
         buckets: size,
         operator_seconds,
         operator_writes,
@@ -304,6 +311,7 @@ async fn raw_writes(
                 "metadata": {"name": "raw", "namespace": ns},
                 "rules": [
                     {"apiGroups": ["networking.k8s.io"], "resources": ["ingresses"], "verbs": ["create", "patch"]},
+                    {"apiGroups": ["events.k8s.io"], "resources": ["events"], "verbs": ["create"]},
                     {"apiGroups": ["garage.rajsingh.info"], "resources": ["garagebuckets/status"], "verbs": ["patch"]},
                     {"apiGroups": ["garage.rajsingh.info"], "resources": ["garagebuckets/finalizers"],
                      "verbs": ["update"]},
@@ -368,6 +376,31 @@ async fn raw_writes(
         .await?;
     let seen = log.until_quiet(&user, 2 * size).await?;
     Ok((seen.since(begun), seen.writes))
+}
+
+/// Creates `size` copies of one of the operator's events in the raw writer's namespace. Returns the seconds.
+async fn time_raw_events(cluster: &Cluster, from: &str, ns: &str, size: usize) -> Result<f64> {
+    use k8s_openapi::api::events::v1::Event;
+    let published = Api::<Event>::namespaced(cluster.client().await?, from);
+    let sample = published
+        .list(&kube::api::ListParams::default().limit(1))
+        .await?
+        .items
+        .pop();
+    let mut sample = sample.ok_or_else(|| Error::other("the operator published no event"))?;
+    sample.metadata = Default::default();
+    sample.regarding.get_or_insert_default().namespace = Some(ns.into());
+    let events = &Api::<Event>::namespaced(cluster.client_as(ns, "raw").await?, ns);
+    let begun = Instant::now();
+    futures::stream::iter(0..size)
+        .map(Ok)
+        .try_for_each_concurrent(CONCURRENCY, |n| {
+            let mut event = sample.clone();
+            event.metadata.name = Some(name(n));
+            async move { events.create(&Default::default(), &event).await.map(drop) }
+        })
+        .await?;
+    Ok(begun.elapsed().as_secs_f64())
 }
 
 /// What one user did since the last [`Tail::forget`].
@@ -605,10 +638,14 @@ fn table(all: &[Figures]) -> String {
     row("raw writes of the same objects", &|f| {
         format!("{:.1} s, {} writes", f.raw_seconds, f.raw_writes)
     });
-    row("time per write, operator ÷ raw (goal ≤ 1.2)", &|f| {
-        format!("{:.2}", f.ratio)
+    row("time per write, operator ÷ raw", &|f| format!("{:.2}", f.ratio));
+    row("raw creation of the same number of events", &|f| {
+        format!("{:.1} s", f.raw_event_seconds)
     });
-    row("resident memory (goal ≤ 120 MB at 10 000)", &|f| {
+    row("operator ÷ raw without that time (goal ≤ 1.15)", &|f| {
+        format!("{:.2}", f.ratio_without_events)
+    });
+    row("resident memory (goal ≤ 90 MiB at 10 000)", &|f| {
         format!("{:.0} MiB, peak {:.0} MiB", f.rss_mib, f.peak_rss_mib)
     });
     row("cold start with nothing to do", &|f| {

@@ -3,7 +3,7 @@
 
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
-use routewright_crds::cases::{CelCase, Expected, cel_cases};
+use routewright_e2e::admission_cases::{CelCase, Expected, cel_cases};
 use routewright_e2e::stage::Stage;
 use routewright_e2e::{Result, Scenario, scenario, wait};
 use serde_json::{Value, json};

@@ -8,6 +8,7 @@
 )]
 
 mod conformity;
+mod example;
 mod kills;
 mod kinds;
 mod outages;

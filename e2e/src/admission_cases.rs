@@ -13,7 +13,7 @@ pub enum Expected {
     Reject(&'static str),
 }
 
-/// One object to be sent to a real API server that has the CRDs of this crate.
+/// One object to be sent to a real API server that has the generated CRDs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CelCase {
     /// Unique, in words. The name of the object is unique as well.
@@ -697,7 +697,9 @@ fn tyk_cases(cases: &mut Vec<CelCase>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{GarageBucket, GarageCluster, GarageReferenceGrant, OperatorContext, TykOasApiDefinition};
+    use routewright_crds::{
+        GarageBucket, GarageCluster, GarageReferenceGrant, OperatorContext, TykOasApiDefinition,
+    };
 
     #[test]
     fn names_are_unique() {
@@ -753,7 +755,10 @@ mod tests {
             "status": { "phase": "Pondering", "keys": 7, "websiteExposure": { "type": "Tunnel" } },
         });
         let bucket: GarageBucket = serde_json::from_value(object).unwrap();
-        assert_eq!(bucket.spec.deletion_policy, Some(crate::DeletionPolicy::Unknown));
+        assert_eq!(
+            bucket.spec.deletion_policy,
+            Some(routewright_crds::DeletionPolicy::Unknown)
+        );
         assert_eq!(bucket.status.unwrap().phase.as_deref(), Some("Pondering"));
     }
 }

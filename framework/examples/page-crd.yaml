@@ -1,0 +1,27 @@
+# The kind that the examples reconcile.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: pages.example.org
+spec:
+  group: example.org
+  names: {kind: Page, plural: pages}
+  scope: Namespaced
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      subresources: {status: {}}
+      schema:
+        openAPIV3Schema:
+          type: object
+          required: [spec]
+          properties:
+            spec:
+              type: object
+              required: [text]
+              properties:
+                text: {type: string}
+            status:
+              type: object
+              x-kubernetes-preserve-unknown-fields: true

@@ -1,0 +1,138 @@
+//! The promises of the builder: mistakes are errors, and each call brings its wiring.
+
+use std::time::Duration;
+
+use fake_apiserver::ApiServer;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use reconcile_kit::{PerObject, prelude::*};
+use serde_json::{Value, json};
+
+use super::common::{MAP, Site};
+
+const READY: StatusContract = StatusContract::apply("sites-status", &["Ready"]);
+
+/// Plans one ConfigMap and counts its reconciles. `N` chooses the name.
+#[derive(Default)]
+struct Counting<const N: usize>(PerObject<u32>);
+
+impl<const N: usize> Controller for Counting<N> {
+    const NAME: &'static str = ["first", "second", "Not a label"][N];
+    type Object = Site;
+    type Plan = ();
+    type Done = ();
+
+    async fn plan(&self, request: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
+        self.0.update("default", "home", "", |count| *count += 1);
+        Ok(Plan::new(()).with(Desired::of(request.object.as_ref(), &ConfigMap::default())?))
+    }
+
+    fn report(&self, _: &Site, end: End<'_, Self>) -> Report {
+        let End::Settled { children, .. } = end else {
+            return Report::untouched(Outcome::Done);
+        };
+        let (reason, message) = children.problem().unwrap_or(("Fine", String::new()));
+        Report::new(Outcome::Done).condition(Condition::new("Ready", reason == "Fine", reason, message))
+    }
+}
+
+fn prepare() -> (ApiServer, Operator) {
+    let server = ApiServer::new();
+    server.serve(fake_apiserver::ResourceDef::custom(
+        "example.org",
+        "v1",
+        "Site",
+        "sites",
+    ));
+    server.create(json!({"apiVersion": "example.org/v1", "kind": "Site", "metadata": {"namespace": "default", "name": "home"}, "spec": {}}));
+    let operator = Operator::builder("sites", "example.org").connect(server.client_as("sites"));
+    (server, operator.unwrap())
+}
+
+/// Lets the paused clock run, and returns the site's condition.
+async fn settle(server: &ApiServer) -> Value {
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    server.get("Site", "default", "home").unwrap_or_default()["status"]["conditions"][0].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mistake_in_the_wiring_is_an_error_before_any_request() {
+    let refuse = async |add: fn(Operator) -> Operator| {
+        let (server, operator) = prepare();
+        let operator = add(operator.controller(Counting::<0>::default()).status(READY));
+        let error = operator.start().err().expect("the start fails");
+        settle(&server).await;
+        assert!(server.calls().iter().all(|call| call.user != "sites"));
+        error
+    };
+    let error = refuse(|o| o.controller(Counting::<0>::default()).status(READY)).await;
+    assert!(matches!(error, StartError::DuplicateName("first")), "{error}");
+    let error = refuse(|o| o.controller(Counting::<2>::default()).status(READY)).await;
+    assert!(matches!(error, StartError::InvalidName(_)), "{error}");
+    let error = refuse(|o| {
+        o.controller(Counting::<1>::default())
+            .status(StatusContract::apply(READY.manager, &["Other"]))
+    })
+    .await;
+    assert!(matches!(error, StartError::SharedManager(..)), "{error}");
+    let error = refuse(|o| {
+        o.controller(Counting::<1>::default())
+            .requires(&[MAP])
+            .status(READY)
+    })
+    .await;
+    assert!(matches!(error, StartError::NotFollowed(_, MAP)), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_child_without_owns_is_reported_and_not_created() {
+    let (server, operator) = prepare();
+    let _running = operator
+        .controller(Counting::<0>::default())
+        .status(READY)
+        .start();
+    assert_eq!(settle(&server).await["reason"], "Failed");
+    assert_eq!(server.get("ConfigMap", "default", "home"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disabled_controller_sends_no_request() {
+    let (server, operator) = prepare();
+    let builder = operator.controller(Counting::<0>::default()).owns::<ConfigMap>();
+    let _running = builder.enabled_by("sites", false).status(READY).start().unwrap();
+    settle(&server).await;
+    assert!(server.calls().iter().all(|call| call.user != "sites"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn watches_and_predicates_decide_the_triggers_and_state_goes_with_its_object() {
+    let (server, operator) = prepare();
+    let counts = operator.context().per_object::<Counting<0>, u32>();
+    let take_count = || counts.update("default", "home", "", std::mem::take);
+    let _running = operator
+        .controller(Counting::<0>(counts.clone()))
+        .owns_kind(MAP, |_, _| false)
+        .watches(|secret: &Secret| vec![ObjectRef::new(&secret.name_any()).within("default")])
+        .status(READY)
+        .start();
+    assert_eq!(settle(&server).await["reason"], "Fine");
+    take_count();
+
+    server.edit("ConfigMap", "default", "home", json!({"data": {"a": "b"}}));
+    settle(&server).await;
+    assert_eq!(take_count(), 0, "the predicate drops the update");
+
+    server.create(
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "default", "name": "home"}}),
+    );
+    settle(&server).await;
+    assert_eq!(take_count(), 1, "the watched kind triggers");
+
+    server.set_status("Site", "default", "home", json!({"conditions": []}));
+    assert_eq!(settle(&server).await["reason"], "Fine");
+    assert_eq!(take_count(), 1, "the repair's own echo does not trigger");
+
+    server.delete("Site", "default", "home");
+    settle(&server).await;
+    assert_eq!(counts.count(), 0);
+}

@@ -1,8 +1,9 @@
-//! The few raw calls that the framework makes with JSON bodies of its own, so that nothing is lost in typed structs.
-//! Only transport: who calls what when is decided elsewhere.
+//! The few raw calls that the framework makes with JSON bodies of its own, so that nothing is lost in typed structs. Only
+//! transport lives here, no decision.
 
 use kube::{
     Client,
+    Error::BuildRequest,
     api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
     core::{ObjectMeta, Request, Status},
 };
@@ -11,7 +12,9 @@ use serde_json::Value;
 
 use crate::{ApiKind, pruned::PrunedTree};
 
-/// Where an object lives.
+type RawRequest = http::Request<Vec<u8>>;
+
+/// The address of an object.
 #[derive(Clone, Copy, Debug)]
 pub struct Target<'a> {
     /// Kind of the object.
@@ -30,6 +33,22 @@ impl Target<'_> {
             "" => format!("/{base}/{version}/{plural}"),
             namespace => format!("/{base}/{version}/namespaces/{namespace}/{plural}"),
         })
+    }
+
+    fn patch_request(
+        &self,
+        subresource: Option<&str>,
+        manager: &str,
+        force: bool,
+        patch: &Patch<&Value>,
+    ) -> Result<RawRequest, kube::Error> {
+        let mut params = PatchParams::apply(manager);
+        params.force = force;
+        match subresource {
+            None => self.request().patch(self.name, &params, patch),
+            Some(sub) => self.request().patch_subresource(sub, self.name, &params, patch),
+        }
+        .map_err(BuildRequest)
     }
 }
 
@@ -53,13 +72,9 @@ pub struct Metadata {
 
 /// A list of metadata.
 #[derive(Deserialize)]
-struct Listed {
+struct MetadataList {
     #[serde(default)]
     items: Vec<Metadata>,
-}
-
-fn build_error(error: kube::core::request::Error) -> kube::Error {
-    kube::Error::BuildRequest(error)
 }
 
 fn decode<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, kube::Error> {
@@ -68,11 +83,16 @@ fn decode<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, kube::Erro
 
 async fn send(
     client: &Client,
-    mut request: http::Request<Vec<u8>>,
+    mut request: RawRequest,
     operation: &'static str,
 ) -> Result<Value, kube::Error> {
     request.extensions_mut().insert(operation);
     client.request(request).await.map(|PrunedTree(answer)| answer)
+}
+
+async fn send_patch(client: &Client, request: RawRequest, sub: Option<&str>) -> Result<Value, kube::Error> {
+    let is_status = sub == Some("status");
+    send(client, request, if is_status { "patch_status" } else { "patch" }).await
 }
 
 /// Server-side apply of the main resource. The body decides by its `metadata` whether it may create or only change.
@@ -83,13 +103,8 @@ pub async fn apply(
     force: bool,
     body: &Value,
 ) -> Result<Value, kube::Error> {
-    let mut params = PatchParams::apply(manager);
-    params.force = force;
-    let request = target
-        .request()
-        .patch(target.name, &params, &Patch::Apply(body))
-        .map_err(build_error)?;
-    send(client, request, "patch").await
+    let request = target.patch_request(None, manager, force, &Patch::Apply(body))?;
+    send_patch(client, request, None).await
 }
 
 /// Server-side apply of `/status`.
@@ -100,13 +115,8 @@ pub async fn apply_status(
     force: bool,
     body: &Value,
 ) -> Result<Value, kube::Error> {
-    let mut params = PatchParams::apply(manager);
-    params.force = force;
-    let request = target
-        .request()
-        .patch_subresource("status", target.name, &params, &Patch::Apply(body))
-        .map_err(build_error)?;
-    send(client, request, "patch_status").await
+    let request = target.patch_request(Some("status"), manager, force, &Patch::Apply(body))?;
+    send_patch(client, request, Some("status")).await
 }
 
 /// JSON patch of the main resource or of a subresource. Guard it with a `replace` of /metadata/resourceVersion.
@@ -117,35 +127,16 @@ pub async fn json_patch(
     manager: &str,
     operations: &Value,
 ) -> Result<Value, kube::Error> {
-    let params = PatchParams {
-        field_manager: Some(manager.to_owned()),
-        ..PatchParams::default()
-    };
     let body = serde_json::to_vec(operations).map_err(kube::Error::SerdeError)?;
     // kube's own Patch::Json wants typed operations; the bytes are the same.
-    let patch = Patch::<Value>::Merge(Value::Null);
-    let mut request = match subresource {
-        None => target.request().patch(target.name, &params, &patch),
-        Some(sub) => target
-            .request()
-            .patch_subresource(sub, target.name, &params, &patch),
-    }
-    .map_err(build_error)?;
+    let patch = Patch::Merge(&Value::Null);
+    let mut request = target.patch_request(subresource, manager, false, &patch)?;
     *request.body_mut() = body;
     request.headers_mut().insert(
         http::header::CONTENT_TYPE,
         http::HeaderValue::from_static("application/json-patch+json"),
     );
-    send(
-        client,
-        request,
-        if subresource == Some("status") {
-            "patch_status"
-        } else {
-            "patch"
-        },
-    )
-    .await
+    send_patch(client, request, subresource).await
 }
 
 /// Merge patch of the main resource or of a subresource; put `metadata.resourceVersion` into it as its guard.
@@ -156,28 +147,8 @@ pub async fn merge_patch(
     manager: &str,
     patch: &Value,
 ) -> Result<Value, kube::Error> {
-    let params = PatchParams {
-        field_manager: Some(manager.to_owned()),
-        ..PatchParams::default()
-    };
-    let patch = Patch::Merge(patch);
-    let request = match subresource {
-        None => target.request().patch(target.name, &params, &patch),
-        Some(sub) => target
-            .request()
-            .patch_subresource(sub, target.name, &params, &patch),
-    }
-    .map_err(build_error)?;
-    send(
-        client,
-        request,
-        if subresource == Some("status") {
-            "patch_status"
-        } else {
-            "patch"
-        },
-    )
-    .await
+    let request = target.patch_request(subresource, manager, false, &Patch::Merge(patch))?;
+    send_patch(client, request, subresource).await
 }
 
 /// Deletes this version of the object with this uid and no other; any version if it is empty. Absent already is success.
@@ -197,7 +168,7 @@ pub async fn delete(
     let request = target
         .request()
         .delete(target.name, &params)
-        .map_err(build_error)?;
+        .map_err(BuildRequest)?;
     match send(client, request, "delete").await {
         Err(kube::Error::Api(status)) if is_object_missing(&status) => Ok(()),
         other => other.map(drop),
@@ -209,7 +180,7 @@ pub async fn metadata(client: &Client, target: Target<'_>) -> Result<Option<Obje
     let request = target
         .request()
         .get_metadata(target.name, &kube::api::GetParams::default())
-        .map_err(build_error)?;
+        .map_err(BuildRequest)?;
     match send(client, request, "get_metadata").await {
         Ok(found) => Ok(Some(decode::<Metadata>(found)?.metadata)),
         Err(kube::Error::Api(status)) if is_object_missing(&status) => Ok(None),
@@ -221,8 +192,8 @@ pub async fn metadata(client: &Client, target: Target<'_>) -> Result<Option<Obje
 /// has anyway, where a controller has none to get.
 pub async fn listed(client: &Client, target: Target<'_>) -> Result<Option<ObjectMeta>, kube::Error> {
     let named = ListParams::default().fields(&format!("metadata.name={}", target.name));
-    let request = target.request().list_metadata(&named).map_err(build_error)?;
-    let found: Listed = decode(send(client, request, "list_metadata").await?)?;
+    let request = target.request().list_metadata(&named).map_err(BuildRequest)?;
+    let found: MetadataList = decode(send(client, request, "list_metadata").await?)?;
     Ok(found.items.into_iter().next().map(|found| found.metadata))
 }
 

@@ -6,8 +6,7 @@ use std::{
     time::Duration,
 };
 
-/// No wait is longer, whatever was asked for: "never" is looked at again now and then, and sums with the present moment stay
-/// in range.
+/// The cap on every wait. It keeps sums with the current time in range, and turns "never" into a rare retry.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(30 * 24 * 3_600);
 
 /// A source of jitter. The same seed gives the same sequence.
@@ -73,14 +72,14 @@ impl Backoff {
         self.next_wait_up_to(self.limit)
     }
 
-    /// The same with another limit for this once.
+    /// Returns the next wait, with another limit for this call.
     pub fn next_wait_up_to(&mut self, limit: Duration) -> Duration {
         let wait = doubled(self.base, limit, self.failures);
         self.failures = self.failures.saturating_add(1);
         self.jitter.around(wait, 0.2)
     }
 
-    /// It works again.
+    /// Starts again from the first wait.
     pub fn reset(&mut self) {
         self.failures = 0;
     }

@@ -1,7 +1,7 @@
 //! One error type with a class: the class decides the retry, and the message is for the user. The tables behind `classify`
 //! come from measured API server responses; never use `is_*()` or `get_opt` instead.
 
-use std::{borrow::Cow, fmt, time::Duration};
+use std::{borrow::Cow, time::Duration};
 
 use kube::core::Status;
 
@@ -14,7 +14,7 @@ pub enum ErrorClass {
     Conflict,
     /// The server asks for patience; its `Retry-After`, if it gave one.
     RateLimited(Option<Duration>),
-    /// A right is missing.
+    /// A permission is missing.
     Forbidden,
     /// The server will not take this object or value, now or later.
     Invalid,
@@ -55,27 +55,20 @@ impl ErrorClass {
 }
 
 /// A failed reconcile. The message must be stable (no ids, times, attempt numbers): it may end up on a condition.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct ReconcileError {
     /// Decides the retry.
     pub class: ErrorClass,
     /// Describes the failure. Names the object and the remedy, if one exists.
     pub message: String,
-    /// The whole text behind the message, where that left out what changes from try to try. For the log only.
+    /// The whole text behind the message, where that left out volatile parts. For the log only.
     pub detail: Option<Box<str>>,
-    /// Look again no later than this, whatever the class says: what else the reconcile wanted.
+    /// The latest requeue that the rest of the reconcile needs, whatever the class.
     pub no_later_than: Option<Duration>,
-    /// The API server answered it: saying it on the object at once would be one more request to a server in trouble.
+    /// Whether the API server caused the error. An immediate status write would add load to a server in trouble.
     pub of_api_server: bool,
 }
-
-impl fmt::Display for ReconcileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for ReconcileError {}
 
 impl ReconcileError {
     /// An error of `class`.
@@ -89,15 +82,13 @@ impl ReconcileError {
         }
     }
 
-    /// What `kube` answered, with the doing that failed in front (`apply Ingress ns/name`).
+    /// Classifies a kube error, and puts the failed action in front (`apply Ingress ns/name`).
     pub fn from_kube(doing: &str, error: &kube::Error) -> Self {
         let (class, text) = classify(error);
         let detail = match error {
-            kube::Error::Api(status) if !text.contains(status.message.trim()) => Some(
-                bounded(&status.message, MAX_SERVER_TEXT)
-                    .into_owned()
-                    .into_boxed_str(),
-            ),
+            kube::Error::Api(status) if !text.contains(status.message.trim()) => {
+                Some(bounded(&status.message, MAX_SERVER_TEXT).into())
+            }
             _ => None,
         };
         Self {
@@ -113,11 +104,10 @@ pub const MAX_MESSAGE: usize = 32_768;
 /// A text of the API server is cut to this many bytes.
 const MAX_SERVER_TEXT: usize = 4_096;
 
-/// A text as a condition shows it: without what changes from try to try (the near end of a connection, ids of requests and
-/// streams), and within the API's limit. Every message of a condition passes here, so that a retry that fails alike is no
-/// write.
+/// A text as a condition shows it: without volatile parts (the near end of a connection, ids of requests and streams), and
+/// within the API's limit. Every message of a condition passes here, so that a retry that fails alike is no write.
 pub fn condition_text(text: &str) -> Cow<'_, str> {
-    match stable(text, false) {
+    match strip_volatile(text, false) {
         Cow::Borrowed(text) => bounded(text, MAX_MESSAGE),
         Cow::Owned(text) => Cow::Owned(bounded(&text, MAX_MESSAGE).into_owned()),
     }
@@ -126,7 +116,7 @@ pub fn condition_text(text: &str) -> Cow<'_, str> {
 /// A text of a server as an error shows it: as [`condition_text`], and without times, UUIDs and addresses in memory, which
 /// may be the subject of a text of our own.
 pub fn server_text(text: &str) -> Cow<'_, str> {
-    match stable(text, true) {
+    match strip_volatile(text, true) {
         Cow::Borrowed(text) => bounded(text, MAX_SERVER_TEXT),
         Cow::Owned(text) => Cow::Owned(bounded(&text, MAX_SERVER_TEXT).into_owned()),
     }
@@ -144,12 +134,12 @@ pub fn bounded(text: &str, most: usize) -> Cow<'_, str> {
     Cow::Owned(text.get(..end).unwrap_or_default().to_owned() + "…")
 }
 
-/// Stands for an id that was left out.
+/// The placeholder of an id.
 const ID: &str = "<id>";
-/// Stands for a time that was left out.
+/// The placeholder of a time.
 const TIME: &str = "<time>";
 
-/// Whether a text may hold what is left out, at no cost: most texts do not.
+/// Whether a text may have volatile parts. A cheap check that most texts fail.
 fn may_change(text: &str) -> bool {
     let begins_with = |word: &str, of: &str| word.get(..of.len()).is_some_and(|w| w.eq_ignore_ascii_case(of));
     text.contains("->")
@@ -158,7 +148,7 @@ fn may_change(text: &str) -> bool {
             .any(|word| names_of_ids().any(|of| begins_with(word, of)))
 }
 
-fn stable(text: &str, of_server: bool) -> Cow<'_, str> {
+fn strip_volatile(text: &str, of_server: bool) -> Cow<'_, str> {
     if !of_server && !may_change(text) {
         return Cow::Borrowed(text);
     }
@@ -176,9 +166,9 @@ fn stable(text: &str, of_server: bool) -> Cow<'_, str> {
             .take(24)
             .collect();
         let replaced = if std::mem::take(&mut names_id) && !bare.is_empty() {
-            Some(ID.to_owned() + trailing(bare))
+            Some(ID.to_owned() + trailing_punctuation(bare))
         } else {
-            stable_word(bare, of_server)
+            replace_volatile_word(bare, of_server)
         };
         if let Some(replaced) = replaced {
             let out = out.get_or_insert_with(|| text.get(..done).unwrap_or_default().to_owned());
@@ -198,18 +188,18 @@ fn stable(text: &str, of_server: bool) -> Cow<'_, str> {
     out.map_or(Cow::Borrowed(text), Cow::Owned)
 }
 
-/// What has an id that is new at every try.
+/// The names of the ids that are new at every try.
 fn names_of_ids() -> impl Iterator<Item = &'static str> {
     ["request", "trace", "correlation", "stream"].into_iter()
 }
 
 /// The punctuation behind a word.
-fn trailing(word: &str) -> &str {
+fn trailing_punctuation(word: &str) -> &str {
     let kept = word.trim_end_matches([':', ',', ';', '.', ')', ']', '"']);
     word.get(kept.len()..).unwrap_or_default()
 }
 
-fn stable_word(word: &str, of_server: bool) -> Option<String> {
+fn replace_volatile_word(word: &str, of_server: bool) -> Option<String> {
     // `10.0.0.1:48211->10.0.0.2:443`: the near end has a port of its own at each try.
     if let Some((near, far)) = word.split_once("->")
         && near.rsplit_once(':').is_some_and(|(_, port)| is_number(port))
@@ -227,20 +217,20 @@ fn stable_word(word: &str, of_server: bool) -> Option<String> {
             name.strip_suffix("id") == Some(of)
         })
     {
-        return Some(format!("{name}={ID}{}", trailing(word)));
+        return Some(format!("{name}={ID}{}", trailing_punctuation(word)));
     }
     if !of_server {
         return None;
     }
     let core = word.trim_matches(|c: char| !c.is_alphanumeric());
-    let stands = if is_uuid(core) || is_pointer(core) {
+    let placeholder = if is_uuid(core) || is_pointer(core) {
         ID
     } else if is_time(core) || is_long_duration(core) {
         TIME
     } else {
         return None;
     };
-    Some(word.replacen(core, stands, 1))
+    Some(word.replacen(core, placeholder, 1))
 }
 
 fn is_number(text: &str) -> bool {
@@ -354,7 +344,7 @@ fn retry_after(status: &Status) -> Option<Duration> {
     (seconds > 0).then(|| Duration::from_secs(u64::from(seconds)))
 }
 
-/// The message without what changes from try to try.
+/// The message without volatile parts.
 fn status_text(status: &Status) -> String {
     let text = status.message.trim();
     match (status.code, status.reason.as_str()) {

@@ -1,6 +1,6 @@
 //! Kubernetes events about reconciled objects. One call per event, so callers publish transitions only.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -8,10 +8,14 @@ use kube::{
     Client, Resource,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
+use parking_lot::Mutex;
 
-use crate::{Note, error::classify, lock};
+use crate::{
+    Note,
+    error::{bounded, classify},
+};
 
-/// Where events go. A seam, so that layers can be tested alone. Failing to publish is not the reconcile's business.
+/// Publishes events. A trait, so that layers can be tested alone. A failure never fails the reconcile.
 #[async_trait]
 pub trait EventSink: Send + Sync + 'static {
     /// Publishes one event about this object.
@@ -54,7 +58,7 @@ impl KubeEvents {
 
     /// Logs a problem once, until it changes or an event is published.
     fn warn(&self, reason: &str, problem: &str) {
-        let mut known = lock(&self.problem);
+        let mut known = self.problem.lock();
         if known.as_deref() != Some(problem) {
             tracing::warn!(
                 reason,
@@ -71,15 +75,6 @@ const MAX_NOTE: usize = 1024;
 #[async_trait]
 impl EventSink for KubeEvents {
     async fn publish(&self, about: &ObjectReference, note: &Note) {
-        let mut text = note.message.clone();
-        if text.len() > MAX_NOTE {
-            let end = (0..=MAX_NOTE - 3)
-                .rev()
-                .find(|i| text.is_char_boundary(*i))
-                .unwrap_or(0);
-            text.truncate(end);
-            text.push('…');
-        }
         let event = Event {
             type_: if note.warning {
                 EventType::Warning
@@ -87,7 +82,7 @@ impl EventSink for KubeEvents {
                 EventType::Normal
             },
             reason: note.reason.to_string(),
-            note: Some(text),
+            note: Some(bounded(&note.message, MAX_NOTE).into_owned()),
             action: "Reconcile".to_owned(),
             secondary: None,
         };
@@ -95,7 +90,7 @@ impl EventSink for KubeEvents {
         if let Err(error) = recorder.publish(&event, about).await {
             self.warn(&note.reason, &classify(&error).1);
         } else {
-            lock(&self.problem).take();
+            self.problem.lock().take();
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes in lower-case hexadecimal digits: every digest and identity is spelled by it.
+//! Lower-case hexadecimal encoding, for every digest and identity.
 
 use std::fmt::Write as _;
 

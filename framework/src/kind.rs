@@ -1,18 +1,14 @@
-//! Names of Kubernetes kinds as constants: what a controller needs or owns. No discovery here.
+//! Names of Kubernetes kinds as constants. No discovery here.
 
-use std::{
-    borrow::Cow,
-    collections::BTreeSet,
-    fmt,
-    sync::{Mutex, PoisonError},
-};
+use std::{borrow::Cow, collections::BTreeSet, fmt};
 
 use kube::{
     Resource,
     core::{ApiResource, GroupVersionKind},
 };
+use parking_lot::Mutex;
 
-/// A namespaced Kubernetes kind, as static text. Compare by value; cheap to copy.
+/// A Kubernetes kind, as static text. Compare by value; cheap to copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ApiKind {
     /// API group; empty for the core group.
@@ -69,13 +65,13 @@ impl ApiKind {
     }
 }
 
-/// Type names are static in all but name: where they are not, each text is kept once for good.
+/// Makes a name static. Each distinct owned name is leaked once.
 fn leak(name: Cow<'static, str>) -> &'static str {
     static KEPT: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     match name {
         Cow::Borrowed(name) => name,
         Cow::Owned(name) => {
-            let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = KEPT.lock();
             if let Some(known) = kept.get(name.as_str()) {
                 return known;
             }

@@ -1,14 +1,15 @@
-//! The metrics of the framework and a tower layer that counts API requests. What controller-runtime and client-go count
-//! too has their names, so that dashboards fit; the rest has the product's prefix. No object name is ever a label.
+//! The metrics of the framework and a tower layer that counts API requests. Metrics that controller-runtime and client-go
+//! also have keep their names, so that dashboards fit; the rest has the product's prefix. No object name is ever a label.
 
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex, atomic::AtomicU64},
+    sync::{Arc, atomic::AtomicU64},
     task::{Context, Poll, ready},
 };
 
 use http::{Request, Response};
 use kube::client::Body;
+use parking_lot::Mutex;
 use pin_project_lite::pin_project;
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -22,8 +23,6 @@ use prometheus_client::{
     registry::{Metric, Registry},
 };
 use tower::{Layer, Service};
-
-use crate::lock;
 
 /// Label of a controller.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -105,7 +104,7 @@ pub struct ApplyLabel {
 /// Label of an API request.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 pub struct RequestLabel {
-    /// What the client did: `get`, `list`, `watch`, `patch`, `patch_status` and so on.
+    /// The operation: `get`, `list`, `watch`, `patch`, `patch_status` and so on.
     pub verb: &'static str,
     /// Plural resource name, empty for requests that are about none.
     pub kind: String,
@@ -116,52 +115,81 @@ pub struct RequestLabel {
 /// A gauge of a point in time or another fraction.
 pub type FloatGauge = Gauge<f64, AtomicU64>;
 
-/// All metrics of the framework. Cheap to clone; all clones count into the same registry.
-#[derive(Clone)]
-pub struct Metrics {
-    registry: Arc<Mutex<Registered>>,
-    /// Finished reconciles.
-    pub reconciles: Family<ResultLabel, Counter>,
-    /// Failed reconciles by class.
-    pub reconcile_errors: Family<ClassLabel, Counter>,
-    /// Duration of reconciles.
-    pub reconcile_duration: Family<ControllerLabel, Histogram, fn() -> Histogram>,
-    /// Reconciles that panicked.
-    pub reconcile_panics: Family<ControllerLabel, Counter>,
-    /// Reconciles that run now.
-    pub reconcile_active: Family<ControllerLabel, Gauge>,
-    /// Reconciles that may run at once.
-    pub max_concurrent: Family<ControllerLabel, Gauge>,
-    queue_depth: Family<QueueLabel, Gauge>,
-    queue_adds: Family<QueueLabel, Counter>,
-    queue_retries: Family<QueueLabel, Counter>,
-    queue_wait: Family<QueueLabel, Histogram, fn() -> Histogram>,
-    queue_work: Family<QueueLabel, Histogram, fn() -> Histogram>,
-    requests: Family<CodeLabel, Counter>,
-    /// API requests.
-    pub api_requests: Family<RequestLabel, Counter>,
-    /// Statuses that were rewritten after another client overwrote them.
-    pub status_rewrites: Family<ControllerLabel, Counter>,
-    /// Children applied.
-    pub child_apply: Family<ApplyLabel, Counter>,
-    /// Objects in a cache.
-    pub cache_objects: Family<WatchLabel, Gauge>,
-    /// Objects that a cache cannot decode.
-    pub cache_undecodable: Family<WatchLabel, Gauge>,
-    /// Failures of a watch.
-    pub watch_errors: Family<WatchLabel, Counter>,
-    /// Seconds since 1970 of the last event of a watch.
-    pub watch_last_event: Family<WatchLabel, FloatGauge>,
-    /// 1 for the state that a controller is in, 0 for the others.
-    pub controller_state: Family<StateLabel, Gauge>,
-    /// Restarts of a controller whose task ended or panicked.
-    pub controller_restarts: Family<ControllerLabel, Counter>,
-    /// 1 if a kind is served, 0 if it is absent.
-    pub api_served: Family<KindLabel, Gauge>,
-    /// 1 while this process leads.
-    pub leader: Gauge,
+/// Histograms of durations in seconds, by label.
+pub type Durations<L> = Family<L, Histogram, fn() -> Histogram>;
+
+/// Defines [`Metrics`] from one row per metric, so that no metric can stay unregistered.
+macro_rules! define_metrics {
+    ($($vis:vis $field:ident: $type:ty = $new:expr, $register:ident($name:literal, $help:literal);)*) => {
+        /// All metrics of the framework. Cheap to clone; all clones count into the same registry.
+        #[derive(Clone)]
+        pub struct Metrics {
+            registry: Arc<Mutex<Registered>>,
+            $(#[doc = $help] $vis $field: $type,)*
+        }
+
+        impl Metrics {
+            /// Creates the metrics. Names that controller-runtime lacks start with `prefix` and an underscore.
+            pub fn new(prefix: &str) -> Self {
+                let registry = Registered { prefix: prefix.to_owned(), ..Registered::default() };
+                let metrics = Self { registry: Arc::new(Mutex::new(registry)), $($field: $new,)* };
+                $(metrics.register(|r| r.$register($name, $help, metrics.$field.clone()));)*
+                metrics
+            }
+        }
+    };
 }
 
+define_metrics! {
+    pub reconciles: Family<ResultLabel, Counter> = Family::default(),
+        register_as("controller_runtime_reconcile", "Finished reconciles");
+    pub reconcile_errors: Family<ClassLabel, Counter> = Family::default(),
+        register_as("controller_runtime_reconcile_errors", "Failed reconciles by error class");
+    pub reconcile_panics: Family<ControllerLabel, Counter> = Family::default(),
+        register_as("controller_runtime_reconcile_panics", "Reconciles that panicked");
+    pub reconcile_duration: Durations<ControllerLabel> = Durations::new_with_constructor(durations),
+        register_as("controller_runtime_reconcile_time_seconds", "Duration of reconciles");
+    pub reconcile_active: Family<ControllerLabel, Gauge> = Family::default(),
+        register_as("controller_runtime_active_workers", "Reconciles that run now");
+    pub max_concurrent: Family<ControllerLabel, Gauge> = Family::default(),
+        register_as("controller_runtime_max_concurrent_reconciles", "Reconciles that may run at once");
+    queue_depth: Family<QueueLabel, Gauge> = Family::default(),
+        register_as("workqueue_depth", "Objects that wait for a reconcile");
+    queue_adds: Family<QueueLabel, Counter> = Family::default(),
+        register_as("workqueue_adds", "Objects that were put in the queue");
+    queue_retries: Family<QueueLabel, Counter> = Family::default(),
+        register_as("workqueue_retries", "Reconciles that failed and are tried again");
+    queue_wait: Durations<QueueLabel> = Durations::new_with_constructor(durations),
+        register_as("workqueue_queue_duration_seconds", "How long an object waited for its reconcile");
+    queue_work: Durations<QueueLabel> = Durations::new_with_constructor(durations),
+        register_as("workqueue_work_duration_seconds", "How long an object was worked at");
+    requests: Family<CodeLabel, Counter> = Family::default(),
+        register_as("rest_client_requests", "Requests to the API server by status code and method");
+    pub api_requests: Family<RequestLabel, Counter> = Family::default(),
+        register("api_requests", "Requests to the API server by what they were for");
+    pub status_rewrites: Family<ControllerLabel, Counter> = Family::default(),
+        register("status_rewrites", "Statuses that were written again after another client overwrote them");
+    pub child_apply: Family<ApplyLabel, Counter> = Family::default(),
+        register("child_apply", "Owned children applied, by result");
+    pub cache_objects: Family<WatchLabel, Gauge> = Family::default(),
+        register("cache_objects", "Objects in a cache");
+    pub cache_undecodable: Family<WatchLabel, Gauge> = Family::default(),
+        register("cache_undecodable", "Objects that do not fit their type");
+    pub watch_errors: Family<WatchLabel, Counter> = Family::default(),
+        register("watch_errors", "Failures of a watch");
+    pub watch_last_event: Family<WatchLabel, FloatGauge> = Family::default(),
+        register("watch_last_event_timestamp_seconds", "Time of the last event of a watch");
+    pub controller_state: Family<StateLabel, Gauge> = Family::default(),
+        register("controller_state", "1 for the state that a controller is in");
+    pub controller_restarts: Family<ControllerLabel, Counter> = Family::default(),
+        register("controller_restarts", "Restarts of a controller that ended or panicked");
+    pub api_served: Family<KindLabel, Gauge> = Family::default(),
+        register("api_served", "1 if a kind is served");
+    pub leader: Gauge = Gauge::default(),
+        register("leader", "1 while this process leads");
+}
+
+#[derive(Default)]
 struct Registered {
     registry: Registry,
     prefix: String,
@@ -178,13 +206,13 @@ impl std::fmt::Debug for Metrics {
 pub struct Registrar<'a>(&'a mut Registered);
 
 impl Registrar<'_> {
-    /// A metric of the product: its name gets the prefix.
+    /// Registers a metric under the product's prefix.
     pub fn register(&mut self, name: &str, help: &str, metric: impl Metric) {
         let name = format!("{}_{name}", self.0.prefix);
         self.register_as(&name, help, metric);
     }
 
-    /// A metric under a name that others coined.
+    /// Registers a metric under an established name, without the prefix.
     pub fn register_as(&mut self, name: &str, help: &str, metric: impl Metric) {
         // The encoder adds this.
         let suffix = match metric.metric_type() {
@@ -196,178 +224,28 @@ impl Registrar<'_> {
     }
 }
 
-impl std::fmt::Debug for Registrar<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Registrar").finish_non_exhaustive()
-    }
-}
-
 fn durations() -> Histogram {
     // 1 ms to 65 s
     Histogram::new(exponential_buckets(0.001, 2.0, 17))
 }
 
 impl Metrics {
-    /// Metrics. What only this framework counts has names that start with `prefix` and an underscore.
-    pub fn new(prefix: &str) -> Self {
-        let metrics = Self {
-            registry: Arc::new(Mutex::new(Registered {
-                registry: Registry::default(),
-                prefix: prefix.to_owned(),
-                names: Vec::new(),
-            })),
-            reconciles: Family::default(),
-            reconcile_errors: Family::default(),
-            reconcile_duration: Family::new_with_constructor(durations),
-            reconcile_panics: Family::default(),
-            reconcile_active: Family::default(),
-            max_concurrent: Family::default(),
-            queue_depth: Family::default(),
-            queue_adds: Family::default(),
-            queue_retries: Family::default(),
-            queue_wait: Family::new_with_constructor(durations),
-            queue_work: Family::new_with_constructor(durations),
-            requests: Family::default(),
-            api_requests: Family::default(),
-            status_rewrites: Family::default(),
-            child_apply: Family::default(),
-            cache_objects: Family::default(),
-            cache_undecodable: Family::default(),
-            watch_errors: Family::default(),
-            watch_last_event: Family::default(),
-            controller_state: Family::default(),
-            controller_restarts: Family::default(),
-            api_served: Family::default(),
-            leader: Gauge::default(),
-        };
-        metrics.register(|r| metrics.register_known(r));
-        metrics.register(|r| metrics.register_own(r));
-        metrics
-    }
-
-    /// Names that users of controllers know.
-    fn register_known(&self, r: &mut Registrar<'_>) {
-        r.register_as(
-            "controller_runtime_reconcile",
-            "Finished reconciles",
-            self.reconciles.clone(),
-        );
-        r.register_as(
-            "controller_runtime_reconcile_errors",
-            "Failed reconciles by error class",
-            self.reconcile_errors.clone(),
-        );
-        r.register_as(
-            "controller_runtime_reconcile_panics",
-            "Reconciles that panicked",
-            self.reconcile_panics.clone(),
-        );
-        r.register_as(
-            "controller_runtime_reconcile_time_seconds",
-            "Duration of reconciles",
-            self.reconcile_duration.clone(),
-        );
-        r.register_as(
-            "controller_runtime_active_workers",
-            "Reconciles that run now",
-            self.reconcile_active.clone(),
-        );
-        r.register_as(
-            "controller_runtime_max_concurrent_reconciles",
-            "Reconciles that may run at once",
-            self.max_concurrent.clone(),
-        );
-        r.register_as(
-            "workqueue_depth",
-            "Objects that wait for a reconcile",
-            self.queue_depth.clone(),
-        );
-        r.register_as(
-            "workqueue_adds",
-            "Objects that were put in the queue",
-            self.queue_adds.clone(),
-        );
-        r.register_as(
-            "workqueue_retries",
-            "Reconciles that failed and are tried again",
-            self.queue_retries.clone(),
-        );
-        r.register_as(
-            "workqueue_queue_duration_seconds",
-            "How long an object waited for its reconcile",
-            self.queue_wait.clone(),
-        );
-        r.register_as(
-            "workqueue_work_duration_seconds",
-            "How long an object was worked at",
-            self.queue_work.clone(),
-        );
-        r.register_as(
-            "rest_client_requests",
-            "Requests to the API server by status code and method",
-            self.requests.clone(),
-        );
-    }
-
-    /// Names of our own.
-    fn register_own(&self, r: &mut Registrar<'_>) {
-        r.register(
-            "api_requests",
-            "Requests to the API server by what they were for",
-            self.api_requests.clone(),
-        );
-        r.register(
-            "status_rewrites",
-            "Statuses that were written again after another client overwrote them",
-            self.status_rewrites.clone(),
-        );
-        r.register(
-            "child_apply",
-            "Owned children applied, by result",
-            self.child_apply.clone(),
-        );
-        r.register("cache_objects", "Objects in a cache", self.cache_objects.clone());
-        r.register(
-            "cache_undecodable",
-            "Objects that do not fit their type",
-            self.cache_undecodable.clone(),
-        );
-        r.register("watch_errors", "Failures of a watch", self.watch_errors.clone());
-        r.register(
-            "watch_last_event_timestamp_seconds",
-            "Time of the last event of a watch",
-            self.watch_last_event.clone(),
-        );
-        r.register(
-            "controller_state",
-            "1 for the state that a controller is in",
-            self.controller_state.clone(),
-        );
-        r.register(
-            "controller_restarts",
-            "Restarts of a controller that ended or panicked",
-            self.controller_restarts.clone(),
-        );
-        r.register("api_served", "1 if a kind is served", self.api_served.clone());
-        r.register("leader", "1 while this process leads", self.leader.clone());
-    }
-
     /// Adds metrics of a product to the same registry.
     pub fn register(&self, add: impl FnOnce(&mut Registrar<'_>)) {
-        add(&mut Registrar(&mut lock(&self.registry)));
+        add(&mut Registrar(&mut self.registry.lock()));
     }
 
     /// The names of all metrics, also of those that have no series yet, as a scrape shows them (a histogram without its
     /// suffixes).
     pub fn names(&self) -> Vec<String> {
-        lock(&self.registry).names.clone()
+        self.registry.lock().names.clone()
     }
 
     /// The text that a scrape gets (OpenMetrics).
     pub fn encode(&self) -> String {
         let mut text = String::new();
         // Writing to a String cannot fail.
-        let _ = prometheus_client::encoding::text::encode(&mut text, &lock(&self.registry).registry);
+        let _ = prometheus_client::encoding::text::encode(&mut text, &self.registry.lock().registry);
         text
     }
 
@@ -399,7 +277,7 @@ impl Metrics {
     }
 }
 
-/// See [`Metrics::queue`].
+/// The metrics of one controller's work queue.
 #[derive(Clone, Debug)]
 pub struct Queue {
     /// Objects that wait.
@@ -419,14 +297,7 @@ pub struct Queue {
 impl Default for Queue {
     /// Creates metrics that no registry exports.
     fn default() -> Self {
-        Self {
-            depth: Gauge::default(),
-            adds: Counter::default(),
-            retries: Counter::default(),
-            wait: durations(),
-            work: durations(),
-            max_concurrent: Gauge::default(),
-        }
+        Metrics::default().queue("")
     }
 }
 
@@ -437,7 +308,7 @@ impl Default for Metrics {
     }
 }
 
-/// See [`Metrics::api_layer`].
+/// Counts the requests of a kube client.
 #[derive(Clone, Debug)]
 pub struct ApiMetricsLayer {
     requests: Family<RequestLabel, Counter>,
@@ -454,7 +325,7 @@ impl<S> Layer<S> for ApiMetricsLayer {
     }
 }
 
-/// See [`Metrics::api_layer`].
+/// The service of [`ApiMetricsLayer`].
 #[derive(Clone, Debug)]
 pub struct ApiMetricsService<S> {
     inner: S,
@@ -479,7 +350,7 @@ where
             .extensions()
             .get::<&'static str>()
             .copied()
-            .unwrap_or_else(|| method(request.method()));
+            .unwrap_or_else(|| verb_of(request.method()));
         ApiMetricsFuture {
             kind: resource(request.uri().path()).to_owned(),
             verb,
@@ -491,7 +362,7 @@ where
 }
 
 pin_project! {
-    /// See [`Metrics::api_layer`].
+    /// Counts one request when it completes.
     pub struct ApiMetricsFuture<F> {
         verb: &'static str,
         kind: String,
@@ -532,7 +403,7 @@ where
     }
 }
 
-fn method(method: &http::Method) -> &'static str {
+fn verb_of(method: &http::Method) -> &'static str {
     match *method {
         http::Method::GET => "get",
         http::Method::POST => "create",

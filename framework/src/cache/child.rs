@@ -62,7 +62,7 @@ pub struct Child {
 }
 
 impl Child {
-    /// From a whole object.
+    /// Compacts a whole object. Fails on broken metadata.
     pub fn from_value(value: Value) -> Result<Self, serde_json::Error> {
         let Value::Object(mut map) = value else {
             return Err(serde_json::Error::custom(
@@ -101,7 +101,7 @@ impl Child {
         })
     }
 
-    /// Metadata alone is known.
+    /// Creates a child from its metadata alone.
     pub fn of_metadata(mut metadata: ObjectMeta) -> Self {
         Self {
             labels: KeyValues::take_from(&mut metadata.labels),
@@ -160,7 +160,7 @@ impl Child {
         self.metadata.resource_version.as_deref().unwrap_or_default()
     }
 
-    /// On its way out.
+    /// Whether the object is being deleted.
     pub fn terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }

@@ -12,21 +12,21 @@ use serde_json::Value;
 
 use crate::{Child, pruned::read_tree};
 
-/// A decoded object, or what is known of one that cannot be decoded.
+/// A decoded object, or the identity of an undecodable one.
 #[derive(Clone, Debug)]
-pub(crate) enum Guarded<K> {
+pub(crate) enum Decoded<K> {
     Good(K),
-    Bad(Box<Bad>),
+    Bad(Box<DecodeFailure>),
 }
 
 /// Identity (namespace, name, uid, resourceVersion) and reason.
 #[derive(Clone, Debug)]
-pub(crate) struct Bad {
+pub(crate) struct DecodeFailure {
     pub(crate) metadata: ObjectMeta,
     pub(crate) error: String,
 }
 
-impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Guarded<K> {
+impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Decoded<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let is_child = TypeId::of::<K>() == TypeId::of::<Child>();
         let value = read_tree(deserializer, is_child)?;
@@ -51,9 +51,9 @@ impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Guarded
     }
 }
 
-impl<K> Guarded<K> {
+impl<K> Decoded<K> {
     fn bad(metadata: ObjectMeta, error: String) -> Self {
-        Self::Bad(Box::new(Bad { metadata, error }))
+        Self::Bad(Box::new(DecodeFailure { metadata, error }))
     }
 }
 
@@ -74,7 +74,7 @@ fn identity(value: &Value) -> ObjectMeta {
     }
 }
 
-impl<K: Resource> Resource for Guarded<K> {
+impl<K: Resource> Resource for Decoded<K> {
     type DynamicType = K::DynamicType;
     // The hub decides the scope at run time, for any kind.
     type Scope = DynamicResourceScope;
@@ -117,12 +117,12 @@ mod tests {
 
     #[test]
     fn a_bad_object_keeps_its_identity_and_says_where_it_is_bad() {
-        let decoded: Guarded<Ingress> = serde_json::from_value(json!({
+        let decoded: Decoded<Ingress> = serde_json::from_value(json!({
             "metadata": { "name": "a", "namespace": "ns", "uid": "u", "resourceVersion": "7" },
             "spec": { "rules": [{ "host": 5 }] },
         }))
         .unwrap();
-        let Guarded::Bad(bad) = decoded else {
+        let Decoded::Bad(bad) = decoded else {
             panic!("{decoded:?}")
         };
         assert_eq!(bad.metadata.name.as_deref(), Some("a"));
@@ -137,11 +137,11 @@ mod tests {
             "metadata": { "name": "a", "managedFields": [{ "manager": "m", "operation": "Apply" }] },
             "spec": {},
         });
-        let Guarded::Good(typed) = serde_json::from_value::<Guarded<Ingress>>(object.clone()).unwrap() else {
+        let Decoded::Good(typed) = serde_json::from_value::<Decoded<Ingress>>(object.clone()).unwrap() else {
             panic!("not decoded")
         };
         assert_eq!(typed.metadata.managed_fields, None);
-        let Guarded::Good(child) = serde_json::from_value::<Guarded<Child>>(object).unwrap() else {
+        let Decoded::Good(child) = serde_json::from_value::<Decoded<Child>>(object).unwrap() else {
             panic!("not decoded")
         };
         assert_eq!(child.metadata.managed_fields, None);

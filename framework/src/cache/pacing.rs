@@ -1,9 +1,9 @@
-//! One paced client per watch, for what kube's `watcher` leaves open: it re-opens a watch that ends at once without a pause,
-//! waits without end for an answer that never begins, and notices a dead connection after 295 s only.
+//! One paced client per watch, for the gaps of kube's `watcher`: it re-opens a watch that ends at once without a pause, waits
+//! without end for an answer that never begins, and notices a dead connection after 295 s only.
 
 use std::{
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
@@ -12,13 +12,14 @@ use bytes::Bytes;
 use http::Request;
 use http_body::Frame;
 use kube::{Client, client::Body};
+use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     time::{Instant, Sleep, sleep_until, timeout},
 };
 use tower::BoxError;
 
-use crate::{ErrorClass, ReconcileError, backoff::doubled, lock};
+use crate::{ErrorClass, ReconcileError, backoff::doubled};
 
 /// The head of an answer must come within this time; the API server answers a watch at once.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -34,25 +35,19 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(90);
 /// A watch that has been open for this long works.
 const OPEN: Duration = Duration::from_secs(5);
 
-/// When a watch began, for its loop.
-#[derive(Clone, Debug)]
+/// Signals the start time of the open watch request to its loop.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Pulse(watch::Sender<Option<Instant>>);
 
-impl Default for Pulse {
-    fn default() -> Self {
-        Self(watch::Sender::new(None))
-    }
-}
-
 impl Pulse {
-    fn began(&self) -> Instant {
+    fn record_start(&self) -> Instant {
         let now = Instant::now();
         self.0.send_replace(Some(now));
         now
     }
 
     /// The watch that began then has ended, or is known to work.
-    fn ended(&self, began: Instant) {
+    fn clear_start(&self, began: Instant) {
         self.0
             .send_if_modified(|now| now.take_if(|now| *now == began).is_some());
     }
@@ -61,21 +56,13 @@ impl Pulse {
     pub(crate) async fn stays_open(&self) {
         let mut began = self.0.subscribe();
         loop {
-            let since = *began.borrow_and_update();
-            let open = async {
-                match since {
-                    Some(since) => sleep_until(since + OPEN).await,
-                    None => std::future::pending().await,
-                }
+            // The sender lives as long as `self`.
+            let Some(since) = *began.borrow_and_update() else {
+                let _ = began.changed().await;
+                continue;
             };
             tokio::select! {
-                () = open => {
-                    if let Some(since) = since {
-                        self.ended(since);
-                    }
-                    return;
-                }
-                // (the sender lives as long as this)
+                () = sleep_until(since + OPEN) => return self.clear_start(since),
                 _ = began.changed() => {}
             }
         }
@@ -89,8 +76,8 @@ struct Pace {
 }
 
 impl Pace {
-    /// When the watch that is asked for now may start. The first restart of a series is free: a CRD update or a restart
-    /// of the API server ends every watch once.
+    /// Returns the earliest start of the next watch. The first restart of a series is free: a CRD update or a restart of the
+    /// API server ends every watch once.
     fn next_start(&mut self, now: Instant) -> Instant {
         let start = match self.last {
             Some(last) if now.duration_since(last) < SERIES => {
@@ -129,23 +116,23 @@ pub(crate) fn paced(client: &Client, metadata_only: bool, pulse: &Pulse) -> Clie
         async move {
             let watches = is_watch(&request);
             if watches {
-                let start = lock(&pace).next_start(Instant::now());
+                let start = pace.lock().next_start(Instant::now());
                 sleep_until(start).await;
             }
             match timeout(ANSWER_LIMIT, client.send(request)).await {
                 Ok(Ok(answer)) if watches && answer.status().is_success() => {
-                    let open = Open {
-                        began: pulse.began(),
+                    let open = OpenWatch {
+                        began: pulse.record_start(),
                         pulse,
                         silence: None,
                     };
-                    Ok(answer.map(|inner| Answer {
+                    Ok(answer.map(|inner| ResponseBody {
                         inner,
                         watch: Some(open),
                     }))
                 }
                 Ok(answer) => answer
-                    .map(|answer| answer.map(|inner| Answer { inner, watch: None }))
+                    .map(|answer| answer.map(|inner| ResponseBody { inner, watch: None }))
                     .map_err(BoxError::from),
                 Err(_) => Err(BoxError::from(ReconcileError::new(
                     ErrorClass::Timeout,
@@ -158,21 +145,21 @@ pub(crate) fn paced(client: &Client, metadata_only: bool, pulse: &Pulse) -> Clie
 }
 
 /// Body of an answer; that of a watch fails when bookmarks stop coming.
-struct Answer {
+struct ResponseBody {
     inner: Body,
-    watch: Option<Open>,
+    watch: Option<OpenWatch>,
 }
 
 /// A watch that has begun.
-struct Open {
+struct OpenWatch {
     pulse: Pulse,
     began: Instant,
     /// Armed by the first bookmark.
     silence: Option<Pin<Box<Sleep>>>,
 }
 
-impl Open {
-    fn received(&mut self, data: Option<&Bytes>) {
+impl OpenWatch {
+    fn record_frame(&mut self, data: Option<&Bytes>) {
         let until = Instant::now() + SILENCE_LIMIT;
         match &mut self.silence {
             Some(silence) => silence.as_mut().reset(until),
@@ -184,13 +171,13 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenWatch {
     fn drop(&mut self) {
-        self.pulse.ended(self.began);
+        self.pulse.clear_start(self.began);
     }
 }
 
-impl http_body::Body for Answer {
+impl http_body::Body for ResponseBody {
     type Data = Bytes;
     type Error = BoxError;
 
@@ -204,7 +191,7 @@ impl http_body::Body for Answer {
         };
         if let Poll::Ready(frame) = frame {
             let data = frame.as_ref().and_then(|f| f.as_ref().ok()?.data_ref());
-            open.received(data);
+            open.record_frame(data);
             return Poll::Ready(frame.map(|frame| frame.map_err(BoxError::from)));
         }
         let Some(silence) = &mut open.silence else {

@@ -1,6 +1,5 @@
-//! Which kinds are served, as a snapshot that costs nothing to ask. Only discovery decides; watches on the CRDs (by
-//! name, metadata only) say when to ask it. A failing watch, an EOF, a 5xx or a time-out never says "absent": the last
-//! known state stays.
+//! A snapshot of the kinds that the API server serves. Only discovery decides; watches on the CRDs (by name, metadata only)
+//! say when to ask it. A failing watch, an EOF, a 5xx or a time-out never says "absent": the last known state stays.
 
 use std::{
     collections::HashMap,
@@ -17,7 +16,12 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::hub::{Change, Handle, Lookup, Scope, Selector, WatchHub};
+use super::{
+    change::{Change, Listener},
+    handle::Handle,
+    hub::WatchHub,
+    scope::{Scope, Selector},
+};
 use crate::{
     ApiKind,
     backoff::{Backoff, Jitter},
@@ -36,7 +40,7 @@ pub enum ApiState {
     Absent,
 }
 
-/// A snapshot of what is served. Cheap: asked before every plan.
+/// A snapshot of the served kinds. Cheap: asked before every plan.
 pub trait PresenceSnapshot: Send + Sync + 'static {
     /// Whether this kind is served in this version.
     fn presence(&self, kind: &ApiKind) -> ApiState;
@@ -48,30 +52,28 @@ impl<F: Fn(&ApiKind) -> ApiState + Send + Sync + 'static> PresenceSnapshot for F
     }
 }
 
-/// Discovery is asked so often while the CRDs cannot be watched, or disagree with it.
+/// The discovery interval while the CRDs cannot be watched, or disagree with discovery.
 const POLL: Duration = Duration::from_secs(30);
 /// A discovery answer must come within this time.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// Discovery lags behind a CRD, in both directions: asked again so long after each change of one.
+/// The delays of the repeated discovery after a CRD changes. Discovery lags behind a CRD in both directions.
 const AFTER_CHANGE: [Duration; 4] = [
     Duration::from_millis(300),
     Duration::from_secs(1),
     Duration::from_secs(3),
     Duration::from_secs(7),
 ];
-/// A served kind must be missing for so long before it counts as absent; longer while its CRD is there (a version that
-/// is switched off, or an API server that is just starting).
-const DOWN: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
+/// A served kind must be missing for this long before it counts as absent; longer while its CRD is there (a version that is
+/// switched off, or an API server that is just starting).
+const ABSENT_AFTER: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
 
-/// Where a kind comes from.
+/// The provider of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// A CRD, `<plural>.<group>`: may come and go.
     Crd,
     /// Built into the API server: confirmed once by discovery.
     Builtin,
-    /// Taken for served without asking.
-    Always,
 }
 
 type Snapshot = HashMap<ApiKind, ApiState>;
@@ -79,18 +81,18 @@ type Snapshot = HashMap<ApiKind, ApiState>;
 /// The snapshot. Cheap to clone; watching ends with the last clone.
 #[derive(Clone, Debug)]
 pub struct Presence {
-    board: Arc<Board>,
+    apis: Arc<ApiStates>,
     tasks: Arc<parking_lot::Mutex<Vec<AbortOnDropHandle<()>>>>,
 }
 
-#[derive(Debug)]
-struct Board {
+#[derive(Debug, Default)]
+struct ApiStates {
     snapshot: ArcSwap<Snapshot>,
     changed: watch::Sender<u64>,
     metrics: Option<Metrics>,
 }
 
-impl Board {
+impl ApiStates {
     fn set(&self, kind: ApiKind, state: ApiState) {
         let mut changed = false;
         self.snapshot.rcu(|old| {
@@ -110,7 +112,7 @@ impl Board {
                 .get_or_create(&label)
                 .set(i64::from(state == ApiState::Served));
         }
-        tracing::info!(kind = %kind, state = ?state, "presence of an API");
+        tracing::info!(kind = %kind, state = ?state, "the availability of an API changed");
         self.changed.send_modify(|n| *n += 1);
     }
 
@@ -127,7 +129,10 @@ impl Presence {
     /// Creates a snapshot that follows no kind yet.
     pub fn new(metrics: &Metrics) -> Self {
         Self {
-            board: Arc::new(Board::new(Some(metrics.clone()))),
+            apis: Arc::new(ApiStates {
+                metrics: Some(metrics.clone()),
+                ..ApiStates::default()
+            }),
             tasks: Arc::default(),
         }
     }
@@ -139,17 +144,13 @@ impl Presence {
         hub: &WatchHub,
         kinds: impl IntoIterator<Item = (ApiKind, Origin)>,
     ) {
-        let board = &self.board;
-        let mut groups = HashMap::<(&str, &str), Vec<Member>>::new();
+        let apis = &self.apis;
+        let mut groups = HashMap::<(&str, &str), Vec<FollowedKind>>::new();
         for (kind, origin) in kinds {
-            if board.snapshot.load().contains_key(&kind) {
+            if apis.snapshot.load().contains_key(&kind) {
                 continue;
             }
-            if origin == Origin::Always {
-                board.set(kind, ApiState::Served);
-                continue;
-            }
-            board.set(kind, ApiState::Unknown);
+            apis.set(kind, ApiState::Unknown);
             let crd = (origin == Origin::Crd).then(|| {
                 let name = format!("{}.{}", kind.plural, kind.group);
                 hub.metadata::<CustomResourceDefinition>(
@@ -160,48 +161,48 @@ impl Presence {
             groups
                 .entry((kind.group, kind.version))
                 .or_default()
-                .push(Member {
+                .push(FollowedKind {
                     kind,
                     crd,
                     missing_since: None,
                 });
         }
         for members in groups.into_values() {
-            let task = tokio::spawn(follow(client.clone(), Arc::clone(board), members));
+            let task = tokio::spawn(follow_group(client.clone(), Arc::clone(apis), members));
             self.tasks.lock().push(AbortOnDropHandle::new(task));
         }
     }
 
     /// A snapshot without watching, changed by [`Presence::set`]; for tests and for tools.
     pub fn fixed(states: impl IntoIterator<Item = (ApiKind, ApiState)>) -> Self {
-        let board = Board::new(None);
-        for (kind, state) in states {
-            board.set(kind, state);
-        }
-        Self {
-            board: Arc::new(board),
+        let this = Self {
+            apis: Arc::default(),
             tasks: Arc::default(),
+        };
+        for (kind, state) in states {
+            this.set(kind, state);
         }
+        this
     }
 
     /// Changes the snapshot by hand.
     pub fn set(&self, kind: ApiKind, state: ApiState) {
-        self.board.set(kind, state);
+        self.apis.set(kind, state);
     }
 
     /// Whether a kind is served, without any call. `Unknown` for kinds that are not watched.
     pub fn get(&self, kind: &ApiKind) -> ApiState {
-        self.board.get(kind)
+        self.apis.get(kind)
     }
 
-    /// All kinds are served.
+    /// Whether all these kinds are served.
     pub fn all_served(&self, kinds: &[ApiKind]) -> bool {
         kinds.iter().all(|k| self.get(k) == ApiState::Served)
     }
 
     /// Counts changes; wakes at each.
     pub fn changed(&self) -> watch::Receiver<u64> {
-        self.board.changed.subscribe()
+        self.apis.changed.subscribe()
     }
 }
 
@@ -211,38 +212,25 @@ impl PresenceSnapshot for Presence {
     }
 }
 
-impl Board {
-    fn new(metrics: Option<Metrics>) -> Self {
-        Self {
-            snapshot: ArcSwap::default(),
-            changed: watch::Sender::new(0),
-            metrics,
-        }
-    }
-}
-
 type CrdWatch = Handle<PartialObjectMeta<CustomResourceDefinition>>;
 
 /// One kind of a group version.
-struct Member {
+struct FollowedKind {
     kind: ApiKind,
     crd: Option<CrdWatch>,
     missing_since: Option<Instant>,
 }
 
-impl Member {
-    /// Whether the CRD exists; `None` if that cannot be told now.
+impl FollowedKind {
+    /// Whether the CRD exists; `None` while its watch is not healthy.
     fn crd_exists(&self) -> Option<bool> {
         let crd = self.crd.as_ref()?;
-        (crd.is_ready() && crd.problem().is_none()).then(|| {
-            let crds: Lookup<_> = crd.store();
-            !crds.is_empty()
-        })
+        (crd.is_ready() && crd.problem().is_none()).then(|| !crd.store().is_empty())
     }
 
-    /// Nothing needs to be asked until something happens.
-    fn settled(&self, board: &Board) -> bool {
-        let state = board.get(&self.kind);
+    /// Whether discovery can rest until a CRD changes.
+    fn is_settled(&self, apis: &ApiStates) -> bool {
+        let state = apis.get(&self.kind);
         match (&self.crd, self.crd_exists()) {
             // built in: once is enough
             (None, _) => state == ApiState::Served,
@@ -251,53 +239,59 @@ impl Member {
         }
     }
 
-    /// Takes in what discovery said; tells how long to wait before a missing kind may be taken for absent.
-    fn learn(&mut self, board: &Board, served: bool, now: Instant) -> Option<Duration> {
+    /// Records a discovery result. Returns the time until a missing kind counts as absent.
+    fn record_discovery(&mut self, apis: &ApiStates, served: bool, now: Instant) -> Option<Duration> {
         if served {
             self.missing_since = None;
-            board.set(self.kind, ApiState::Served);
+            apis.set(self.kind, ApiState::Served);
             return None;
         }
-        if board.get(&self.kind) != ApiState::Served {
-            board.set(self.kind, ApiState::Absent);
+        if apis.get(&self.kind) != ApiState::Served {
+            apis.set(self.kind, ApiState::Absent);
             return None;
         }
         let since = *self.missing_since.get_or_insert(now);
         let patience = match self.crd_exists() {
-            Some(true) => DOWN.1,
-            _ => DOWN.0,
+            Some(true) => ABSENT_AFTER.1,
+            _ => ABSENT_AFTER.0,
         };
         let waited = now.duration_since(since);
         if waited >= patience {
             self.missing_since = None;
-            board.set(self.kind, ApiState::Absent);
+            apis.set(self.kind, ApiState::Absent);
             return None;
         }
         Some(patience - waited)
     }
 }
 
-/// Follows the kinds of one group version: one discovery answer is about all of them.
-async fn follow(client: Client, board: Arc<Board>, mut members: Vec<Member>) {
-    let (changed, listed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-    let mut watching = Vec::new();
-    for member in &members {
-        if let Some(crd) = &member.crd {
-            let (changed, listed) = (Arc::clone(&changed), Arc::clone(&listed));
-            let first = AtomicBool::new(true);
-            let listening = crd.listen(Box::new(move |change| match change {
-                Change::Ready => {
-                    first.store(false, Ordering::Relaxed);
-                    listed.notify_one();
-                }
-                Change::Stopped => first.store(true, Ordering::Relaxed),
-                // The first list is no news: discovery is asked anyway.
-                _ if first.load(Ordering::Relaxed) => {}
-                Change::Applied { .. } | Change::Deleted { .. } => changed.notify_one(),
-            }));
-            watching.push((listening, crd.start()));
+/// Signals `listed` at the end of the first list of a CRD, and `changed` at each later change.
+fn crd_listener<K>(changed: Arc<Notify>, listed: Arc<Notify>) -> Listener<K> {
+    let first = AtomicBool::new(true);
+    Box::new(move |change| match change {
+        Change::Ready => {
+            first.store(false, Ordering::Relaxed);
+            listed.notify_one();
         }
-    }
+        Change::Stopped => first.store(true, Ordering::Relaxed),
+        // The first list is no news: discovery is asked anyway.
+        _ if first.load(Ordering::Relaxed) => {}
+        Change::Applied { .. } | Change::Deleted { .. } => changed.notify_one(),
+    })
+}
+
+/// Follows the kinds of one group version: one discovery answer is about all of them.
+async fn follow_group(client: Client, apis: Arc<ApiStates>, mut members: Vec<FollowedKind>) {
+    let (changed, listed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let crds = members.iter().filter_map(|member| member.crd.as_ref());
+    let _guards: Vec<_> = crds
+        .map(|crd| {
+            (
+                crd.listen(crd_listener(changed.clone(), listed.clone())),
+                crd.start(),
+            )
+        })
+        .collect();
     let Some((group, version)) = members.first().map(|m| (m.kind.group, m.kind.version)) else {
         return;
     };
@@ -322,7 +316,7 @@ async fn follow(client: Client, board: Arc<Board>, mut members: Vec<Member>) {
                         let served = kinds
                             .iter()
                             .any(|(kind, plural)| kind == member.kind.kind && plural == member.kind.plural);
-                        if let Some(patience) = member.learn(&board, served, now) {
+                        if let Some(patience) = member.record_discovery(&apis, served, now) {
                             sooner(patience);
                         }
                     }
@@ -340,7 +334,7 @@ async fn follow(client: Client, board: Arc<Board>, mut members: Vec<Member>) {
                 }
             }
         }
-        let settled = members.iter().all(|m| m.settled(&board));
+        let settled = members.iter().all(|m| m.is_settled(&apis));
         if std::mem::take(&mut look_again) && !settled {
             after_change = 0;
         }
@@ -359,8 +353,8 @@ async fn follow(client: Client, board: Arc<Board>, mut members: Vec<Member>) {
                 look_again = true;
                 ask = true;
             }
-            // What is settled is left in peace; a watch that fails meanwhile is noticed here.
-            () = tokio::time::sleep(wait) => ask = due || !members.iter().all(|m| m.settled(&board)),
+            // Settled kinds need no discovery. This check notices a CRD watch that has failed meanwhile.
+            () = tokio::time::sleep(wait) => ask = due || !members.iter().all(|m| m.is_settled(&apis)),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Begins a new list for a watch that is open, when a new leader asks for one (decision 44). The cache is `hub`'s.
+//! Begins a new list for a watch that is open, when a new leader asks for one (decision 44). Never touches the store.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 /// The longest wait for the first page. The open watch is not read meanwhile.
 const PAGE_LIMIT: Duration = Duration::from_secs(15);
 
-type Events<K> = BoxStream<'static, Result<Event<K>, Error>>;
+pub(super) type Events<K> = BoxStream<'static, Result<Event<K>, Error>>;
 
 /// The requests for a new list of one watch.
 pub(crate) struct Relist {
@@ -68,7 +68,7 @@ impl Relist {
                 self.backoff.reset();
                 return Some((first, events));
             }
-            // Waiting brings no right.
+            // A retry cannot fix a missing permission.
             Ok(Some(Err(Error::InitialListFailed(error)))) if classify(&error).0 == ErrorClass::Forbidden => {
                 self.served = requests;
             }

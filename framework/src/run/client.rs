@@ -8,10 +8,10 @@ use kube::{Client, Config, client::ClientBuilder};
 use super::write_guard::WriteGuard;
 use crate::metrics::Metrics;
 
-/// A server that does not go on answering for so long is given up: without it a dead connection holds a request for the
+/// A server that does not go on answering for this long is given up: without it a dead connection holds a request for the
 /// whole time of its reconcile. Not for watches, which are quiet by nature; the hub notices when bookmarks stop coming.
 const READ_LIMIT: Duration = Duration::from_secs(30);
-/// A server that does not go on reading for so long is given up.
+/// A server that does not go on reading for this long is given up.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
@@ -71,7 +71,7 @@ impl Clients {
         config.read_timeout = Some(READ_LIMIT);
         let api = ClientBuilder::try_from(config)?
             .with_layer(&counted)
-            // outermost: what it refuses is no request
+            // Outermost, so that a refused write is not counted.
             .with_layer(&guard.layer())
             .build();
         Ok(Self { watch, api })
@@ -121,9 +121,10 @@ mod tests {
             async { axum::http::StatusCode::SERVICE_UNAVAILABLE }
         });
         let stop = CancellationToken::new();
-        let server = probes::serve("test", ([127, 0, 0, 1], 0).into(), router, stop)
+        let server = probes::Endpoint::open("test", ([127, 0, 0, 1], 0).into())
             .await
-            .unwrap();
+            .unwrap()
+            .serve(router, stop);
         let config = Config::new(format!("http://{}", server.address).parse().unwrap());
         let (metrics, leadership) = (Metrics::new("op"), Leadership::fixed(true));
         let clients = Clients::new(&config, &metrics, &WriteGuard::new(leadership.clone())).unwrap();

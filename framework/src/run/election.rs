@@ -21,8 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    leadership::{Claim, LeaseConfig},
+    claim::Claim,
     lease::{Step, Terms, View},
+    lease_config::LeaseConfig,
 };
 use crate::backoff::{Backoff, Jitter};
 use crate::{ErrorClass, error::classify};
@@ -39,14 +40,14 @@ const PAUSE: Duration = Duration::from_secs(1);
 const HOLDING_LIMIT: Duration = Duration::from_secs(1);
 /// Longest pause while the API server does not answer.
 const AWAY_LIMIT: Duration = Duration::from_secs(5);
-/// Longest pause while the API server refuses: people mend this, not time.
+/// Longest pause while the API server refuses: a refusal needs an administrator.
 const REFUSED_LIMIT: Duration = Duration::from_secs(30);
 /// Pauses after a conflict: another client writes the same Lease, which ends by itself.
 const CONFLICTS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 /// The API server's limit for the name of a field manager, in bytes.
 const MANAGER_LIMIT: usize = 128;
 
-/// Tells the time of day for the records that people and older releases read. No decision rests on it.
+/// Returns the time of day for the records that people and older releases read. No decision rests on it.
 pub(super) type WallClock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 
 /// The time of day of this machine.
@@ -114,7 +115,7 @@ impl Candidate {
             blind_renewals: 0,
             jitter,
             wall_clock,
-            view: View::new(),
+            view: View::default(),
             poll: renew,
             sent: None,
             backoff: Backoff::new(PAUSE, REFUSED_LIMIT, backoff),
@@ -136,7 +137,7 @@ impl Candidate {
             let wait = match step {
                 Step::Wait(until) => until,
                 Step::Renew { .. } if self.blind_renewals >= BLIND_RENEWALS => self.step_aside(),
-                // A request is never cancelled half-way: its answer says what has to be given back.
+                // A request is never cancelled half-way: its answer shows whether the Lease must be released.
                 step => match self.perform(&step, claim).await {
                     Ok(()) => continue,
                     Err(failure) => {
@@ -151,7 +152,7 @@ impl Candidate {
                 () = sleep_until(wait) => {}
             }
         }
-        claim.lost();
+        claim.record_loss();
         if timeout(RELEASE_LIMIT, self.release()).await.is_err() {
             tracing::warn!(lease = %self.name(), "the Lease could not be given back in time; it ends by itself");
         }
@@ -200,7 +201,7 @@ impl Candidate {
             Ok(lease) => Some(lease),
             Err(Failure::Gone) => None,
             Err(failure) => {
-                // What a write without an answer did, only the next look tells.
+                // Only the next read shows whether an unanswered write took effect.
                 self.view.invalidate();
                 return Err(failure);
             }
@@ -210,14 +211,14 @@ impl Candidate {
         }
         let renewed_before = self.view.renew_time().cloned();
         self.view.observe(lease, &self.terms, Instant::now());
-        let lost = self.view.lost(&self.terms);
+        let lost = self.view.is_lost(&self.terms);
         if !read || lost {
             self.blind_renewals = 0;
         } else if self.refused && !claim.is_fresh() && self.view.renew_time() != renewed_before.as_ref() {
             self.blind_renewals += 1;
         }
         if !read || !self.refused || lost {
-            self.works();
+            self.record_success();
         }
         self.poll = self.jitter.around(self.terms.renew, 0.2);
         if self.view.holder() == Some(&self.terms.identity) {
@@ -227,18 +228,18 @@ impl Candidate {
                 }
                 self.sent = Some(sent);
                 self.waits_for = None;
-                claim.renewed(sent);
+                claim.record_renewal(sent);
             }
         } else if lost {
             self.sent = None;
-            claim.lost();
-            self.tell_holder();
+            claim.record_loss();
+            self.log_holder();
         }
         Ok(())
     }
 
     async fn read(&self) -> Result<Lease, Failure> {
-        answered(self.answer_limit, self.api.get(&self.config.name)).await
+        await_answer(self.answer_limit, self.api.get(&self.config.name)).await
     }
 
     async fn create(&mut self) -> Result<Lease, Failure> {
@@ -262,7 +263,7 @@ impl Candidate {
             ..PostParams::default()
         };
         self.view.claim();
-        let answer = answered(self.answer_limit, self.api.create(&params, &lease)).await;
+        let answer = await_answer(self.answer_limit, self.api.create(&params, &lease)).await;
         match answer {
             // The namespace is missing, not the Lease.
             Err(Failure::Gone) => Err(Failure::Other(
@@ -281,12 +282,12 @@ impl Candidate {
         let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": version }, "spec": spec }));
         self.view.claim();
         let asked = self.api.patch(&self.config.name, &params, &patch);
-        answered(self.answer_limit, asked).await
+        await_answer(self.answer_limit, asked).await
     }
 
     /// Gives the Lease back if this process holds it.
     async fn release(&mut self) {
-        while self.view.claims() {
+        while self.view.has_claimed() {
             let version = match self.view.next_step(&self.terms, None, self.poll, Instant::now()) {
                 Step::Renew { version } => version,
                 Step::Read => match self.read().await {
@@ -319,7 +320,7 @@ impl Candidate {
         }
     }
 
-    /// Tells a new problem once, and how long to pause.
+    /// Logs a new problem once and returns the pause before the next try.
     fn pause_after(&mut self, failure: Failure, claim: &Claim) -> Duration {
         let (class, text) = match failure {
             Failure::Conflict => return self.conflicts.next_wait(),
@@ -352,7 +353,7 @@ impl Candidate {
         self.backoff.next_wait_up_to(limit)
     }
 
-    fn works(&mut self) {
+    fn record_success(&mut self) {
         self.refused = false;
         self.backoff.reset();
         self.conflicts.reset();
@@ -361,13 +362,13 @@ impl Candidate {
         }
     }
 
-    fn tell_holder(&mut self) {
+    fn log_holder(&mut self) {
         let holder = self.view.holder().map(str::to_owned);
         if holder.is_some() && holder != self.waits_for {
             tracing::info!(
                 lease = %self.name(),
                 holder = holder.as_deref(),
-                "waits for the Lease, until its holder gives it back or does not renew it for {} s",
+                "this replica waits for the Lease, until its holder gives it back or does not renew it for {} s",
                 self.view.lasts(&self.terms).as_secs()
             );
         }
@@ -387,7 +388,7 @@ impl Candidate {
     }
 }
 
-async fn answered<T>(
+async fn await_answer<T>(
     limit: Duration,
     asked: impl Future<Output = Result<T, kube::Error>>,
 ) -> Result<T, Failure> {

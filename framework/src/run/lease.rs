@@ -12,7 +12,7 @@ use k8s_openapi::{
 };
 use tokio::time::Instant;
 
-/// What a candidate needs to know to decide.
+/// The constants of a candidate's decisions.
 #[derive(Clone, Debug)]
 pub(super) struct Terms {
     /// Identity of this process.
@@ -24,7 +24,7 @@ pub(super) struct Terms {
 }
 
 /// The Lease as this process knows it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct View {
     record: Record,
     /// The last record, also while the present one is unknown.
@@ -39,9 +39,10 @@ pub(super) struct View {
     claimed: bool,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 enum Record {
     /// Not read yet, or a write may have changed it.
+    #[default]
     Unknown,
     /// The API server has no such Lease.
     Absent,
@@ -51,7 +52,7 @@ enum Record {
     },
 }
 
-/// What a candidate does next.
+/// The next action of a candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
     /// Read the Lease.
@@ -67,25 +68,13 @@ pub(super) enum Step {
 }
 
 impl View {
-    /// Nothing is known.
-    pub(super) fn new() -> Self {
-        Self {
-            record: Record::Unknown,
-            last: None,
-            since: None,
-            taken_until: None,
-            read: None,
-            claimed: false,
-        }
-    }
-
     /// A write is sent that may make this process the holder.
     pub(super) fn claim(&mut self) {
         self.claimed = true;
     }
 
     /// Whether this process may be the holder by a write of its own.
-    pub(super) fn claims(&self) -> bool {
+    pub(super) fn has_claimed(&self) -> bool {
         self.claimed
     }
 
@@ -142,8 +131,8 @@ impl View {
         }
     }
 
-    /// The present record names another holder, or none: what this process held is lost.
-    pub(super) fn lost(&self, terms: &Terms) -> bool {
+    /// Whether the present record names another holder, or none.
+    pub(super) fn is_lost(&self, terms: &Terms) -> bool {
         matches!(self.record, Record::Present { .. }) && self.holder() != Some(&terms.identity)
     }
 
@@ -262,7 +251,7 @@ mod tests {
 
     impl Story {
         fn new() -> Self {
-            Self(View::new(), Instant::now())
+            Self(View::default(), Instant::now())
         }
 
         fn at(&self, second: u64) -> Instant {
@@ -461,9 +450,9 @@ mod tests {
         assert_eq!(step(&story, 6), renew("7"));
         story.0.invalidate();
         assert_eq!(step(&story, 7), Step::Read);
-        assert!(!story.0.lost(&terms()));
+        assert!(!story.0.is_lost(&terms()));
         story.reads(8, Some(lease("9", Some("them"), 100)));
-        assert!(story.0.lost(&terms()));
+        assert!(story.0.is_lost(&terms()));
     }
 
     #[tokio::test(start_paused = true)]

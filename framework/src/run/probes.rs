@@ -1,11 +1,11 @@
-//! HTTP endpoints of the process: `/livez`, `/healthz`, `/readyz` (with `?verbose`) and `/metrics`. They tell; they
-//! decide nothing.
+//! HTTP endpoints of the process: `/livez`, `/healthz`, `/readyz` (with `?verbose`) and `/metrics`. They report and decide
+//! nothing.
 
 use std::{fmt::Write as _, net::SocketAddr, sync::Arc};
 
 use axum::{
     Router,
-    extract::{RawQuery, State as Extract},
+    extract::{RawQuery, State},
     http::{StatusCode, header},
     response::{IntoResponse, Response},
     routing::get,
@@ -15,13 +15,13 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     leadership::Leadership,
-    supervisor::{State, Supervisor, UnitStatus},
+    supervisor::Supervisor,
+    unit::{UnitState, UnitStatus},
 };
-use crate::ErrorClass;
-use crate::{cache::hub::WatchHub, metrics::Metrics};
+use crate::{ErrorClass, cache::WatchHub, metrics::Metrics};
 
-/// A controller that fails so often in a row makes the process not alive, so that it is restarted.
-const TOO_OFTEN: u32 = 10;
+/// After this many consecutive restarts of a controller, the liveness probe fails.
+const RESTARTS_MEAN_DEAD: u32 = 10;
 
 /// An endpoint could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -29,58 +29,40 @@ pub enum ServeError {
     /// Another process uses the port.
     #[error("{what}: the address {address} is in use; choose another one or stop the process that has it")]
     InUse {
-        /// What it was for.
+        /// The purpose of the endpoint.
         what: &'static str,
-        /// Where.
+        /// The requested address.
         address: SocketAddr,
     },
     /// Anything else.
     #[error("{what}: cannot listen on {address}: {source}")]
     Other {
-        /// What it was for.
+        /// The purpose of the endpoint.
         what: &'static str,
-        /// Where.
+        /// The requested address.
         address: SocketAddr,
-        /// Why.
+        /// The error of the operating system.
         source: std::io::Error,
     },
 }
 
-/// What the probes tell about.
+/// The sources of the probes.
 #[derive(Clone, Debug)]
 pub struct Probes {
     /// The controllers.
     pub supervisor: Supervisor,
     /// The watches.
     pub hub: WatchHub,
-    /// Who leads.
+    /// The leadership of this process.
     pub leadership: Leadership,
 }
 
 /// One opened endpoint; closed when dropped.
 #[derive(Debug)]
 pub struct Server {
-    /// Where it listens (the port that was given if port 0 was asked for).
+    /// The bound address, with the actual port if port 0 was requested.
     pub address: SocketAddr,
     _task: AbortOnDropHandle<()>,
-}
-
-/// Opens the probes.
-pub async fn serve_probes(
-    address: SocketAddr,
-    probes: Probes,
-    stop: CancellationToken,
-) -> Result<Server, ServeError> {
-    serve("probes", address, probe_router(probes), stop).await
-}
-
-/// Opens the metrics.
-pub async fn serve_metrics(
-    address: SocketAddr,
-    metrics: Metrics,
-    stop: CancellationToken,
-) -> Result<Server, ServeError> {
-    serve("metrics", address, metrics_router(metrics), stop).await
 }
 
 /// The probes as a router, to be merged with others on one address.
@@ -97,27 +79,17 @@ pub fn metrics_router(metrics: Metrics) -> Router {
     Router::new().route("/metrics", get(scrape)).with_state(metrics)
 }
 
-/// Opens one address for a router.
-pub async fn serve(
-    what: &'static str,
-    address: SocketAddr,
-    router: Router,
-    stop: CancellationToken,
-) -> Result<Server, ServeError> {
-    Ok(Endpoint::open(what, address).await?.serve(router, stop))
-}
-
 /// An address that is held and does not answer yet: a port in use is known before anything else starts.
 #[derive(Debug)]
 pub struct Endpoint {
     what: &'static str,
-    /// Where it listens (the port that was given if port 0 was asked for).
+    /// The bound address, with the actual port if port 0 was requested.
     pub address: SocketAddr,
     listener: TcpListener,
 }
 
 impl Endpoint {
-    /// Takes the address; `what` it is for, in errors.
+    /// Binds the address. `what` names the endpoint in errors.
     pub async fn open(what: &'static str, address: SocketAddr) -> Result<Self, ServeError> {
         let failed = |source: std::io::Error| match source.kind() {
             std::io::ErrorKind::AddrInUse => ServeError::InUse { what, address },
@@ -140,7 +112,7 @@ impl Endpoint {
     pub fn serve(self, router: Router, stop: CancellationToken) -> Server {
         let (what, address) = (self.what, self.address);
         let task = tokio::spawn(async move {
-            // Handlers may ask who calls.
+            // Handlers may read the peer address.
             let router = router.into_make_service_with_connect_info::<SocketAddr>();
             let served = axum::serve(self.listener, router).with_graceful_shutdown(stop.cancelled_owned());
             if let Err(error) = served.await {
@@ -154,12 +126,12 @@ impl Endpoint {
     }
 }
 
-async fn livez(Extract(probes): Extract<Arc<Probes>>) -> Response {
+async fn livez(State(probes): State<Arc<Probes>>) -> Response {
     let broken: Vec<_> = probes
         .supervisor
         .status()
         .into_iter()
-        .filter(|u| u.restarts_in_a_row >= TOO_OFTEN)
+        .filter(|u| u.restarts_in_a_row >= RESTARTS_MEAN_DEAD)
         .map(|u| u.name)
         .collect();
     if broken.is_empty() {
@@ -169,31 +141,28 @@ async fn livez(Extract(probes): Extract<Arc<Probes>>) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
-/// Ready: every enabled controller is at rest or at work. Waiting for an API or for the lease is rest.
-fn unit_ready(unit: &UnitStatus) -> bool {
+/// Waiting for an API or for the lease counts as ready.
+fn is_unit_ready(unit: &UnitStatus) -> bool {
     match unit.state {
-        State::Disabled | State::WaitingForApi | State::WaitingForLease | State::Running => true,
-        State::Syncing | State::Stopping | State::Restarting => false,
+        UnitState::Disabled | UnitState::WaitingForApi | UnitState::WaitingForLease | UnitState::Running => {
+            true
+        }
+        UnitState::Syncing | UnitState::Stopping | UnitState::Restarting => false,
     }
 }
 
-async fn readyz(Extract(probes): Extract<Arc<Probes>>, RawQuery(query): RawQuery) -> Response {
+async fn readyz(State(probes): State<Arc<Probes>>, RawQuery(query): RawQuery) -> Response {
     let units = probes.supervisor.status();
     let watches = probes.hub.status();
     let running = watches.iter().filter(|w| w.running);
     // A watch that has synced once keeps its store through failures; a watch that never synced blocks its readers. The probe
     // reports a missing permission and does not wait for it: a controller that needs that cache is itself not ready.
-    let cold = running
+    let is_warm = running
         .clone()
         .filter(|w| !w.ready)
-        .filter(|w| {
-            !matches!(
-                w.problem.as_ref().map(|p| p.class),
-                Some(ErrorClass::Forbidden | ErrorClass::NotServed)
-            )
-        })
-        .count();
-    let ready = cold == 0 && units.iter().all(unit_ready) && !probes.supervisor.stopping().is_cancelled();
+        .map(|w| w.problem.as_ref().map(|p| p.class))
+        .all(|class| matches!(class, Some(ErrorClass::Forbidden | ErrorClass::NotServed)));
+    let ready = is_warm && units.iter().all(is_unit_ready) && !probes.supervisor.stopping().is_cancelled();
     let status = if ready {
         StatusCode::OK
     } else {
@@ -240,7 +209,7 @@ async fn readyz(Extract(probes): Extract<Arc<Probes>>, RawQuery(query): RawQuery
     (status, text).into_response()
 }
 
-async fn scrape(Extract(metrics): Extract<Metrics>) -> Response {
+async fn scrape(State(metrics): State<Metrics>) -> Response {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, OPEN_METRICS)], metrics.encode()).into_response()
 }

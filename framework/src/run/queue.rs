@@ -2,7 +2,7 @@
 //! each it is first come, first served; an object never runs twice at once; a slow object holds up no other, and a namespace
 //! full of slow objects no other namespace.
 //!
-//! * WorkQueue come before retries, but one start in four is a retry's if one waits.
+//! * Triggers come before retries, but one start in four is a retry's if one waits.
 //! * A run that lasts longer than [`STEPS_ASIDE`] leaves its slot to others. As many runs as there are slots may have
 //!   stepped aside, so that at most twice as many run at once. The objects of one namespace leave an eighth of that to others.
 //! * An object whose last run took longer than [`SLOW`] is known to be slow for [`REMEMBERED`]. At most half as many of them
@@ -11,32 +11,33 @@
 use std::{
     collections::{HashMap, VecDeque},
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
 use futures::Stream;
 use kube::{Resource, runtime::reflector::ObjectRef};
+use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_util::time::{DelayQueue, delay_queue};
 
-use super::workqueue::WorkQueue;
-use crate::{backoff::LONGEST_WAIT, lock};
+use super::workqueue::{SPARE_CAPACITY, WorkQueue};
+use crate::backoff::LONGEST_WAIT;
 
 /// After this time a run leaves its slot to others. Most runs are shorter by far.
 pub(super) const STEPS_ASIDE: Duration = Duration::from_millis(500);
 /// An object whose run takes this long is slow.
 pub(super) const SLOW: Duration = Duration::from_secs(5);
-/// For how long that is remembered after its last slow run; longer than the longest back-off.
+/// An object counts as slow for this long after its last slow run; longer than the longest back-off.
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// Lanes: what was triggered, and retries, of objects that are quick and of those that are known to be slow.
+/// The lanes: triggers and retries, each for quick and for slow objects.
 const TRIGGERED: usize = 0;
 const RETRIES: usize = 1;
 const SLOW_TRIGGERED: usize = 2;
 const SLOW_RETRIES: usize = 3;
 
-/// Which lane is asked first at each start: one in four is a retry's, so that nothing starves.
+/// The order of the lanes at each start: one in four is a retry's, so that nothing starves.
 const TURNS: [[usize; 4]; 8] = {
     const TRIGGER: [usize; 4] = [TRIGGERED, SLOW_TRIGGERED, RETRIES, SLOW_RETRIES];
     const RETRY: [usize; 4] = [RETRIES, SLOW_RETRIES, SLOW_TRIGGERED, TRIGGERED];
@@ -60,18 +61,18 @@ impl<K: Resource<DynamicType = ()>> Clone for ReadyQueue<K> {
 /// How a run ended, as far as its object is concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ran {
-    /// It was worked on.
+    /// The reconcile did its work.
     Worked,
-    /// It may only have been put off (a back-off, no lease): that says nothing about how slow it is.
+    /// The reconcile may have been postponed (a back-off, no lease), so its duration proves nothing.
     PutOff,
 }
 
 struct Lanes<K: Resource<DynamicType = ()>> {
     slots: usize,
-    /// All that wait, each with its lane. In another lane an object is only left over from before its trigger.
+    /// The lane of each waiting object. An entry in another lane is a leftover from before its trigger.
     waiting: HashMap<Name<K>, usize>,
     lanes: [Lane<K>; 4],
-    running: HashMap<Name<K>, Run>,
+    running: HashMap<Name<K>, ActiveRun>,
     timers: DelayQueue<Name<K>>,
     timer_keys: HashMap<Name<K>, delay_queue::Key>,
     /// When the last slow run of an object ended.
@@ -117,12 +118,7 @@ impl<K: Resource<DynamicType = ()>> Lane<K> {
             }
             let namespace = self.turns.remove(at)?;
             let queue = self.queues.get_mut(&namespace)?;
-            let mut first = None;
-            while first.is_none()
-                && let Some(name) = queue.pop_front()
-            {
-                first = Some(name).filter(&waiting);
-            }
+            let first = std::iter::from_fn(|| queue.pop_front()).find(&waiting);
             if queue.is_empty() {
                 self.queues.remove(&namespace);
             } else {
@@ -136,7 +132,7 @@ impl<K: Resource<DynamicType = ()>> Lane<K> {
     }
 }
 
-struct Run {
+struct ActiveRun {
     started: Instant,
     known_slow: bool,
     aside: bool,
@@ -169,9 +165,9 @@ impl<K: Resource<DynamicType = ()>> ReadyQueue<K> {
         }
     }
 
-    /// A run ended; look at its object again after `retry`.
-    pub(super) fn finished(&self, object: &ObjectRef<K>, ran: Ran, retry: Option<Duration>) {
-        let mut lanes = lock(&self.0);
+    /// Frees the slot of a run and requeues its object after `retry`.
+    pub(super) fn finish_run(&self, object: &ObjectRef<K>, ran: Ran, retry: Option<Duration>) {
+        let mut lanes = self.0.lock();
         let Some((name, run)) = lanes.running.remove_entry(object) else {
             return;
         };
@@ -191,11 +187,6 @@ impl<K: Resource<DynamicType = ()>> ReadyQueue<K> {
         if let Some(waker) = lanes.waker.take() {
             waker.wake();
         }
-    }
-
-    /// There is no such object.
-    pub(super) fn gone(&self, object: &ObjectRef<K>) {
-        self.finished(object, Ran::Worked, None);
     }
 }
 
@@ -254,10 +245,13 @@ impl<K: Resource<DynamicType = ()>> Lanes<K> {
             .get_mut(lane)?
             .pop(room, |name| waiting.get(name) == Some(&lane))?;
         waiting.remove(&name);
+        if waiting.is_empty() {
+            waiting.shrink_to(SPARE_CAPACITY);
+        }
         Some(name)
     }
 
-    /// Lets runs that last step aside; tells when the next one will, if that may free a slot.
+    /// Moves long runs out of their slots. Returns when the next run will step aside, if that may free a slot.
     fn step_aside(&mut self, now: Instant) -> Option<Instant> {
         let mut room = self
             .slots
@@ -293,7 +287,7 @@ impl<K: Resource<DynamicType = ()>> Lanes<K> {
             self.timers.try_remove(&timer);
         }
         let known_slow = self.is_slow(&name);
-        let run = Run {
+        let run = ActiveRun {
             started: now,
             known_slow,
             aside: false,
@@ -304,7 +298,7 @@ impl<K: Resource<DynamicType = ()>> Lanes<K> {
     }
 }
 
-/// See [`ReadyQueue::admit`].
+/// The stream of the objects that may start.
 pub(super) struct Admission<K: Resource<DynamicType = ()>> {
     queue: ReadyQueue<K>,
     triggers: WorkQueue<K>,
@@ -317,9 +311,11 @@ impl<K: Resource<DynamicType = ()>> Stream for Admission<K> {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
         let triggered = this.triggers.take_all(cx.waker());
-        let mut lanes = lock(&this.queue.0);
+        let mut lanes = this.queue.0.lock();
         lanes.waker = Some(cx.waker().clone());
-        for name in triggered {
+        for mut name in triggered {
+            // The name may live as long as a timer; a uid and a resourceVersion would only take memory.
+            name.extra = Default::default();
             lanes.enqueue(Arc::new(name), true);
         }
         while let Poll::Ready(Some(due)) = lanes.timers.poll_expired(cx) {
@@ -387,7 +383,7 @@ mod tests {
 
         fn done(&self, names: &[&str]) {
             for each in names {
-                self.queue.finished(&name(each), Ran::Worked, None);
+                self.queue.finish_run(&name(each), Ran::Worked, None);
             }
         }
 
@@ -419,7 +415,7 @@ mod tests {
         for each in ["r1", "r2"] {
             story.push(&[each]);
             assert_eq!(story.started(), [each]);
-            story.queue.finished(&name(each), Ran::Worked, second);
+            story.queue.finish_run(&name(each), Ran::Worked, second);
         }
         story.pass(Duration::from_secs(2)).await;
         story.push(&["a", "b", "c", "d", "e", "f", "g"]);
@@ -456,7 +452,7 @@ mod tests {
         story.pass(Duration::from_secs(60)).await;
         for (n, each) in (1..).zip(slow) {
             let retry = Duration::from_millis(200 * n);
-            story.queue.finished(&name(each), Ran::Worked, Some(retry));
+            story.queue.finish_run(&name(each), Ran::Worked, Some(retry));
             story.pass(Duration::from_millis(1)).await;
         }
         story.pass(Duration::from_secs(1)).await;
@@ -469,7 +465,7 @@ mod tests {
         assert_eq!(story.started(), ["s4"]);
         story
             .queue
-            .finished(&name("s4"), Ran::PutOff, Some(Duration::from_secs(3_600)));
+            .finish_run(&name("s4"), Ran::PutOff, Some(Duration::from_secs(3_600)));
         assert_eq!(story.started(), ["s3"]);
         story.done(&["s2", "s3"]);
         story.push(&["s1", "s2", "s3", "s4"]);
@@ -493,7 +489,7 @@ mod tests {
                 "ns"
             };
             let object = ObjectRef::new(&next).within(namespace);
-            story.queue.finished(&object, Ran::Worked, None);
+            story.queue.finish_run(&object, Ran::Worked, None);
             order.push(next);
         }
         assert_eq!(order, ["a", "x", "b", "y", "c", "d"]);
@@ -524,15 +520,17 @@ mod tests {
         story.started();
         story
             .queue
-            .finished(&name("a"), Ran::Worked, Some(Duration::from_secs(10)));
+            .finish_run(&name("a"), Ran::Worked, Some(Duration::from_secs(10)));
         story.pass(Duration::from_secs(9)).await;
         assert_eq!(story.started(), Vec::<String>::new());
         story.pass(Duration::from_millis(1_001)).await;
         assert_eq!(story.started(), ["a"]);
-        story.queue.finished(&name("a"), Ran::Worked, Some(Duration::MAX));
+        story
+            .queue
+            .finish_run(&name("a"), Ran::Worked, Some(Duration::MAX));
         story.push(&["a"]);
         assert_eq!(story.started(), ["a"]);
-        story.queue.gone(&name("a"));
+        story.queue.finish_run(&name("a"), Ran::Worked, None);
         story.pass(Duration::from_secs(10_000_000)).await;
         assert_eq!(story.started(), Vec::<String>::new());
     }

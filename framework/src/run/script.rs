@@ -1,20 +1,16 @@
 //! A tiny scripted API for the tests of this module: list, watch, faults and a log. It knows no semantics of writes;
 //! `fake-apiserver` does.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::channel::mpsc;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use kube::{Client, client::Body};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tower::BoxError;
-
-use crate::lock;
 
 /// Answers a request instead of the script: status and body.
 pub(crate) type Fault = Box<dyn Fn(&http::Method, &str) -> Option<(u16, String)> + Send>;
@@ -52,7 +48,7 @@ impl Script {
 
     /// Creates or changes an object of the collection, e.g. `networking.k8s.io/v1/ingresses`.
     pub(crate) fn put(&self, collection: &str, namespace: &str, name: &str, mut object: Value) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.version += 1;
         let version = inner.version;
         let key = (collection.to_owned(), namespace.to_owned(), name.to_owned());
@@ -75,7 +71,7 @@ impl Script {
     }
 
     pub(crate) fn delete(&self, collection: &str, namespace: &str, name: &str) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.version += 1;
         let key = (collection.to_owned(), namespace.to_owned(), name.to_owned());
         let mut object = inner.objects.remove(&key).expect("an object to delete");
@@ -89,12 +85,12 @@ impl Script {
 
     /// Ends all watches without a word.
     pub(crate) fn cut(&self) {
-        lock(&self.0).watches.clear();
+        self.0.lock().watches.clear();
     }
 
     /// Forgets history: a watch from before is answered with 410.
     pub(crate) fn expire(&self) {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.version += 1;
         inner.expired = inner.version;
     }
@@ -103,34 +99,35 @@ impl Script {
         &self,
         fault: impl Fn(&http::Method, &str) -> Option<(u16, String)> + Send + 'static,
     ) {
-        lock(&self.0).fault = Some(Box::new(fault));
+        self.0.lock().fault = Some(Box::new(fault));
     }
 
     pub(crate) fn heal(&self) {
-        lock(&self.0).fault = None;
+        self.0.lock().fault = None;
     }
 
     /// The answer of a path that is no collection.
     #[allow(dead_code)]
     pub(crate) fn fix(&self, path: &str, code: u16, body: &Value) {
-        lock(&self.0)
+        self.0
+            .lock()
             .fixed
             .insert(path.to_owned(), (code, body.to_string()));
     }
 
     /// What was asked since the last call, as `METHOD path?query`.
     pub(crate) fn take_log(&self) -> Vec<String> {
-        std::mem::take(&mut lock(&self.0).log)
+        std::mem::take(&mut self.0.lock().log)
     }
 
     pub(crate) fn watches(&self) -> usize {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         inner.watches.retain(|(_, _, sender)| !sender.is_closed());
         inner.watches.len()
     }
 
     fn answer(&self, request: &Request<Body>) -> Result<Answer, BoxError> {
-        let mut inner = lock(&self.0);
+        let mut inner = self.0.lock();
         let uri = request.uri().to_string();
         inner.log.push(format!("{} {uri}", request.method()));
         if let Some((code, body)) = inner.fault.as_ref().and_then(|f| f(request.method(), &uri)) {

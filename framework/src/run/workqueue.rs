@@ -1,18 +1,15 @@
-//! What wakes a controller: a set of object references. It de-duplicates, never drops, and is bounded by the number of
-//! objects. Level, not edge: a trigger says nothing but "look at this object".
+//! The work queue of a controller, and the listeners that fill it. The queue is a set, bounded by the number of objects. A
+//! trigger names an object and carries no reason. The order of starts and all timers live in `queue`.
 
 use std::{
     any::TypeId,
     collections::{HashMap, HashSet, hash_map::RandomState},
     fmt::Debug,
     hash::BuildHasher,
-    pin::Pin,
-    sync::{Arc, Mutex},
-    task::{Context, Poll, Waker},
-    time::Duration,
+    sync::Arc,
+    task::Waker,
 };
 
-use futures::Stream;
 use indexmap::IndexSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{
@@ -20,47 +17,54 @@ use kube::{
     core::{ClusterResourceScope, ObjectMeta},
     runtime::reflector::ObjectRef,
 };
-use tokio::{task::AbortHandle, time::Instant};
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::{
-    backoff::LONGEST_WAIT,
-    cache::hub::{Cached, Change, Handle, Listener, Lookup},
-    lock,
+    cache::{Cached, Change, Handle, Listener, Lookup},
     metrics::Queue,
 };
 
-/// Limit of the objects that are noted while no controller takes.
+/// The most objects that the queue holds while no controller runs.
 const IDLE_LIMIT: usize = 1_024;
+/// An emptied table keeps room for this many objects. A start enqueues every object, and that room is not needed again.
+pub(super) const SPARE_CAPACITY: usize = 64;
 
-/// The triggers of one controller. Cheap to clone: all clones are one set.
-pub struct WorkQueue<K: Resource<DynamicType = ()>>(Arc<Mutex<Inner<K>>>);
-
-struct Inner<K: Resource<DynamicType = ()>> {
-    waiting: IndexSet<ObjectRef<K>>,
-    timers: HashMap<ObjectRef<K>, (Instant, AbortHandle)>,
-    waker: Option<Waker>,
-    counts: Counts,
+/// Builds a queue key, without the uid and resourceVersion that `ObjectRef::from_obj` copies.
+pub(super) fn object_ref<K: Resource<DynamicType = ()>>(namespace: Option<&str>, name: &str) -> ObjectRef<K> {
+    let mut reference = ObjectRef::new(name);
+    reference.namespace = namespace.map(str::to_owned);
+    reference
 }
 
-/// What is measured: an object waits from its push to the begin of its reconcile, wherever it waits in between.
+/// The triggers of one controller. Cheap to clone: all clones are one set.
+pub struct WorkQueue<K: Resource<DynamicType = ()>>(Arc<Mutex<QueueState<K>>>);
+
+struct QueueState<K: Resource<DynamicType = ()>> {
+    waiting: IndexSet<ObjectRef<K>>,
+    waker: Option<Waker>,
+    counts: WaitTracker,
+}
+
+/// Measures the wait of each object, from its push to the start of its reconcile.
 #[derive(Default)]
-struct Counts {
+struct WaitTracker {
     queue: Queue,
-    /// While no controller takes, there is no queue: what was pushed is of no interest, as a start looks at everything.
+    /// Waits count only while a controller runs, because a start enqueues every object anyway.
     running: bool,
-    /// Hashes of the objects that were reconciled and not found gone since: something may be kept for them.
+    /// Hashes of the objects that were reconciled and not found gone since: they may have per-object state.
     reconciled: HashSet<u64>,
     /// By hash: two objects with one would be counted as one, which costs less than their names.
     since: HashMap<u64, Instant>,
     hasher: RandomState,
 }
 
-impl Counts {
+impl WaitTracker {
     fn key(&self, namespace: Option<&str>, name: &str) -> u64 {
         self.hasher.hash_one((namespace.unwrap_or_default(), name))
     }
 
-    fn pushed(&mut self, namespace: Option<&str>, name: &str) {
+    fn begin_wait(&mut self, namespace: Option<&str>, name: &str) {
         if !self.running {
             return;
         }
@@ -72,12 +76,15 @@ impl Counts {
         }
     }
 
-    fn taken(&mut self, namespace: Option<&str>, name: &str) -> Option<Instant> {
+    fn end_wait(&mut self, namespace: Option<&str>, name: &str) -> Option<Instant> {
         if self.since.is_empty() {
             return None;
         }
         let key = self.key(namespace, name);
         let since = self.since.remove(&key)?;
+        if self.since.is_empty() {
+            self.since.shrink_to(SPARE_CAPACITY);
+        }
         self.queue.depth.dec();
         Some(since)
     }
@@ -104,55 +111,49 @@ impl<K: Resource<DynamicType = ()>> Default for WorkQueue<K> {
 impl<K: Resource<DynamicType = ()>> WorkQueue<K> {
     /// An empty set that is counted by `queue`.
     pub fn new(queue: Queue) -> Self {
-        Self(Arc::new(Mutex::new(Inner {
+        Self(Arc::new(Mutex::new(QueueState {
             waiting: IndexSet::new(),
-            timers: HashMap::new(),
             waker: None,
-            counts: Counts {
+            counts: WaitTracker {
                 queue,
-                ..Counts::default()
+                ..WaitTracker::default()
             },
         })))
     }
 
-    /// Look at this object. While no controller takes, only a limited number of objects is noted besides those that were
-    /// reconciled before: a start looks at everything.
+    /// Enqueues an object. While no controller runs, the queue limits the objects that were never reconciled, because a start
+    /// enqueues every object.
     pub fn push(&self, reference: ObjectRef<K>) {
-        let mut inner = lock(&self.0);
-        if !inner.counts.running && inner.waiting.len() >= IDLE_LIMIT {
-            let key = inner.counts.key(reference.namespace.as_deref(), &reference.name);
-            if !inner.counts.reconciled.contains(&key) {
+        let mut state = self.0.lock();
+        if !state.counts.running && state.waiting.len() >= IDLE_LIMIT {
+            let key = state.counts.key(reference.namespace.as_deref(), &reference.name);
+            if !state.counts.reconciled.contains(&key) {
                 return;
             }
         }
-        inner
+        state
             .counts
-            .pushed(reference.namespace.as_deref(), &reference.name);
-        if inner.waiting.insert(reference)
-            && let Some(waker) = inner.waker.take()
+            .begin_wait(reference.namespace.as_deref(), &reference.name);
+        if state.waiting.insert(reference)
+            && let Some(waker) = state.waker.take()
         {
             waker.wake();
         }
     }
 
-    /// Look at the object with this name; `namespace` is `None` for cluster-scoped kinds.
+    /// Enqueues the object with this name; `namespace` is `None` for cluster-scoped kinds.
     pub fn push_name(&self, namespace: Option<&str>, name: &str) {
-        let reference = ObjectRef::new(name);
-        self.push(match namespace {
-            Some(namespace) => reference.within(namespace),
-            None => reference,
-        });
+        self.push(object_ref(namespace, name));
     }
 
-    /// Look at this object.
-    pub fn push_object(&self, meta: &ObjectMeta) {
+    fn push_object(&self, meta: &ObjectMeta) {
         self.push_name(
             meta.namespace.as_deref(),
             meta.name.as_deref().unwrap_or_default(),
         );
     }
 
-    /// Look at every object of the cache: leadership was won, an API appeared or vanished, a setting changed.
+    /// Enqueues every object of the cache: leadership was won, an API appeared or vanished, a setting changed.
     pub fn push_all(&self, objects: &Lookup<K>)
     where
         K: Cached,
@@ -162,138 +163,76 @@ impl<K: Resource<DynamicType = ()>> WorkQueue<K> {
         }
     }
 
-    /// How many objects wait and were not yet taken.
+    /// Counts the queued objects.
     pub fn len(&self) -> usize {
-        lock(&self.0).waiting.len()
+        self.0.lock().waiting.len()
     }
 
-    /// None waits.
+    /// Whether no object is queued.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Marks the queue as running until the guard is dropped. The waiting time of items that are already queued starts now.
     pub(super) fn running(&self) -> RunningQueue<K> {
-        let mut inner = lock(&self.0);
-        let Inner { waiting, counts, .. } = &mut *inner;
+        let mut state = self.0.lock();
+        let QueueState { waiting, counts, .. } = &mut *state;
         counts.running = true;
         for reference in waiting.iter() {
-            counts.pushed(reference.namespace.as_deref(), &reference.name);
+            counts.begin_wait(reference.namespace.as_deref(), &reference.name);
         }
         RunningQueue(self.clone())
     }
 
-    /// Takes all that wait, in their order, and wakes `waker` when the next one comes.
+    /// Takes all queued objects, in their order, and wakes `waker` when the next one comes.
     pub(super) fn take_all(&self, waker: &Waker) -> IndexSet<ObjectRef<K>> {
-        let mut inner = lock(&self.0);
-        inner.waker = Some(waker.clone());
-        std::mem::take(&mut inner.waiting)
-    }
-
-    /// The triggers as they are taken, oldest first; never ends. There should be one at a time; what a dropped one did not take
-    /// waits for the next one.
-    pub fn stream(&self) -> TriggerStream<K> {
-        TriggerStream(self.clone())
+        let mut state = self.0.lock();
+        state.waker = Some(waker.clone());
+        std::mem::take(&mut state.waiting)
     }
 }
 
-impl<K> WorkQueue<K>
-where
-    K: Resource<DynamicType = ()> + Send + Sync + 'static,
-{
-    /// Look at this object after `wait`, but at most [`LONGEST_WAIT`]. One timer per object: the earlier one wins.
-    pub fn push_after(&self, reference: ObjectRef<K>, wait: Duration) {
-        let at = Instant::now() + wait.min(LONGEST_WAIT);
-        let mut inner = lock(&self.0);
-        if let Some((known, timer)) = inner.timers.get(&reference) {
-            if *known <= at {
-                return;
-            }
-            timer.abort();
-        }
-        let weak = Arc::downgrade(&self.0);
-        let due = reference.clone();
-        let task = tokio::spawn(async move {
-            tokio::time::sleep_until(at).await;
-            if let Some(inner) = weak.upgrade() {
-                let this = WorkQueue(inner);
-                lock(&this.0).timers.remove(&due);
-                this.push(due);
-            }
-        });
-        inner.timers.insert(reference, (at, task.abort_handle()));
-    }
-}
-
-impl<K: Resource<DynamicType = ()>> Drop for Inner<K> {
-    fn drop(&mut self) {
-        for (_, timer) in self.timers.values() {
-            timer.abort();
-        }
-    }
-}
-
-/// See [`WorkQueue::running`].
+/// Marks a work queue as running until it is dropped.
 pub(super) struct RunningQueue<K: Resource<DynamicType = ()>>(WorkQueue<K>);
 
 impl<K: Resource<DynamicType = ()>> RunningQueue<K> {
     /// The reconcile of this object begins.
-    pub(super) fn begun(&self, meta: &ObjectMeta) {
-        let mut inner = lock(&self.0.0);
+    pub(super) fn record_start(&self, meta: &ObjectMeta) {
+        let mut state = self.0.0.lock();
         let name = meta.name.as_deref().unwrap_or_default();
-        let key = inner.counts.key(meta.namespace.as_deref(), name);
-        inner.counts.reconciled.insert(key);
-        if let Some(since) = inner.counts.taken(meta.namespace.as_deref(), name) {
+        let key = state.counts.key(meta.namespace.as_deref(), name);
+        state.counts.reconciled.insert(key);
+        if let Some(since) = state.counts.end_wait(meta.namespace.as_deref(), name) {
             let wait = since.elapsed().as_secs_f64();
-            inner.counts.queue.wait.observe(wait);
+            state.counts.queue.wait.observe(wait);
         }
     }
 
-    /// There is no such object to reconcile.
-    pub(super) fn gone(&self, namespace: Option<&str>, name: &str) {
-        let mut inner = lock(&self.0.0);
-        let key = inner.counts.key(namespace, name);
-        inner.counts.reconciled.remove(&key);
-        inner.counts.taken(namespace, name);
+    /// Records that a queued object has left the cache.
+    pub(super) fn record_not_found(&self, namespace: Option<&str>, name: &str) {
+        let mut state = self.0.0.lock();
+        let key = state.counts.key(namespace, name);
+        state.counts.reconciled.remove(&key);
+        state.counts.end_wait(namespace, name);
     }
 
-    /// The counters.
     pub(super) fn counters(&self) -> Queue {
-        lock(&self.0.0).counts.queue.clone()
+        self.0.0.lock().counts.queue.clone()
     }
 }
 
 impl<K: Resource<DynamicType = ()>> Drop for RunningQueue<K> {
     fn drop(&mut self) {
-        let mut inner = lock(&self.0.0);
-        inner.counts.running = false;
-        inner.counts.since = HashMap::new();
-        inner.counts.queue.depth.set(0);
-    }
-}
-
-/// See [`WorkQueue::stream`].
-#[derive(Debug)]
-pub struct TriggerStream<K: Resource<DynamicType = ()>>(WorkQueue<K>);
-
-impl<K: Resource<DynamicType = ()>> Stream for TriggerStream<K> {
-    type Item = ObjectRef<K>;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut inner = lock(&self.0.0);
-        match inner.waiting.shift_remove_index(0) {
-            Some(reference) => Poll::Ready(Some(reference)),
-            None => {
-                inner.waker = Some(cx.waker().clone());
-                Poll::Pending
-            }
-        }
+        let mut state = self.0.0.lock();
+        state.counts.running = false;
+        state.counts.since = HashMap::new();
+        state.counts.queue.depth.set(0);
     }
 }
 
 /// A listener for the controller's own kind: anything but an echo of a status write. Compares generation, labels,
-/// annotations, deletionTimestamp, finalizers and ownerReferences, then asks `matters` (old, new) about the rest, e.g.
-/// status fields that others write. Deletes count too, so that what is kept per object is forgotten.
+/// annotations, deletionTimestamp, finalizers and ownerReferences, then asks `matters` (old, new) about the rest, e.g. status
+/// fields that other controllers write. Deletes count too, so that per-object state is dropped.
 pub fn on_change_of_self<K>(triggers: &WorkQueue<K>, matters: fn(&K, &K) -> bool) -> Listener<K>
 where
     K: Resource<DynamicType = ()> + Send + Sync + 'static,
@@ -302,7 +241,7 @@ where
     Box::new(move |change| match change {
         Change::Applied { old: None, new } => triggers.push_object(new.meta()),
         Change::Applied { old: Some(old), new } => {
-            if differs(old.meta(), new.meta()) || matters(old, new) {
+            if has_relevant_change(old.meta(), new.meta()) || matters(old, new) {
                 triggers.push_object(new.meta());
             }
         }
@@ -311,7 +250,7 @@ where
     })
 }
 
-fn differs(old: &ObjectMeta, new: &ObjectMeta) -> bool {
+fn has_relevant_change(old: &ObjectMeta, new: &ObjectMeta) -> bool {
     // Kinds without a generation (none today) count every change as one.
     new.generation.is_none()
         || old.generation != new.generation
@@ -322,7 +261,7 @@ fn differs(old: &ObjectMeta, new: &ObjectMeta) -> bool {
         || old.owner_references != new.owner_references
 }
 
-/// A listener for a child kind: looks at the controller owner, before and after, if it is a `K` of any version.
+/// A listener for a child kind: enqueues the controller owner, before and after, if it is a `K` of any version.
 pub fn on_change_of_child<K, C>(triggers: &WorkQueue<K>) -> Listener<C>
 where
     K: Resource<DynamicType = (), Scope: 'static> + Send + Sync + 'static,
@@ -356,7 +295,7 @@ fn is_a<K: Resource<DynamicType = ()>>(owner: &OwnerReference) -> bool {
     owner.kind == K::kind(&()) && group == K::group(&())
 }
 
-/// A listener for a kind that objects of `K` refer to: looks at what `refers` names, before and after.
+/// A listener for a kind that objects of `K` refer to: enqueues the objects that `refers` names, before and after.
 pub fn map<K, C>(
     triggers: &WorkQueue<K>,
     refers: impl Fn(&C) -> Vec<ObjectRef<K>> + Send + Sync + 'static,
@@ -380,7 +319,7 @@ where
     })
 }
 
-/// A listener that looks at every object of `owners` when another cache becomes ready.
+/// A listener that enqueues every object of `owners` when another cache becomes ready.
 pub fn all_on_ready<K, C>(triggers: &WorkQueue<K>, owners: &Handle<K>) -> Listener<C>
 where
     K: Cached + Resource<DynamicType = ()>,
@@ -395,13 +334,14 @@ where
 
 #[cfg(test)]
 mod tests {
-    use futures::{FutureExt, StreamExt};
+    use futures::StreamExt;
     use k8s_openapi::api::{
         core::v1::Namespace,
         networking::v1::{Ingress, IngressClass},
     };
 
     use super::*;
+    use crate::run::queue::ReadyQueue;
 
     fn ingress(name: &str, generation: i64) -> Ingress {
         Ingress {
@@ -416,9 +356,11 @@ mod tests {
     }
 
     fn taken(triggers: &WorkQueue<Ingress>) -> Vec<String> {
-        let mut stream = triggers.stream();
-        let mut names: Vec<_> =
-            std::iter::from_fn(|| stream.next().now_or_never().flatten().map(|r| r.name)).collect();
+        let mut names: Vec<_> = triggers
+            .take_all(Waker::noop())
+            .into_iter()
+            .map(|r| r.name)
+            .collect();
         names.sort();
         names
     }
@@ -430,7 +372,7 @@ mod tests {
             triggers.push_name(Some("ns"), name);
         }
         assert_eq!(triggers.len(), 3);
-        drop(triggers.stream());
+        drop(ReadyQueue::new(1).admit(triggers.clone()));
         assert_eq!(taken(&triggers), ["a", "b", "c"]);
         triggers.push_name(Some("ns"), "a");
         assert_eq!(taken(&triggers), ["a"]);
@@ -451,12 +393,12 @@ mod tests {
         assert_eq!(taken(&triggers), ["a", "b"]);
         assert_eq!(depth(&running), 2);
         // when: one begins and the other one is not there, then: none waits, and one has waited
-        running.begun(&ingress("a", 1).metadata);
-        running.gone(Some("ns"), "b");
+        running.record_start(&ingress("a", 1).metadata);
+        running.record_not_found(Some("ns"), "b");
         assert_eq!(depth(&running), 0);
         assert_eq!(running.counters().adds.get(), 2);
         // a retry by timer was never pushed
-        running.begun(&ingress("a", 1).metadata);
+        running.record_start(&ingress("a", 1).metadata);
         assert_eq!(depth(&running), 0);
         // and: what was not begun when the controller ends is no queue
         triggers.push_name(Some("ns"), "c");
@@ -468,7 +410,7 @@ mod tests {
     async fn a_follower_notes_no_more_objects_than_it_must() {
         let triggers = WorkQueue::<Ingress>::default();
         let running = triggers.running();
-        running.begun(&ingress("mine", 1).metadata);
+        running.record_start(&ingress("mine", 1).metadata);
         drop(running);
         // weeks of objects that come and go
         for n in 0..50_000 {
@@ -482,24 +424,11 @@ mod tests {
     #[tokio::test]
     async fn a_push_wakes_the_stream_that_waits() {
         let triggers = WorkQueue::<Ingress>::default();
-        let mut stream = triggers.stream();
+        let mut stream = ReadyQueue::new(1).admit(triggers.clone());
         let waiting = tokio::spawn(async move { stream.next().await.map(|r| r.name) });
         tokio::task::yield_now().await;
         triggers.push_name(Some("ns"), "late");
         assert_eq!(waiting.await.unwrap().as_deref(), Some("late"));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn of_two_timers_for_an_object_the_earlier_one_fires_once() {
-        let triggers = WorkQueue::<Ingress>::default();
-        let reference = ObjectRef::<Ingress>::new("a").within("ns");
-        triggers.push_after(reference.clone(), Duration::from_secs(60));
-        triggers.push_after(reference.clone(), Duration::from_secs(5));
-        triggers.push_after(reference, Duration::from_secs(30));
-        tokio::time::sleep(Duration::from_secs(6)).await;
-        assert_eq!(taken(&triggers), ["a"]);
-        tokio::time::sleep(Duration::from_secs(120)).await;
-        assert_eq!(taken(&triggers), Vec::<String>::new());
     }
 
     #[tokio::test]

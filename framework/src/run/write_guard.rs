@@ -40,28 +40,28 @@ impl WriteGuard {
     }
 }
 
-/// See [`WriteGuard::layer`].
+/// Puts a [`WriteGuard`] into a client stack.
 #[derive(Clone, Debug)]
 pub struct WriteGuardLayer(WriteGuard);
 
 impl<S> Layer<S> for WriteGuardLayer {
-    type Service = Guarded<S>;
+    type Service = WriteGuardService<S>;
     fn layer(&self, inner: S) -> Self::Service {
-        Guarded {
+        WriteGuardService {
             inner,
             guard: self.0.clone(),
         }
     }
 }
 
-/// See [`WriteGuard::layer`].
+/// Refuses writes without the lease and passes reads.
 #[derive(Clone, Debug)]
-pub struct Guarded<S> {
+pub struct WriteGuardService<S> {
     inner: S,
     guard: WriteGuard,
 }
 
-impl<S, B> Service<Request<B>> for Guarded<S>
+impl<S, B> Service<Request<B>> for WriteGuardService<S>
 where
     S: Service<Request<B>>,
     S::Error: Into<BoxError>,

@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -11,6 +11,7 @@ use std::{
 
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::ResourceExt;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -19,7 +20,6 @@ use crate::{
     BoxReconcile, ErrorClass, Outcome, ReconcileError, Request,
     cache::{Handle, Scope, Selector, WatchHub},
     layers::retry::{Backoff, RetryLayer},
-    lock,
     metrics::Metrics,
     run::{
         ControllerSpec, WorkQueue, run_controller, script::Script, worker::Ended,
@@ -83,22 +83,22 @@ async fn every_object_is_reconciled_never_twice_at_once_and_no_trigger_is_lost()
         async move {
             let name = object.name_any();
             {
-                let mut runs = lock(&seen);
+                let mut runs = seen.lock();
                 let (active, count) = runs.entry(name.clone()).or_default();
                 assert_eq!(*active, 0, "two reconciles of {name} at once");
                 *active += 1;
                 *count += 1;
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
-            lock(&seen).entry(name).or_default().0 -= 1;
+            seen.lock().entry(name).or_default().0 -= 1;
             Ok(Outcome::Done)
         }
     }));
     let stop = CancellationToken::new();
     let task = tokio::spawn(run_controller(spec, stop.clone(), || ()));
-    let count = |name: &str| lock(&runs).get(name).map_or(0, |r| r.1);
+    let count = |name: &str| runs.lock().get(name).map_or(0, |r| r.1);
     until("all three", || {
-        lock(&runs).values().filter(|r| r.0 > 0).count() == 3
+        runs.lock().values().filter(|r| r.0 > 0).count() == 3
     })
     .await;
     // twenty changes while it runs are one more run, which comes after the last of them
@@ -226,15 +226,15 @@ async fn what_is_kept_for_an_object_is_forgotten_with_it() {
         Ok(Outcome::RequeueAfter(Duration::from_secs(3_600)))
     }));
     spec.forget = Some(Arc::new(move |namespace, name| {
-        lock(&keep).push((namespace.to_owned(), name.to_owned()));
+        keep.lock().push((namespace.to_owned(), name.to_owned()));
     }));
     let stop = CancellationToken::new();
     let _guard = stop.clone().drop_guard();
     tokio::spawn(run_controller(spec, stop, || ()));
     until("the cache", || world.objects.is_ready()).await;
     world.api.delete(INGRESSES, "ns", "a");
-    until("the end", || !lock(&forgotten).is_empty()).await;
-    assert_eq!(*lock(&forgotten), [("ns".to_owned(), "a".to_owned())]);
+    until("the end", || !forgotten.lock().is_empty()).await;
+    assert_eq!(*forgotten.lock(), [("ns".to_owned(), "a".to_owned())]);
 }
 
 #[tokio::test(start_paused = true)]

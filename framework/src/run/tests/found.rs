@@ -1,23 +1,17 @@
 //! Stories of what a cache knows of one object, and of one namespace beside others.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::core::PartialObjectMeta;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::until;
 use crate::{
     ErrorClass,
-    cache::{
-        Change, Handle, Scope, Selector, WatchHub,
-        hub::{Coverage, Found},
-    },
-    lock,
+    cache::{Change, Coverage, Found, Handle, Scope, Selector, WatchHub},
     metrics::Metrics,
 };
 use fake_apiserver::{ApiServer, Fault, Matcher, Times};
@@ -182,7 +176,7 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
             asked.undecodable(),
             asked.is_undecodable("a", "x"),
         );
-        lock(&listener).push(match change {
+        listener.lock().push(match change {
             Change::Applied { new, .. } => format!(
                 "{} in b: {}",
                 new.metadata.namespace.as_deref().unwrap(),
@@ -198,7 +192,7 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
     handle.ready().await;
     assert!(begin.elapsed() < Duration::from_secs(5), "{:?}", begin.elapsed());
     assert_eq!(
-        std::mem::take(&mut *lock(&told)),
+        std::mem::take(&mut *told.lock()),
         ["a in b: not permitted", "ready, in b: not permitted"]
     );
     // its refusal is one problem, which what happens elsewhere does not take back
@@ -209,7 +203,7 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
         sleep(Duration::from_secs(40)).await;
         assert_eq!(handle.problem().as_ref(), Some(&problem));
     }
-    lock(&told).clear();
+    told.lock().clear();
     let (fails, works) = (log.lines("the watch fails"), log.lines("works again"));
     assert_eq!((fails.len(), works.len()), (1, 0), "{fails:?}");
     assert!(fails[0].contains("namespace=\"b\""), "{fails:?}");
@@ -218,11 +212,11 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
         server.undeny(rule);
     }
     until("the other namespace", || {
-        !lock(&told).is_empty() && handle.problem().is_none()
+        !told.lock().is_empty() && handle.problem().is_none()
     })
     .await;
     assert_eq!(
-        std::mem::take(&mut *lock(&told)),
+        std::mem::take(&mut *told.lock()),
         ["b in b: unknown", "ready, in b: absent"]
     );
     // and go: the known ones stay known, of others nothing is concluded
@@ -233,7 +227,7 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
     assert_eq!(word(handle.find("b", "one")), "present");
     assert_eq!(word(handle.find("a", "two")), "absent");
     drop(running);
-    assert_eq!(lock(&told).last().map(String::as_str), Some("stopped"));
+    assert_eq!(told.lock().last().map(String::as_str), Some("stopped"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -347,7 +341,7 @@ async fn a_watch_that_stops_is_never_ready_and_empty_at_once() {
     let note = Arc::clone(&seen);
     let _listening = handle.listen(Box::new(move |change| {
         if matches!(change, Change::Stopped) {
-            lock(&note).push((
+            note.lock().push((
                 asked.is_ready(),
                 word(asked.find("a", "one")),
                 asked.status().running,
@@ -357,5 +351,5 @@ async fn a_watch_that_stops_is_never_ready_and_empty_at_once() {
     let running = handle.start();
     handle.ready().await;
     drop(running);
-    assert_eq!(*lock(&seen), [(false, "unknown", false)]);
+    assert_eq!(*seen.lock(), [(false, "unknown", false)]);
 }

@@ -1,19 +1,16 @@
 //! Stories of the watch hub.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::networking::v1::Ingress;
 use kube::ResourceExt;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::until;
 use crate::{
     ApiKind, ErrorClass,
     cache::{Change, Handle, Listener, Scope, Selector, WatchHub},
-    lock,
     metrics::Metrics,
     run::script::{Script, forbidden},
 };
@@ -40,7 +37,7 @@ impl Told {
     fn listener(&self) -> Listener<Ingress> {
         let told = self.clone();
         Box::new(move |change| {
-            lock(&told.0).push(match change {
+            told.0.lock().push(match change {
                 Change::Applied { old: None, new } => format!("new {}", new.name_any()),
                 Change::Applied { old: Some(_), new } => format!("changed {}", new.name_any()),
                 Change::Deleted { old } => format!("deleted {}", old.name_any()),
@@ -51,11 +48,11 @@ impl Told {
     }
 
     fn take(&self) -> Vec<String> {
-        std::mem::take(&mut lock(&self.0))
+        std::mem::take(&mut self.0.lock())
     }
 
     fn has(&self, what: &str) -> bool {
-        lock(&self.0).iter().any(|t| t == what)
+        self.0.lock().iter().any(|t| t == what)
     }
 }
 

@@ -7,12 +7,9 @@ mod leadership;
 mod presence;
 mod supervisor;
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use crate::lock;
+use parking_lot::Mutex;
 
 /// What the thread of a test logs, as text.
 #[derive(Clone, Default)]
@@ -20,7 +17,7 @@ pub(super) struct Log(Arc<Mutex<Vec<u8>>>);
 
 impl std::io::Write for Log {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        lock(&self.0).extend_from_slice(bytes);
+        self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())
     }
     fn flush(&mut self) -> std::io::Result<()> {
@@ -41,7 +38,7 @@ impl Log {
 
     /// Lines with this text.
     pub(super) fn lines(&self, text: &str) -> Vec<String> {
-        let log = String::from_utf8(lock(&self.0).clone()).unwrap();
+        let log = String::from_utf8(self.0.lock().clone()).unwrap();
         log.lines()
             .filter(|line| line.contains(text))
             .map(str::to_owned)

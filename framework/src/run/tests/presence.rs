@@ -1,17 +1,14 @@
 //! Stories of presence, on the in-process API server.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::until;
 use crate::{
     ApiKind,
     cache::{ApiState, Origin, Presence, WatchHub},
-    lock,
     metrics::Metrics,
 };
 use fake_apiserver::{ApiServer, Call, Fault, Mark, Matcher, Times, Verb};
@@ -62,7 +59,7 @@ fn history(presence: &Presence, kind: ApiKind) -> Arc<Mutex<Vec<ApiState>>> {
     tokio::spawn(async move {
         while changed.changed().await.is_ok() {
             let state = presence.get(&kind);
-            let mut seen = lock(&keep);
+            let mut seen = keep.lock();
             if seen.last() != Some(&state) {
                 seen.push(state);
             }
@@ -150,7 +147,7 @@ async fn errors_ends_and_storms_never_say_absent_and_are_bounded() {
         server.unfault(id);
         tokio::time::sleep(Duration::from_secs(60)).await;
     }
-    assert_eq!(*lock(&seen), [ApiState::Served]);
+    assert_eq!(*seen.lock(), [ApiState::Served]);
     // and it still notices
     server.delete(
         "CustomResourceDefinition",
@@ -218,7 +215,7 @@ async fn a_flap_is_not_told_but_a_real_end_is() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     server.create(crd(&ROUTE, &[("v1", true)]));
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert_eq!(*lock(&seen), [ApiState::Served]);
+    assert_eq!(*seen.lock(), [ApiState::Served]);
 }
 
 #[tokio::test(start_paused = true)]

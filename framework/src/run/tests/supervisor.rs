@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -10,6 +10,7 @@ use std::{
 
 use futures::FutureExt;
 use kube::{CustomResource, ResourceExt};
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,13 +21,11 @@ use crate::{
     ApiKind, BoxReconcile, Outcome, Request,
     cache::{ApiState, Origin, Presence, Scope, Selector, WatchHub},
     children::{ChildCache, Lookup, caches::ChildCaches},
-    lock,
     metrics::Metrics,
     run::{
-        ControllerSpec, Leadership, Probes, StartContext, Supervisor, Unit, WorkQueue, WriteGuard,
+        ControllerSpec, Leadership, Probes, StartContext, Supervisor, Unit, UnitState, WorkQueue, WriteGuard,
         probes::{self, ServeError},
         run_controller,
-        supervisor::State,
         workqueue::on_change_of_self,
     },
 };
@@ -58,7 +57,7 @@ fn world(api: ApiState, leads: bool) -> World {
 }
 
 impl World {
-    fn state(&self) -> State {
+    fn state(&self) -> UnitState {
         self.supervisor.status()[0].state
     }
 }
@@ -124,9 +123,9 @@ async fn a_controller_that_waits_for_a_kind_logs_which_and_once() {
     assert!(lines()[0].contains(&THING.to_string()), "{:#?}", lines());
     // and once more when it goes again
     world.presence.set(THING, ApiState::Served);
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     world.presence.set(THING, ApiState::Absent);
-    until("stopped", || world.state() == State::WaitingForApi).await;
+    until("stopped", || world.state() == UnitState::WaitingForApi).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(lines().len(), 2, "{:#?}", lines());
 }
@@ -136,32 +135,32 @@ async fn a_controller_waits_for_its_api_then_for_the_lease_and_goes_with_either(
     let world = world(ApiState::Unknown, false);
     let counts = Counts::default();
     world.supervisor.add(counts.unit(Duration::from_secs(1)));
-    assert_eq!(world.state(), State::WaitingForApi);
+    assert_eq!(world.state(), UnitState::WaitingForApi);
     assert_eq!(world.supervisor.status()[0].missing, [THING]);
     world.presence.set(THING, ApiState::Served);
     until("waiting for the lease", || {
-        world.state() == State::WaitingForLease
+        world.state() == UnitState::WaitingForLease
     })
     .await;
     assert_eq!(counts.get(), (0, 0, 0));
     world.leadership.set(true);
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     assert_eq!(counts.get(), (1, 0, 0));
 
     // the API goes: it may finish what runs
     world.presence.set(THING, ApiState::Absent);
-    until("stopped", || world.state() == State::WaitingForApi).await;
+    until("stopped", || world.state() == UnitState::WaitingForApi).await;
     assert_eq!(counts.get(), (1, 1, 1));
     // and comes back
     world.presence.set(THING, ApiState::Served);
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
 
     // the lease goes: nothing goes on
     world.leadership.set(false);
-    until("dropped", || world.state() == State::WaitingForLease).await;
+    until("dropped", || world.state() == UnitState::WaitingForLease).await;
     assert_eq!(counts.get(), (2, 1, 2));
     world.leadership.set(true);
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     world.supervisor.shutdown().await;
     assert_eq!(counts.get(), (3, 2, 3));
     assert_eq!(world.supervisor.status()[0].restarts, 0);
@@ -172,7 +171,7 @@ async fn a_lease_that_was_gone_for_a_moment_is_noticed_if_somebody_was_refused()
     let world = world(ApiState::Served, true);
     let counts = Counts::default();
     world.supervisor.add(counts.unit(Duration::ZERO));
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     // no reconcile was refused, so no work was missed
     world.leadership.set(false);
     world.leadership.set(true);
@@ -191,10 +190,10 @@ async fn the_lease_that_goes_while_it_drains_ends_the_draining() {
     let world = world(ApiState::Served, true);
     let counts = Counts::default();
     world.supervisor.add(counts.unit(Duration::from_secs(20)));
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     let (supervisor, begun) = (world.supervisor.clone(), Instant::now());
     let ending = tokio::spawn(async move { supervisor.shutdown().await });
-    until("stopping", || world.state() == State::Stopping).await;
+    until("stopping", || world.state() == UnitState::Stopping).await;
     world.leadership.set(false);
     ending.await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(5));
@@ -207,7 +206,7 @@ async fn a_shutdown_waits_for_what_runs_but_not_for_ever() {
         let world = world(ApiState::Served, true);
         let counts = Counts::default();
         world.supervisor.add(counts.unit(Duration::from_secs(drain)));
-        until("running", || world.state() == State::Running).await;
+        until("running", || world.state() == UnitState::Running).await;
         let begun = Instant::now();
         world.supervisor.shutdown().await;
         assert!(begun.elapsed() <= Duration::from_secs(28));
@@ -222,7 +221,7 @@ async fn a_controller_may_drain_for_as_long_as_it_says() {
         let counts = Counts::default();
         let unit = counts.unit(Duration::from_secs(40));
         world.supervisor.add(unit.drain(Duration::from_secs(allowed)));
-        until("running", || world.state() == State::Running).await;
+        until("running", || world.state() == UnitState::Running).await;
         let begun = Instant::now();
         world.supervisor.shutdown().await;
         assert!(
@@ -244,12 +243,12 @@ async fn the_caches_of_optional_kinds_outlast_the_controllers_that_read_them() {
     world.supervisor.supervise_kind(
         THING,
         || async {}.boxed(),
-        move || *lock(&note) = Some(of.get()),
+        move || *note.lock() = Some(of.get()),
         |_| (),
     );
-    until("running", || world.state() == State::Running).await;
+    until("running", || world.state() == UnitState::Running).await;
     world.supervisor.shutdown().await;
-    assert_eq!(*lock(&finished), Some((1, 1, 1)), "stopped last");
+    assert_eq!(*finished.lock(), Some((1, 1, 1)), "stopped last");
 }
 
 #[tokio::test(start_paused = true)]
@@ -287,7 +286,7 @@ async fn one_that_panics_or_ends_is_started_again_with_patience_and_hurts_no_oth
     assert_eq!(code, 503, "{text}");
     assert!(text.contains("sick"), "{text}");
     assert!(begun.elapsed() > Duration::from_secs(200));
-    until("running", || sick(&world).state == State::Running).await;
+    until("running", || sick(&world).state == UnitState::Running).await;
     // stable again: alive again
     tokio::time::sleep(Duration::from_secs(180)).await;
     assert_eq!(alive(&world).await.0, 200);
@@ -302,7 +301,7 @@ async fn a_disabled_controller_never_starts() {
         .supervisor
         .add(counts.unit(Duration::ZERO).features(&["things"]).enabled(false));
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert_eq!((world.state(), counts.get()), (State::Disabled, (0, 0, 0)));
+    assert_eq!((world.state(), counts.get()), (UnitState::Disabled, (0, 0, 0)));
     world.supervisor.shutdown().await;
 }
 
@@ -314,13 +313,13 @@ async fn an_optional_kind_comes_and_goes_and_its_owners_are_looked_at_once_each_
     world.supervisor.supervise_kind(
         THING,
         move || {
-            lock(&a).push("start".to_owned());
+            a.lock().push("start".to_owned());
             tokio::time::sleep(Duration::from_secs(2)).boxed()
         },
-        move || lock(&b).push("stop".to_owned()),
-        move |state| lock(&c).push(format!("{state:?}")),
+        move || b.lock().push("stop".to_owned()),
+        move |state| c.lock().push(format!("{state:?}")),
     );
-    let take = || std::mem::take(&mut *lock(&told));
+    let take = || std::mem::take(&mut *told.lock());
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(take(), Vec::<String>::new());
     world.presence.set(THING, ApiState::Absent);
@@ -388,7 +387,7 @@ fn operator(server: &ApiServer, leads: bool) -> Operator {
             let triggers = WorkQueue::default();
             let _listening = things.listen(on_change_of_self(&triggers, |_, _| false));
             let stack = BoxReconcile::new(tower::service_fn(move |request: Request<Thing>| {
-                lock(&log).push(request.object.name_any());
+                log.lock().push(request.object.name_any());
                 async { Ok(Outcome::Done) }
             }));
             let spec = ControllerSpec::new("things", things, triggers, stack);
@@ -410,12 +409,12 @@ fn operator(server: &ApiServer, leads: bool) -> Operator {
 }
 
 impl Operator {
-    fn state(&self) -> State {
+    fn state(&self) -> UnitState {
         self.supervisor.status()[0].state
     }
 
     fn take(&self) -> Vec<String> {
-        let mut runs = std::mem::take(&mut *lock(&self.runs));
+        let mut runs = std::mem::take(&mut *self.runs.lock());
         runs.sort();
         runs
     }
@@ -451,7 +450,7 @@ async fn get(router: axum::Router, path: &str) -> (u16, String) {
 async fn a_kind_that_appears_is_reconciled_without_a_restart_and_one_that_vanishes_is_forgotten() {
     let server = ApiServer::new();
     let operator = operator(&server, true);
-    until("waiting", || operator.state() == State::WaitingForApi).await;
+    until("waiting", || operator.state() == UnitState::WaitingForApi).await;
     let (code, text) = get(operator.probes(), "/readyz?verbose").await;
     assert_eq!(code, 200, "waiting for an API is no fault: {text}");
     assert!(text.contains("controller things: WaitingForApi, missing Thing.example.org/v1 (things)"));
@@ -460,13 +459,13 @@ async fn a_kind_that_appears_is_reconciled_without_a_restart_and_one_that_vanish
     server.create(thing_crd());
     server.create(thing("a"));
     server.create(thing("b"));
-    until("both", || lock(&operator.runs).len() == 2).await;
+    until("both", || operator.runs.lock().len() == 2).await;
     assert!(begun.elapsed() < Duration::from_secs(5));
     assert_eq!(operator.take(), ["a", "b"]);
-    assert_eq!(operator.state(), State::Running);
+    assert_eq!(operator.state(), UnitState::Running);
 
     server.delete("CustomResourceDefinition", "", "things.example.org");
-    until("stopped", || operator.state() == State::WaitingForApi).await;
+    until("stopped", || operator.state() == UnitState::WaitingForApi).await;
     let things = operator.hub.typed::<Thing>(&Scope::All, &Selector::default());
     assert!(
         things.store().reflector().is_none(),
@@ -488,13 +487,13 @@ async fn a_follower_has_warm_caches_and_sees_every_object_when_it_leads() {
     let operator = operator(&server, false);
     let things = operator.hub.typed::<Thing>(&Scope::All, &Selector::default());
     until("a warm cache", || things.is_ready()).await;
-    assert_eq!(operator.state(), State::WaitingForLease);
+    assert_eq!(operator.state(), UnitState::WaitingForLease);
     server.create(thing("b"));
     until("followed", || things.store().len() == 2).await;
     assert_eq!(operator.take(), Vec::<String>::new());
     let mark = server.mark();
     operator.leadership.set(true);
-    until("both", || lock(&operator.runs).len() == 2).await;
+    until("both", || operator.runs.lock().len() == 2).await;
     assert_eq!(operator.take(), ["a", "b"]);
     assert_eq!(server.calls_since(mark), [], "taking over costs no request");
 }
@@ -506,13 +505,13 @@ async fn a_missing_right_is_a_visible_state_and_mends_itself() {
     server.create(thing("a"));
     let denied = server.deny("op", "list", "things");
     let operator = operator(&server, true);
-    until("syncing", || operator.state() == State::Syncing).await;
+    until("syncing", || operator.state() == UnitState::Syncing).await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     let (code, text) = get(operator.probes(), "/readyz?verbose").await;
     assert_eq!(code, 503, "{text}");
     assert!(text.contains("things.example.org is forbidden"), "{text}");
     server.undeny(denied);
-    until("running", || operator.state() == State::Running).await;
+    until("running", || operator.state() == UnitState::Running).await;
     until("the run", || operator.take() == ["a"]).await;
     assert_eq!(get(operator.probes(), "/readyz").await, (200, "ok\n".to_owned()));
 }
@@ -525,7 +524,7 @@ async fn no_trigger_is_lost_over_a_storm_and_nothing_runs_twice_after_it() {
         server.create(thing(&format!("t{n:02}")));
     }
     let operator = operator(&server, true);
-    until("all", || lock(&operator.runs).len() == 50).await;
+    until("all", || operator.runs.lock().len() == 50).await;
     operator.take();
     for fault in [
         Fault::Status(503),
@@ -546,7 +545,7 @@ async fn no_trigger_is_lost_over_a_storm_and_nothing_runs_twice_after_it() {
         server.create(thing("t13"));
         tokio::time::sleep(Duration::from_secs(120)).await;
         assert!(server.calls_since(mark).len() < 60, "{fault:?}");
-        assert_eq!(operator.state(), State::Running);
+        assert_eq!(operator.state(), UnitState::Running);
         server.unfault(id);
         server.compact();
         tokio::time::sleep(Duration::from_secs(60)).await;
@@ -562,10 +561,11 @@ async fn a_port_that_is_in_use_is_one_clear_error_and_metrics_are_served() {
     let stop = tokio_util::sync::CancellationToken::new();
     let metrics = Metrics::new("op");
     metrics.leader.set(1);
-    let server = probes::serve_metrics(([127, 0, 0, 1], 0).into(), metrics.clone(), stop.clone())
+    let server = probes::Endpoint::open("metrics", ([127, 0, 0, 1], 0).into())
         .await
-        .unwrap();
-    let error = probes::serve_metrics(server.address, metrics, stop)
+        .unwrap()
+        .serve(probes::metrics_router(metrics), stop);
+    let error = probes::Endpoint::open("metrics", server.address)
         .await
         .unwrap_err();
     assert!(matches!(error, ServeError::InUse { .. }));
@@ -597,28 +597,28 @@ async fn a_child_cache_is_not_ready_without_its_kind_and_its_owners_hear_of_both
     let caches = ChildCaches::new([(THING, things.clone())]);
     let heard = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&heard);
-    supervisor.supervise_watch(THING, &things, move |state| lock(&log).push(state));
+    supervisor.supervise_watch(THING, &things, move |state| log.lock().push(state));
     let lookup = |name: &str| match caches.child(&THING, "default", name) {
         Lookup::Present(_) => "present",
         Lookup::Absent => "absent",
         Lookup::NotReady => "not ready",
         Lookup::Unwatched => "unwatched",
     };
-    until("absent", || *lock(&heard) == [ApiState::Absent]).await;
+    until("absent", || *heard.lock() == [ApiState::Absent]).await;
     assert_eq!(lookup("a"), "not ready");
     server.create(thing_crd());
     let mut labelled = thing("a");
     labelled["metadata"]["labels"] = json!({ "app.kubernetes.io/managed-by": "test" });
     server.create(labelled);
     server.create(thing("b"));
-    until("served", || lock(&heard).len() == 2).await;
+    until("served", || heard.lock().len() == 2).await;
     until("seen", || lookup("a") == "present").await;
     assert_eq!(lookup("b"), "absent", "not ours");
     server.delete("CustomResourceDefinition", "", "things.example.org");
-    until("gone", || lock(&heard).len() == 3).await;
+    until("gone", || heard.lock().len() == 3).await;
     assert_eq!(lookup("a"), "not ready");
     assert_eq!(
-        *lock(&heard),
+        *heard.lock(),
         [ApiState::Absent, ApiState::Served, ApiState::Absent]
     );
 }

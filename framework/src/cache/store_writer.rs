@@ -1,0 +1,264 @@
+//! The writing side of a cache: applies the events of a watch and notifies the listeners. Sends no request and never waits.
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Arc, atomic::Ordering},
+};
+
+use kube::{
+    Resource,
+    runtime::{
+        reflector::{ObjectRef, store::Writer},
+        watcher::Event,
+    },
+};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::{
+    change::Change,
+    decode::{DecodeFailure, Decoded},
+    health::{Problem, SourceStatus},
+    store::{Cache, Cached, ObjectName},
+};
+use crate::ErrorClass;
+
+/// After this many consecutive refusals, assume that a permission is missing.
+const REFUSALS_MEAN_FORBIDDEN: u32 = 2;
+
+/// Delivers a change to every listener.
+pub(super) type Broadcast<'a, K> = &'a dyn Fn(Change<K>);
+
+/// Fills the cache of one start. A `source` is the index of a namespace in the scope.
+pub(super) struct StoreWriter<K: Cached> {
+    pub(super) cache: Arc<Cache<K>>,
+    kind: String,
+    dyntype: K::DynamicType,
+    ready: watch::Sender<bool>,
+    writer: Writer<K>,
+    /// The first list, until every namespace is complete. Boxed, or each spare slot would have the size of an object.
+    first_list: Option<HashMap<ObjectName, Box<K>>>,
+    sources: Vec<SourceProgress>,
+}
+
+#[derive(Clone, Default)]
+struct SourceProgress {
+    /// The objects of the running list so far.
+    seen: HashSet<ObjectName>,
+    /// Refusals in a row. A single one may be an API server that has not read all of its rules yet.
+    refusals: u32,
+    /// The count of relists when the last complete list began.
+    relists: u64,
+}
+
+impl<K: Cached> StoreWriter<K> {
+    pub(super) fn new(
+        kind: &str,
+        dyntype: &K::DynamicType,
+        namespaces: &[Option<String>],
+        ready: watch::Sender<bool>,
+    ) -> Self {
+        let writer = Writer::<K>::new(dyntype.clone());
+        let statuses = namespaces.iter().cloned().map(|namespace| SourceStatus {
+            namespace,
+            ..SourceStatus::default()
+        });
+        Self {
+            cache: Arc::new(Cache {
+                store: writer.as_reader(),
+                complete: false.into(),
+                sources: Mutex::new(statuses.collect()),
+                problem: Mutex::default(),
+                undecodable: Mutex::default(),
+            }),
+            kind: kind.to_owned(),
+            dyntype: dyntype.clone(),
+            ready,
+            writer,
+            first_list: Some(HashMap::new()),
+            sources: vec![SourceProgress::default(); namespaces.len()],
+        }
+    }
+
+    /// Whether a synced, permitted namespace has not been listed since the relist with this number.
+    pub(super) fn is_behind(&self, relists: u64) -> bool {
+        let statuses = self.cache.sources.lock();
+        let mut all = self.sources.iter().zip(statuses.iter());
+        all.any(|(source, status)| status.synced && !status.refused && source.relists < relists)
+    }
+
+    pub(super) fn record_relist(&mut self, source: usize, relists: u64) {
+        if let Some(source) = self.sources.get_mut(source) {
+            source.relists = relists;
+        }
+    }
+
+    /// Records the health of one namespace and logs each change.
+    pub(super) fn set_problem(&mut self, source: usize, problem: Option<Problem>) {
+        let mut sources = self.cache.sources.lock();
+        let (Some(this), Some(status)) = (self.sources.get_mut(source), sources.get_mut(source)) else {
+            return;
+        };
+        this.refusals = match &problem {
+            Some(problem) if problem.class == ErrorClass::Forbidden => this.refusals.saturating_add(1),
+            _ => 0,
+        };
+        status.refused = this.refusals >= REFUSALS_MEAN_FORBIDDEN;
+        if status.problem == problem {
+            return;
+        }
+        let namespace = status.namespace.as_deref();
+        match &problem {
+            Some(problem) => tracing::warn!(
+                kind = %self.kind,
+                namespace,
+                class = problem.class.label(),
+                "the watch fails and is tried again: {}",
+                problem.message
+            ),
+            None => tracing::info!(kind = %self.kind, namespace, "the watch works again"),
+        }
+        status.problem = problem;
+        // A problem that should pass comes first: a refusal is in the way of its own namespace only.
+        let problems = || sources.iter().filter(|s| s.problem.is_some());
+        let passing = problems().find(|s| s.refusal().is_none());
+        let urgent = passing.or_else(|| problems().next());
+        *self.cache.problem.lock() = urgent.and_then(|s| s.problem.clone());
+    }
+
+    pub(super) fn apply_event(&mut self, source: usize, event: Event<Decoded<K>>, notify: Broadcast<'_, K>) {
+        let Some(SourceProgress { seen, .. }) = self.sources.get_mut(source) else {
+            return;
+        };
+        match event {
+            Event::Init => *seen = HashSet::new(),
+            Event::InitApply(object) => {
+                seen.insert(ObjectName::of(object.meta()));
+                self.upsert_object(object, notify);
+            }
+            Event::Apply(object) => self.upsert_object(object, notify),
+            Event::Delete(object) => self.remove_object(&ObjectName::of(object.meta()), notify),
+            Event::InitDone => {
+                let seen = std::mem::take(seen);
+                self.finish_list(source, &seen, notify);
+            }
+        }
+    }
+
+    /// Removes the objects that a complete list did not show. A relist compares each object as it arrives, so the store is
+    /// never held twice.
+    fn finish_list(&mut self, source: usize, seen: &HashSet<ObjectName>, notify: Broadcast<'_, K>) {
+        let Some(before) = self.cache.sources.lock().get(source).cloned() else {
+            return;
+        };
+        let is_here = |key: &ObjectName| before.namespace.is_none() || key.namespace == before.namespace;
+        let mut gone: Vec<_> = self.cache.undecodable.lock().keys().cloned().collect();
+        match &self.first_list {
+            Some(first) => gone.extend(first.keys().cloned()),
+            None => gone.extend(self.cache.store.state().iter().map(|o| ObjectName::of(o.meta()))),
+        }
+        gone.retain(|key| is_here(key) && !seen.contains(key));
+        for key in gone {
+            self.remove_object(&key, notify);
+        }
+        if let Some(status) = self.cache.sources.lock().get_mut(source) {
+            status.synced = true;
+        }
+        if self.first_list.is_some() {
+            self.publish_if_listed(notify);
+        } else if !before.synced {
+            // The namespace was refused until now, so lookups in it have new results.
+            notify(Change::Ready);
+        }
+    }
+
+    /// Whether every namespace is listed or refused. Refusals alone prove nothing, so one list is required.
+    fn is_listed(&self) -> bool {
+        let sources = self.cache.sources.lock();
+        (sources.is_empty() || sources.iter().any(|s| s.synced))
+            && sources.iter().all(|s| s.synced || s.refusal().is_some())
+    }
+
+    /// Moves a complete first list into the store in one step, then notifies the listeners.
+    pub(super) fn publish_if_listed(&mut self, notify: Broadcast<'_, K>) {
+        if self.first_list.is_none() || !self.is_listed() {
+            return;
+        }
+        for (_, object) in self.first_list.take().unwrap_or_default() {
+            self.writer.apply_watcher_event(&Event::InitApply(*object));
+        }
+        self.writer.apply_watcher_event(&Event::InitDone);
+        for new in self.cache.store.state() {
+            notify(Change::Applied { old: None, new });
+        }
+        self.cache.complete.store(true, Ordering::Release);
+        self.ready.send_replace(true);
+        notify(Change::Ready);
+    }
+
+    fn upsert_object(&mut self, object: Decoded<K>, notify: Broadcast<'_, K>) {
+        let key = ObjectName::of(object.meta());
+        let mut object = match object {
+            Decoded::Good(object) => object,
+            Decoded::Bad(failure) => return self.mark_undecodable(&key, failure, notify),
+        };
+        object.meta_mut().managed_fields = None;
+        if let Some(first) = &mut self.first_list {
+            self.cache.undecodable.lock().remove(&key);
+            first.insert(key, Box::new(object));
+            return;
+        }
+        let mut old = self.get_stored(&key);
+        if let Some(old) = old.take_if(|old| old.meta().uid != object.meta().uid) {
+            notify(Change::Deleted { old });
+        }
+        let version = &object.meta().resource_version;
+        let has_changed = old.as_ref().is_none_or(|o| o.meta().resource_version != *version);
+        if has_changed {
+            self.writer.apply_watcher_event(&Event::Apply(object));
+        }
+        // After the write: a reader in between must not find the object absent.
+        self.cache.undecodable.lock().remove(&key);
+        if has_changed && let Some(new) = self.get_stored(&key) {
+            notify(Change::Applied { old, new });
+        }
+    }
+
+    /// Marks an object as undecodable. Its last good version stays, unless that has another uid.
+    fn mark_undecodable(&mut self, key: &ObjectName, failure: Box<DecodeFailure>, notify: Broadcast<'_, K>) {
+        let DecodeFailure { metadata, error } = (*failure).clone();
+        // Before the eviction: a reader in between must not find the object absent.
+        let known = self.cache.undecodable.lock().insert(key.clone(), failure);
+        if known.is_none_or(|known| known.metadata.resource_version != metadata.resource_version) {
+            tracing::warn!(
+                kind = %self.kind,
+                namespace = key.namespace.as_deref().unwrap_or_default(),
+                name = %key.name,
+                "an object does not fit its type and is left out: {error}"
+            );
+        }
+        self.evict_if(key, |old| old.meta().uid != metadata.uid, notify);
+    }
+
+    fn remove_object(&mut self, key: &ObjectName, notify: Broadcast<'_, K>) {
+        self.cache.undecodable.lock().remove(key);
+        self.evict_if(key, |_| true, notify);
+    }
+
+    fn evict_if(&mut self, key: &ObjectName, is_gone: impl Fn(&K) -> bool, notify: Broadcast<'_, K>) {
+        if let Some(first) = &mut self.first_list {
+            if first.get(key).is_some_and(|old| is_gone(old)) {
+                first.remove(key);
+            }
+        } else if let Some(old) = self.get_stored(key).filter(|old| is_gone(old)) {
+            self.writer.apply_watcher_event(&Event::Delete(K::clone(&old)));
+            notify(Change::Deleted { old });
+        }
+    }
+
+    fn get_stored(&self, key: &ObjectName) -> Option<Arc<K>> {
+        let mut reference = ObjectRef::new_with(&key.name, self.dyntype.clone());
+        reference.namespace.clone_from(&key.namespace);
+        self.cache.store.get(&reference)
+    }
+}

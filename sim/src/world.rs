@@ -17,8 +17,8 @@ use routewright_garage::{admin::BucketInfo, admin_access::HttpAccess, exposure::
 use routewright_tyk::{
     self as tyk,
     client::http::{Limits, Pools},
+    contexts::record_name,
     controllers,
-    httproute::places::record_name,
     metrics::TykMeter,
     objects::Key,
 };

@@ -14,7 +14,7 @@ use routewright_crds::{MANAGED_BY, PREFIX};
 use routewright_garage::{admin_access::Access, controllers as garage, exposure::guards::Guards};
 use routewright_tyk::{controllers as tyk, metrics::TykMeter};
 
-/// What the operator is started with.
+/// The validated flags of `run`.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// `--enable-ingress`
@@ -35,9 +35,9 @@ pub struct Options {
     pub pod: Option<String>,
     /// PEM certificates that are trusted besides the system's, for Garage.
     pub extra_ca: Option<Vec<u8>>,
-    /// `--allowed-hostname-suffixes` and its sisters
+    /// `--allowed-hostname-suffixes` and related flags
     pub guards: Guards,
-    /// `--enable-tyk` and its sisters
+    /// `--enable-tyk` and related flags
     pub tyk: tyk::Options,
 }
 
@@ -69,7 +69,7 @@ pub fn register(
     overrides: Overrides,
 ) -> Result<Operator, ReconcileError> {
     let (context, extra_ca) = (operator.context(), options.extra_ca.as_deref());
-    if options.garage_half() {
+    if options.has_garage_half() {
         let options = garage::Options {
             ingress: options.enable_ingress,
             gateway_api: options.enable_gateway_api,
@@ -113,9 +113,9 @@ fn to_invalid(error: impl ToString) -> ReconcileError {
 }
 
 impl Options {
-    /// Whether anything about GarageBuckets is done. Not in an installation for Tyk alone, which needs no right on any of
-    /// their kinds. With every feature off the exposure controllers still say on a bucket which flag it lacks.
-    pub fn garage_half(&self) -> bool {
+    /// An installation for Tyk alone has no rights on Garage's kinds. With every feature disabled, the exposure controllers
+    /// still run, to report the missing flag on each bucket.
+    fn has_garage_half(&self) -> bool {
         let asked_for = self.enable_ingress || self.enable_gateway_api || self.enable_garage_buckets;
         asked_for || !(self.tyk.enabled || self.tyk.definitions)
     }

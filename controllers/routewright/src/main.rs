@@ -10,36 +10,38 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     let result = cli::parse(std::env::args_os()).and_then(|cli| match cli.command {
-        Command::Run(args) => done(runtime().and_then(|runtime| runtime.block_on(cli::run::run(*args)))),
-        Command::Cleanup(args) => {
-            done(runtime().and_then(|runtime| runtime.block_on(cli::cleanup::run(args))))
+        Command::Run(args) => {
+            to_exit_code(build_runtime().and_then(|runtime| runtime.block_on(cli::run::run(*args))))
         }
-        Command::Crds => done(cli::crds::print()),
+        Command::Cleanup(args) => {
+            to_exit_code(build_runtime().and_then(|runtime| runtime.block_on(cli::cleanup::run(args))))
+        }
+        Command::Crds => to_exit_code(cli::crds::print()),
         Command::Translate(args) => cli::translate::run(&args),
         Command::Completions { shell } => {
-            cli::completions(shell);
+            cli::print_completions(shell);
             Ok(0)
         }
         Command::Version => {
-            cli::version();
+            cli::print_version();
             Ok(0)
         }
     });
     match result {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
-            cli::complain(&failure);
+            cli::print_failure(&failure);
             ExitCode::from(failure.code)
         }
     }
 }
 
 /// The exit code of a command that knows only success and failure.
-fn done(result: Result<(), Failure>) -> Result<u8, Failure> {
+fn to_exit_code(result: Result<(), Failure>) -> Result<u8, Failure> {
     result.map(|()| 0)
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+fn build_runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()

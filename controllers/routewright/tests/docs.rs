@@ -16,7 +16,7 @@ use std::{
 use clap::CommandFactory;
 use routewright::cli::Cli;
 use routewright_garage::exposure::status::{CONDITION, Reason};
-use routewright_tyk::httproute::outcome;
+use routewright_tyk::controllers::httproute::outcome;
 
 fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -118,7 +118,7 @@ fn rows(text: &str, name: &str, columns: usize) -> BTreeSet<Vec<String>> {
 /// Source of what decides about statuses for Tyk, the model and the controllers of routes, without tests.
 fn tyk_model() -> String {
     let mut text = String::new();
-    for folder in ["model", "httproute"] {
+    for folder in ["model", "controllers", "controllers/httproute"] {
         for entry in fs::read_dir(file("controllers/tyk/src").join(folder)).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
@@ -129,16 +129,13 @@ fn tyk_model() -> String {
             }
         }
     }
-    for name in ["gatewayclass.rs", "gateway.rs", "definition.rs"] {
-        text.push_str(&page(&format!("controllers/tyk/src/{name}")));
-    }
     text
 }
 
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 30] = [
+    const OTHER: [&str; 28] = [
         "API",
         "ClusterIP",
         "DoesNotExist",
@@ -167,9 +164,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "Bucket",
         "PartiallyInvalid",
         // Names in Debug output.
-        "Made",
-        "Standing",
-        "Work",
+        "WantedApi",
     ];
     const TYPES: [&str; 4] = ["Accepted", "Programmed", "ResolvedRefs", "SupportedVersion"];
     let source = tyk_model();

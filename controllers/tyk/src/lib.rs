@@ -14,13 +14,12 @@
     )
 )]
 
+pub mod annotation;
 pub mod client;
+pub mod contexts;
 pub mod controllers;
-pub mod definition;
-pub mod gateway;
-pub mod gatewayclass;
-pub mod httproute;
 pub mod index;
+pub mod markers;
 pub mod metrics;
 pub mod model;
 pub mod objects;

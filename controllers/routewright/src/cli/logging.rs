@@ -68,7 +68,7 @@ impl Level {
     }
 }
 
-/// kube says at level ERROR, once more, what each caller of a failed request says with the object's name.
+/// kube logs each failed request at level ERROR. Our callers log the same failure with the object's name.
 const TWICE: &str = "kube_client::client::builder=off";
 /// The target under which kube logs the whole body of an answer that it cannot decode. The body may be a Secret.
 const BODIES: &str = "kube_client::client";
@@ -113,11 +113,11 @@ pub fn start(format: Format, level: &str, traces: Option<&Traces>) -> Result<Lev
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false);
-    // A layer of its own for each form and with or without traces: what is off is not there.
+    // Each combination of format and traces has its own layer, so a disabled feature costs nothing.
     let lines = match (format, traces.is_some()) {
         (Format::Text, false) => lines.boxed(),
         (Format::Text, true) => lines.map_event_format(WithTrace).boxed(),
-        // The list of spans has the innermost one too: said once.
+        // The list of spans already has the innermost one.
         (Format::Json, false) => lines.json().flatten_event(true).with_current_span(false).boxed(),
         (Format::Json, true) => lines
             .json()

@@ -3,12 +3,15 @@
 pub mod cleanup;
 pub mod connect;
 pub mod crds;
+mod failure;
 pub mod logging;
 pub mod namespaces;
 pub mod run;
 pub mod translate;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind};
+
+pub use failure::Failure;
 
 /// Website exposure for Garage buckets, and Gateway API on Tyk.
 #[derive(Debug, Parser)]
@@ -45,35 +48,7 @@ pub enum Command {
     Version,
 }
 
-/// A command that could not do what it was asked: one line, and the exit code.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
-pub struct Failure {
-    /// Tells the user what is wrong and how to fix it.
-    pub message: String,
-    /// Exit code: 2 for usage and configuration, 1 for anything else.
-    pub code: u8,
-}
-
-impl Failure {
-    /// Wrong usage or configuration.
-    pub fn usage(message: impl Into<String>) -> Self {
-        Self {
-            message: message.into(),
-            code: 2,
-        }
-    }
-
-    /// Anything that went wrong while doing it.
-    pub fn other(message: impl Into<String>) -> Self {
-        Self {
-            message: message.into(),
-            code: 1,
-        }
-    }
-}
-
-/// The command line, or what ends the process: help is printed as it is, a wrong use becomes one line.
+/// Parses the command line. Help and version end the process; wrong usage becomes a one-line failure.
 pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Failure> {
     let mut command = command();
     let matches = command.try_get_matches_from_mut(words);
@@ -84,14 +59,14 @@ pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli,
             error.exit();
         }
         let text = error.to_string();
-        let said: Vec<&str> = text
+        let lines: Vec<&str> = text
             .lines()
             .map(str::trim)
             .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"))
             .filter(|line| !line.is_empty())
             .collect();
-        let said = said.join(" ");
-        Failure::usage(format!("{}; try --help", said.trim_start_matches("error: ")))
+        let lines = lines.join(" ");
+        Failure::usage(format!("{}; try --help", lines.trim_start_matches("error: ")))
     })
 }
 
@@ -109,21 +84,9 @@ fn command() -> clap::Command {
     })
 }
 
-/// Reads a boolean as people write it in values and variables.
-///
-/// # Errors
-/// The text is no boolean.
-pub fn parse_switch(text: &str) -> Result<bool, String> {
-    match text.trim().to_ascii_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" | "t" | "y" => Ok(true),
-        "false" | "no" | "off" | "0" | "f" | "n" => Ok(false),
-        _ => Err("must be one of true, false, yes, no, on, off, 1, 0".to_owned()),
-    }
-}
-
 /// `routewright version`
 #[allow(clippy::print_stdout)]
-pub fn version() {
+pub fn print_version() {
     println!("routewright {}", env!("CARGO_PKG_VERSION"));
     println!(
         "garage.rajsingh.info: GarageBucket v1beta1, GarageCluster v1beta2, GarageReferenceGrant v1beta1"
@@ -133,15 +96,15 @@ pub fn version() {
 }
 
 /// `routewright completions`: a script for a shell, from the same definitions as the commands.
-pub fn completions(shell: clap_complete::Shell) {
+pub fn print_completions(shell: clap_complete::Shell) {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "routewright", &mut script);
     // A closed pipe is the reader's decision.
     let _ = std::io::Write::write_all(&mut std::io::stdout().lock(), &script);
 }
 
-/// The one line that a failed command ends with.
+/// Prints the last line of a failed command.
 #[allow(clippy::print_stderr)]
-pub fn complain(failure: &Failure) {
+pub fn print_failure(failure: &Failure) {
     eprintln!("routewright: {failure}");
 }

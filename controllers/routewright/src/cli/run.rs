@@ -11,7 +11,7 @@ use reconcile_kit::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Failure, connect, logging, namespaces::WatchNamespaces, parse_switch};
+use super::{Failure, connect, logging, namespaces::WatchNamespaces};
 use crate::app::{self, Options, Overrides};
 use crate::telemetry::traces::{Traces, environment};
 use routewright_garage::admin::AdminHttp;
@@ -52,7 +52,7 @@ pub struct RunArgs {
     #[arg(long, env = "TYK_CLUSTER_ID", value_name = "ID")]
     pub tyk_cluster_id: Option<String>,
 
-    /// Where is looked.
+    /// The watched namespaces.
     #[command(flatten)]
     pub namespaces: WatchNamespaces,
 
@@ -153,30 +153,30 @@ pub struct RunArgs {
     pub pod_namespace: String,
 }
 
-/// How long a stop may take; with the last traces, which come afterwards, shorter than the Pod's grace period.
+/// Limits the shutdown. Together with the last flush of traces, it must fit into the Pod's grace period.
 const STOP_LIMIT: Duration = Duration::from_secs(26);
 
 impl RunArgs {
-    fn options(&self) -> Result<Options, Failure> {
+    fn build_options(&self) -> Result<Options, Failure> {
         let namespaces = self.namespaces.named();
-        if let Some(bad) = namespaces.iter().find(|n| !is_label(n)) {
+        if let Some(bad) = namespaces.iter().find(|n| !is_dns_label(n)) {
             return Err(Failure::usage(format!(
                 "--watch-namespaces: {bad:?} is not the name of a namespace"
             )));
         }
-        if !is_label(&self.instance) {
+        if !is_dns_label(&self.instance) {
             return Err(Failure::usage(format!(
                 "--instance {:?}: must be at most 63 lower-case letters, digits and '-'",
                 self.instance
             )));
         }
-        if !self.cluster_domain.split('.').all(is_label) {
+        if !self.cluster_domain.split('.').all(is_dns_label) {
             return Err(Failure::usage(format!(
                 "--cluster-domain {:?}: is not a DNS domain such as cluster.local",
                 self.cluster_domain
             )));
         }
-        let tyk = self.tyk()?;
+        let tyk = self.build_tyk_options()?;
         if tyk.enabled && !namespaces.is_empty() {
             return Err(Failure::usage(
                 "--watch-namespaces: not together with --enable-tyk: GatewayClasses live in no namespace, and routes of all \
@@ -196,18 +196,21 @@ impl RunArgs {
             concurrency: self.concurrency,
             instance: self.instance.clone(),
             pod: self.pod_name.clone(),
-            extra_ca: self.extra_ca()?,
-            guards: self.guards()?,
+            extra_ca: self.read_extra_ca()?,
+            guards: self.build_guards()?,
             tyk,
         })
     }
 
-    fn tyk(&self) -> Result<controllers::Options, Failure> {
-        // As the CRD of GatewayClass wants it.
+    fn build_tyk_options(&self) -> Result<controllers::Options, Failure> {
+        // The same rule as in the CRD of GatewayClass.
         let name = &self.tyk_controller_name;
         let (domain, path) = name.split_once('/').unwrap_or((name, ""));
         let fits = |c: u8| c.is_ascii_alphanumeric() || b"/-._~%!$&'()*+,;=:".contains(&c);
-        if !domain.split('.').all(is_label) || path.is_empty() || !path.bytes().all(fits) || name.len() > 253
+        if !domain.split('.').all(is_dns_label)
+            || path.is_empty()
+            || !path.bytes().all(fits)
+            || name.len() > 253
         {
             return Err(Failure::usage(format!(
                 "--tyk-controller-name {name:?}: must be a domain and a path, such as {}",
@@ -236,12 +239,12 @@ impl RunArgs {
             cluster: cluster.map(str::to_owned),
             record: Some(Key::new(
                 &self.pod_namespace,
-                tyk::httproute::places::record_name(&self.instance),
+                tyk::contexts::record_name(&self.instance),
             )),
         })
     }
 
-    fn guards(&self) -> Result<Guards, Failure> {
+    fn build_guards(&self) -> Result<Guards, Failure> {
         let flag = |name: &str, read: Result<Vec<String>, String>| {
             read.map_err(|why| Failure::usage(format!("--{name}: {why}")))
         };
@@ -265,7 +268,7 @@ impl RunArgs {
         })
     }
 
-    fn extra_ca(&self) -> Result<Option<Vec<u8>>, Failure> {
+    fn read_extra_ca(&self) -> Result<Option<Vec<u8>>, Failure> {
         let Some(path) = &self.extra_ca_file else {
             return Ok(None);
         };
@@ -278,8 +281,15 @@ impl RunArgs {
     }
 }
 
-/// A DNS label.
-fn is_label(text: &str) -> bool {
+fn parse_switch(text: &str) -> Result<bool, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" | "t" | "y" => Ok(true),
+        "false" | "no" | "off" | "0" | "f" | "n" => Ok(false),
+        _ => Err("must be one of true, false, yes, no, on, off, 1, 0".to_owned()),
+    }
+}
+
+fn is_dns_label(text: &str) -> bool {
     let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     (1..=63).contains(&text.len())
         && text.bytes().all(inner)
@@ -289,7 +299,7 @@ fn is_label(text: &str) -> bool {
 
 /// Runs until SIGTERM or SIGINT.
 pub async fn run(args: RunArgs) -> Result<(), Failure> {
-    let options = args.options()?;
+    let options = args.build_options()?;
     let signal = reconcile_kit::operator::stop_signal()
         .map_err(|error| Failure::other(format!("signals: {error}")))?;
     let traces = Traces::start(&environment, options.extra_ca.as_deref()).map_err(Failure::usage)?;

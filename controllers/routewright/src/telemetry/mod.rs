@@ -1,5 +1,4 @@
-//! What the operator tells about itself besides its log: metrics of the product, and traces. No decision of any
-//! controller lives here.
+//! The operator's metric names and traces. No decision of a controller lives here.
 
 pub mod traces;
 

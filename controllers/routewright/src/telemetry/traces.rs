@@ -30,7 +30,7 @@ use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
 /// Name of the span that every trace begins with.
 const ROOT: &str = "reconcile";
-/// How long what was not sent yet may take at the end.
+/// The time limit of the last flush.
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 
 /// An environment variable by its name; `None` also where it is empty, as the specification wants.
@@ -41,10 +41,10 @@ pub fn environment(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Where traces go to, or `None` where there should be none.
+/// Returns the collector's endpoint, or `None` if traces are disabled.
 ///
 /// # Errors
-/// A variable asks for what this program cannot do.
+/// A variable has an unsupported value.
 pub fn endpoint(env: Env<'_>) -> Result<Option<String>, String> {
     if env("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return Ok(None);
@@ -88,11 +88,11 @@ fn without_user(endpoint: &str) -> String {
     format!("{scheme}{between}{host}")
 }
 
-/// Running traces. Dropped without [`Traces::flush`], what was not sent yet is lost.
+/// The running exporter. Dropping it without [`Traces::flush`] loses the queued spans.
 pub struct Traces {
     provider: SdkTracerProvider,
     tracer: SdkTracer,
-    /// Where they go to, for the log.
+    /// The collector's endpoint, for the log.
     pub endpoint: String,
 }
 
@@ -131,7 +131,7 @@ impl Traces {
         let provider = SdkTracerProvider::builder()
             .with_sampler(OnlyReconciles(Config::default().sampler))
             .with_resource(resource(env))
-            // A thread and a bounded queue of its own: what does not fit is dropped.
+            // The exporter has its own thread and drops spans when its queue is full.
             .with_span_processor(BatchSpanProcessor::builder(exporter).build())
             .build();
         Ok(Some(Self {
@@ -141,7 +141,7 @@ impl Traces {
         }))
     }
 
-    /// What turns spans into traces, with a filter of its own: whatever the log shows, a trace is whole.
+    /// Returns the tracing layer. It has its own filter, so a trace is complete at any log level.
     pub fn layer<S>(&self) -> impl Layer<S> + Send + Sync + use<S>
     where
         S: Subscriber + for<'a> LookupSpan<'a> + Send + Sync,
@@ -163,7 +163,7 @@ impl Traces {
             .with_filter(wanted)
     }
 
-    /// Sends what was not sent yet, for a few seconds at most. Nothing is sent afterwards.
+    /// Sends the queued spans, for a few seconds at most, and stops the exporter.
     pub async fn flush(self) {
         let provider = self.provider;
         let ended = tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(FLUSH_LIMIT)).await;
@@ -173,7 +173,7 @@ impl Traces {
     }
 }
 
-/// Trust for an endpoint with encryption: the system's roots, and what is named besides.
+/// Trusts the system's roots and the extra certificates.
 fn tls(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String> {
     let mut tls = ClientTlsConfig::new().with_enabled_roots();
     if let Some(pem) = extra_ca {
@@ -191,7 +191,7 @@ fn tls(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String>
     Ok(tls)
 }
 
-/// Who sends: ours, then what the environment says.
+/// Describes this process. The environment overrides our defaults.
 fn resource(env: Env<'_>) -> Resource {
     let mut ours = vec![
         KeyValue::new("service.name", "routewright"),
@@ -244,7 +244,7 @@ impl ShouldSample for OnlyReconciles {
     }
 }
 
-/// Says once that the collector does not answer, and once that it does again.
+/// Logs once when the collector fails, and once when it recovers.
 #[derive(Debug)]
 struct Telling<E> {
     inner: E,

@@ -2,7 +2,7 @@
 
 use crate::support::{OPERATOR, server};
 use fake_apiserver::{ApiServer, Fault, Matcher, Times, Verb};
-use routewright::cli::cleanup::free;
+use routewright::cli::cleanup::release_buckets;
 use serde_json::{Value, json};
 
 const OURS: &str = "routewright.dev/garage-bucket";
@@ -32,7 +32,9 @@ async fn the_own_finalizer_goes_and_no_other() {
     bucket(&server, "web", "free", &[]);
     let mark = server.mark();
     // When it runs for one namespace
-    let freed = free(&server.client_as(OPERATOR), &["web"]).await.unwrap();
+    let freed = release_buckets(&server.client_as(OPERATOR), &["web"])
+        .await
+        .unwrap();
     // Then ours is gone there, the others stay, and nothing else was written
     assert_eq!(freed, 2);
     assert_eq!(finalizers(&server, "web", "ours"), json!([]));
@@ -41,9 +43,15 @@ async fn the_own_finalizer_goes_and_no_other() {
     assert_eq!(finalizers(&server, "storage", "elsewhere"), json!([OURS]));
     assert_eq!(server.writes_since(mark).len(), 2);
     // When it runs for all, then the last one is free; and there is nothing left to do
-    assert_eq!(free(&server.client_as(OPERATOR), &[]).await.unwrap(), 1);
+    assert_eq!(
+        release_buckets(&server.client_as(OPERATOR), &[]).await.unwrap(),
+        1
+    );
     assert_eq!(finalizers(&server, "storage", "elsewhere"), json!([]));
-    assert_eq!(free(&server.client_as(OPERATOR), &[]).await.unwrap(), 0);
+    assert_eq!(
+        release_buckets(&server.client_as(OPERATOR), &[]).await.unwrap(),
+        0
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -57,15 +65,15 @@ async fn what_fails_is_tried_again_and_then_said() {
     let patch = Matcher::verb(Verb::MergePatch).name("b7");
     server.fault(patch, Fault::Conflict, Times::Count(1));
     // Then every one is freed, and each counts once
-    assert_eq!(free(&client, &[]).await.unwrap(), 520);
+    assert_eq!(release_buckets(&client, &[]).await.unwrap(), 520);
     assert_eq!(finalizers(&server, "web", "b519"), json!([]));
     // Given an API server that does not answer well for long, then it gives up and says why
     bucket(&server, "web", "last", &[OURS]);
     let outage = server.fault(Matcher::reads().user(OPERATOR), Fault::Status(503), Times::Always);
-    assert!(free(&client, &[]).await.is_err());
+    assert!(release_buckets(&client, &[]).await.is_err());
     server.unfault(outage);
-    assert_eq!(free(&client, &[]).await.unwrap(), 1);
+    assert_eq!(release_buckets(&client, &[]).await.unwrap(), 1);
     // Given no such kind, then there is nothing to do
     server.unserve("garage.rajsingh.info", "garagebuckets");
-    assert_eq!(free(&client, &[]).await.unwrap(), 0);
+    assert_eq!(release_buckets(&client, &[]).await.unwrap(), 0);
 }

@@ -13,14 +13,12 @@ use kube::{
     api::{Api, DynamicObject, Patch, PatchParams},
     core::{ApiResource, GroupVersionKind},
 };
-use routewright::cli::cleanup::tyk::{CLASS_FINALIZER, Report, Way, clean};
+use routewright::cli::cleanup::tyk::{CLASS_FINALIZER, Report, TykAccess, clean};
 use routewright_tyk::{
+    annotation::TykPlace,
     client::{TykError, TykErrorClass},
-    httproute::{
-        annotation::Place,
-        markers::{ANNOTATION, FINALIZER},
-        places::{Record, whole},
-    },
+    contexts::{Record, hash_tyk},
+    markers::{ANNOTATION, FINALIZER},
     objects::{Fingerprint, Key},
     sync::{Contexts, Done, Job, Secrets, Syncing, Trouble},
     verdict::{Connection, Mode},
@@ -91,7 +89,7 @@ impl Record for Tyk {
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String> {
         Ok(match context.name.as_str() {
             "strange" => BTreeSet::new(),
-            _ => BTreeSet::from([whole(&connection(context))]),
+            _ => BTreeSet::from([hash_tyk(&connection(context))]),
         })
     }
     async fn add(&self, _: &Connection) {}
@@ -127,8 +125,8 @@ impl Syncing for Tyk {
     fn forget(&self, _: &Key) {}
 }
 
-fn way(tyk: &Arc<Tyk>) -> Way {
-    Way {
+fn way(tyk: &Arc<Tyk>) -> TykAccess {
+    TykAccess {
         sync: Arc::<Tyk>::clone(tyk),
         contexts: Arc::<Tyk>::clone(tyk),
         record: Arc::<Tyk>::clone(tyk),
@@ -138,7 +136,7 @@ fn way(tyk: &Arc<Tyk>) -> Way {
 }
 
 fn memory(ids: &[&str]) -> String {
-    let place = Place::of(&connection(&Key::new("tyk", "edge")));
+    let place = TykPlace::of(&connection(&Key::new("tyk", "edge")));
     format!("{place}={}", ids.join(","))
 }
 

@@ -18,13 +18,10 @@ use reconcile_kit::{
 };
 use routewright_tyk::{
     Settings,
-    httproute::{
-        Drive, RouteController,
-        markers::{ANNOTATION, FINALIZER},
-        places::InMemory,
-        planner::{CONTRACT, Known},
-    },
+    contexts::InMemory,
+    controllers::httproute::{CONTRACT, RouteController, RouteEffects},
     index::{Answer, Index, WatchedRoute},
+    markers::{ANNOTATION, FINALIZER},
     objects::{Event, Fingerprint, Key, Object},
     verdict::{Connection, Mode},
 };
@@ -66,7 +63,7 @@ impl ChildCache for Childless {
 /// One process.
 struct Process {
     stack: BoxReconcile<WatchedRoute>,
-    drive: Arc<Drive>,
+    effects: Arc<RouteEffects>,
 }
 
 pub(crate) struct Bench {
@@ -226,7 +223,7 @@ impl Bench {
     /// One look at one route.
     pub(crate) async fn look(&mut self, namespace: &str, name: &str) -> Outcome {
         let Some(object) = self.server.get("HTTPRoute", namespace, name) else {
-            self.process.drive.forget(&Key::new(namespace, name));
+            reconcile_kit::Effects::on_gone(&*self.process.effects, namespace, name);
             return Outcome::Done;
         };
         let route: WatchedRoute = serde_json::from_value(object).unwrap();
@@ -394,13 +391,12 @@ fn process(
 ) -> Process {
     let client = server.client_as(OPERATOR);
     let metrics = Metrics::default();
-    let known: Arc<dyn Known> = Arc::new(world.clone());
     let events = reconcile_kit::events::KubeEvents::new(client.clone(), CONTRACT.manager, None);
-    let drive = Arc::new(Drive::new(
+    let effects = Arc::new(RouteEffects::new(
         tyk.actors(client.clone()),
         Arc::new(ways.clone()),
         Arc::new(record.clone()),
-        Arc::clone(&known),
+        world.clone(),
         Arc::new(events),
         &settings.controller_name,
     ));
@@ -414,14 +410,14 @@ fn process(
         blockers: None,
     };
     let parts = Parts::new(
-        RouteController::new(known, settings.clone()),
+        RouteController::new(world.clone(), settings.clone()),
         owned,
         Reporter::kube(client.clone(), CONTRACT, CONTRACT.manager),
         OperatorMetadata::default(),
         metrics,
     );
-    let stack = parts.stack_with(Arc::clone(&drive), Arc::new(KubeOwnerWriter(client)));
-    Process { stack, drive }
+    let stack = parts.stack_with(Arc::clone(&effects), Arc::new(KubeOwnerWriter(client)));
+    Process { stack, effects }
 }
 
 /// The operator's writes and reads besides events, `PATCH(merge) httproutes/status r -> 200`.

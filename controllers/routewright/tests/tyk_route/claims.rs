@@ -7,8 +7,8 @@ use fake_apiserver::{Fault as ServerFault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{Options, Overrides};
 use routewright_tyk::{
+    contexts::{KubeRecord, Record, hash_tyk},
     controllers,
-    httproute::places::{KubeRecord, Record, whole},
     objects::{Fingerprint, Key},
     verdict::{Connection, Mode},
 };
@@ -276,7 +276,7 @@ async fn the_record_is_written_once_and_read_by_the_next_process() {
     // when another process asks, then it knows both; and it keeps what another client has written meanwhile
     let next = record();
     let places = next.places(&here.context).await.unwrap();
-    assert_eq!(places, [whole(&here), whole(&far)].into());
+    assert_eq!(places, [hash_tyk(&here), hash_tyk(&far)].into());
     let other = Connection {
         context: Key::new("tyk", "other"),
         ..here.clone()
@@ -290,7 +290,7 @@ async fn the_record_is_written_once_and_read_by_the_next_process() {
     let all = record();
     for context in [&here.context, &other.context, &third.context] {
         assert!(
-            all.places(context).await.unwrap().contains(&whole(&here)),
+            all.places(context).await.unwrap().contains(&hash_tyk(&here)),
             "{context}"
         );
     }

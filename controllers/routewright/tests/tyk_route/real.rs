@@ -10,16 +10,15 @@ use std::{
 };
 
 use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
-use reconcile_kit::Context;
-use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
+use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
     client::{
         connect::KubeConnector,
         http::{Limits, MayWrite, Pools},
     },
+    contexts::KubeContexts,
     controllers::{self, Reach},
-    httproute::contexts::KubeContexts,
     metrics::TykMeter,
     sync::{Actors, Settings},
     translate::{Owner, stamp::OWNER},

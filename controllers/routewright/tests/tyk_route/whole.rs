@@ -10,8 +10,8 @@ use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
     client::TykErrorClass,
+    contexts::KubeContexts,
     controllers::{self, Reach},
-    httproute::contexts::KubeContexts,
     objects::Key,
     sync::Drifted,
 };

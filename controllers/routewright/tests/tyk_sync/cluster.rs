@@ -13,7 +13,7 @@ use routewright_tyk::{
         connect::KubeConnector,
         http::{Limits, Pools},
     },
-    httproute::contexts::KubeContexts,
+    contexts::KubeContexts,
     metrics::TykMeter,
     objects::{Fingerprint, Key, core::Certificate},
     sync::{Connector as _, Contexts as _, Secrets},

@@ -17,7 +17,7 @@ use super::{
     Model,
     fixtures::*,
 };
-use crate::httproute::markers::FINALIZER;
+use crate::markers::FINALIZER;
 
 /// SplitMix64: the same numbers everywhere.
 pub(super) struct Random(u64);

@@ -26,7 +26,7 @@ use super::{
     view::View,
     weights,
 };
-use crate::httproute::{annotation::Memory, markers};
+use crate::{annotation::RecordedIds, markers};
 
 /// The most APIs that a route may make: 16 hostnames on one Gateway with a path in each of 16 rules. All their ids
 /// must be remembered on the route, and a change of one backend is a change of all of them.
@@ -110,7 +110,7 @@ pub(super) struct Draft {
     pub(super) deleting: bool,
     /// It is being deleted, and these of its APIs may still be in a Tyk: none once its finalizer is off, though the
     /// finalizers of others may keep it. `None`: it is not being deleted, or its annotation is gone and nothing is known.
-    pub(super) remembers: Option<Memory>,
+    pub(super) remembers: Option<RecordedIds>,
 }
 
 impl Draft {
@@ -220,14 +220,14 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
 }
 
 /// The APIs of a route that is being deleted which may still be in a Tyk; `None`: not known.
-fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<Memory> {
+fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<RecordedIds> {
     let controller = &view.settings.controller_name;
     let finalizer = markers::finalizer(controller);
     if !route.held_by.iter().any(|held| *held == finalizer) {
-        return Some(Memory::default());
+        return Some(RecordedIds::default());
     }
     let annotation = route.marks.get(&*markers::annotation(controller))?;
-    Some(Memory::parse(annotation))
+    Some(RecordedIds::parse(annotation))
 }
 
 /// Whether a redirect leads to a host that the route has on the Gateway, through a listener that takes it: of any route,

@@ -11,7 +11,7 @@ use super::{
     },
     fixtures::*,
 };
-use crate::httproute::markers::{ANNOTATION, FINALIZER};
+use crate::markers::{ANNOTATION, FINALIZER};
 
 fn accepted(world: &World, name: &str) -> String {
     said(&world.parent(name).conditions, "Accepted")

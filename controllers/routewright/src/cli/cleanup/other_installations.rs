@@ -1,12 +1,12 @@
-//! Which TykOasApiDefinitions another installation of Gateway API on Tyk speaks for. The operator's own model decides it,
-//! by what the cluster shows: its rule is the only one.
+//! Finds the TykOasApiDefinitions that belong to another installation. The operator's model decides: this file must not
+//! have a rule of its own.
 
 use std::collections::BTreeSet;
 
-use kube::api::DynamicObject;
+use kube::{Client, api::DynamicObject};
 use serde_json::Value;
 
-use super::tyk::key;
+use super::objects::{Objects, key_of, status_list, text_at};
 use routewright_tyk::{
     Settings,
     model::Model,
@@ -16,125 +16,96 @@ use routewright_tyk::{
     },
 };
 
-/// Collects objects, then finds the definitions on which another installation reports status. Pure.
-pub(super) struct Speakers<'a> {
-    controller: &'a str,
-    /// Other controllerNames of classes that lead to an OperatorContext and are answered for.
-    others: BTreeSet<String>,
-    objects: Vec<Object>,
-    definitions: BTreeSet<Key>,
-    routes: BTreeSet<Key>,
+/// Returns those of the definitions on which another installation reports status. All installations use the same field
+/// manager, so only the targets can decide. A definition whose targets belong to no installation does not count: every
+/// installation reports the same on it. Lists a kind only if the answer can depend on it.
+pub(super) async fn find_their_definitions(
+    client: &Client,
+    controller: &str,
+    definitions: &[DynamicObject],
+) -> Result<BTreeSet<Key>, kube::Error> {
+    let (mut keys, mut routes, mut objects) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for definition in decode_all(definitions, TykOasApiDefinition::decode).filter(|d| !d.targets.is_empty()) {
+        for target in &definition.targets {
+            if target.group == GATEWAY_GROUP && target.kind == "HTTPRoute" {
+                routes.insert(Key::new(&definition.meta.key.namespace, &target.name));
+            }
+        }
+        keys.insert(definition.meta.key.clone());
+        objects.push(Object::TykOasApiDefinition(definition));
+    }
+    let mut theirs = BTreeSet::new();
+    if keys.is_empty() {
+        return Ok(theirs);
+    }
+    let mut others = list_installations(client, &mut objects).await?;
+    others.remove(controller);
+    if others.is_empty() {
+        return Ok(theirs);
+    }
+    Objects::of_gateway_api(client, "Gateway")
+        .for_each_page(async |page| objects.extend(decode_all(&page, Gateway::decode).map(Object::Gateway)))
+        .await?;
+    if !routes.is_empty() {
+        Objects::of_gateway_api(client, "HTTPRoute")
+            .for_each_page(async |mut page| {
+                page.retain(|route| routes.contains(&key_of(route)));
+                objects.extend(decode_all(&page, HttpRoute::decode).map(Object::HttpRoute));
+            })
+            .await?;
+    }
+    for controller_name in others {
+        let mut model = Model::new(Settings {
+            controller_name,
+            ..Settings::default()
+        });
+        model.apply_all(objects.iter().map(|object| Event::Seen(Box::new(object.clone()))));
+        let is_theirs = |key: &&Key| model.definition(key).is_some_and(|verdict| verdict.ours);
+        theirs.extend(keys.iter().filter(is_theirs).cloned());
+    }
+    Ok(theirs)
 }
 
-impl<'a> Speakers<'a> {
-    /// Starts from these definitions, for the installation with this controllerName. A definition that cannot be decoded or
-    /// has no targetRefs belongs to no installation.
-    pub(super) fn new(controller: &'a str, definitions: &[DynamicObject]) -> Self {
-        let mut speakers = Self {
-            controller,
-            others: BTreeSet::new(),
-            objects: Vec::new(),
-            definitions: BTreeSet::new(),
-            routes: BTreeSet::new(),
-        };
-        let read = definitions
-            .iter()
-            .filter_map(|object| TykOasApiDefinition::decode(&value(object)).ok());
-        for definition in read.filter(|definition| !definition.targets.is_empty()) {
-            let own = &definition.meta.key;
-            speakers.definitions.insert(own.clone());
-            let routes = definition
-                .targets
-                .iter()
-                .filter(|target| target.group == GATEWAY_GROUP && target.kind == "HTTPRoute");
-            let routes = routes.map(|target| Key::new(&own.namespace, &target.name));
-            speakers.routes.extend(routes);
-            speakers.objects.push(Object::TykOasApiDefinition(definition));
-        }
-        speakers
-    }
-
-    /// Whether any definition has a target: otherwise classes need not be asked for.
-    pub(super) fn need_classes(&self) -> bool {
-        !self.definitions.is_empty()
-    }
-
-    /// Whether there is another installation: otherwise Gateways need not be asked for.
-    pub(super) fn need_gateways(&self) -> bool {
-        !self.others.is_empty()
-    }
-
-    /// Whether a target is an HTTPRoute: otherwise routes need not be asked for.
-    pub(super) fn need_routes(&self) -> bool {
-        self.need_gateways() && !self.routes.is_empty()
-    }
-
-    /// These GatewayClasses are there.
-    pub(super) fn classes(&mut self, page: Vec<DynamicObject>) {
+/// Adds all GatewayClasses to `objects`. Returns the controllerNames of those that name an OperatorContext and have a status.
+async fn list_installations(
+    client: &Client,
+    objects: &mut Vec<Object>,
+) -> Result<BTreeSet<String>, kube::Error> {
+    let mut names = BTreeSet::new();
+    let api = Objects::of_gateway_api(client, "GatewayClass");
+    api.for_each_page(async |page| {
         for found in page {
-            let answered = answered(&found);
-            let Ok(class) = GatewayClass::decode(&value(&found)) else {
+            let Ok(class) = GatewayClass::decode(&to_json(&found)) else {
                 continue;
             };
-            let leads = class
-                .parameters
-                .as_ref()
-                .is_some_and(|to| to.group == TYK_GROUP && to.kind == "OperatorContext");
-            if leads && answered && class.controller_name != self.controller {
-                self.others.insert(class.controller_name.clone());
+            let to = class.parameters.as_ref();
+            if to.is_some_and(|to| to.group == TYK_GROUP && to.kind == "OperatorContext")
+                && has_status(&found)
+            {
+                names.insert(class.controller_name.clone());
             }
-            self.objects.push(Object::GatewayClass(class));
+            objects.push(Object::GatewayClass(class));
         }
-    }
-
-    /// These Gateways are there.
-    pub(super) fn gateways(&mut self, page: Vec<DynamicObject>) {
-        self.objects
-            .extend(read(&page, Gateway::decode).map(Object::Gateway));
-    }
-
-    /// These HTTPRoutes are there. Those that no definition names are passed over.
-    pub(super) fn routes(&mut self, mut page: Vec<DynamicObject>) {
-        page.retain(|route| self.routes.contains(&key(route)));
-        self.objects
-            .extend(read(&page, HttpRoute::decode).map(Object::HttpRoute));
-    }
-
-    /// Returns the definitions on which another installation reports status. A definition whose targets belong to no
-    /// installation does not count: every installation reports the same on it.
-    pub(super) fn elsewhere(self) -> BTreeSet<Key> {
-        let mut theirs = BTreeSet::new();
-        for controller_name in self.others {
-            let mut model = Model::new(Settings {
-                controller_name,
-                ..Settings::default()
-            });
-            let seen = self.objects.iter().cloned();
-            model.apply_all(seen.map(|object| Event::Seen(Box::new(object))));
-            let speaks = |key: &&Key| model.definition(key).is_some_and(|verdict| verdict.ours);
-            theirs.extend(self.definitions.iter().filter(speaks).cloned());
-        }
-        theirs
-    }
+    })
+    .await?;
+    Ok(names)
 }
 
 /// Whether an installation has reported on the class. Cleanup resets a class to its initial status, so a removed
 /// installation claims no definitions.
-fn answered(class: &DynamicObject) -> bool {
-    let conditions = class.data.pointer("/status/conditions").and_then(Value::as_array);
-    let text = |condition: &Value, field: &str| {
-        let text = condition.get(field).and_then(Value::as_str);
-        text.unwrap_or_default().to_owned()
-    };
-    let mut conditions = conditions.into_iter().flatten();
-    conditions.any(|c| text(c, "type") == "Accepted" && text(c, "status") != "Unknown")
+fn has_status(class: &DynamicObject) -> bool {
+    let mut conditions = status_list(class, "conditions").iter();
+    conditions.any(|c| text_at(c, "/type") == "Accepted" && text_at(c, "/status") != "Unknown")
 }
 
-fn value(object: &DynamicObject) -> Value {
+fn to_json(object: &DynamicObject) -> Value {
     serde_json::to_value(object).unwrap_or_default()
 }
 
 /// Decodes a page of objects. Skips undecodable objects, because no installation can serve them.
-fn read<T>(page: &[DynamicObject], decode: fn(&Value) -> Result<T, DecodeError>) -> impl Iterator<Item = T> {
-    page.iter().filter_map(move |found| decode(&value(found)).ok())
+fn decode_all<T>(
+    page: &[DynamicObject],
+    decode: fn(&Value) -> Result<T, DecodeError>,
+) -> impl Iterator<Item = T> {
+    page.iter().filter_map(move |found| decode(&to_json(found)).ok())
 }

@@ -1,5 +1,5 @@
-//! Before a clean-up: the operator must not be there to put back what is taken away, and a hook of the chart acts only while
-//! an uninstall is under way.
+//! The checks before a cleanup: the operator must be stopped, or it restores everything, and a hook of the chart may act
+//! only during an uninstall. Nothing is cleaned up here.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use reconcile_kit::{ErrorClass, error::classify};
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::super::{Failure, connect::one_line};
+use crate::cli::{Failure, connect::one_line};
 
 /// Longer than a Pod of the chart may take to end (45 s).
 const LIMIT: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_secs(1);
-/// Absence that counts: appliers create the objects of a rendering one after the other.
+/// A Deployment must be absent this long, because tools apply the objects of a chart one by one.
 const ABSENT: Duration = Duration::from_secs(5);
 
 /// A feature of the operator that a clean-up takes back.
@@ -67,7 +67,7 @@ pub async fn refuse_while_deployed(
     name: &str,
     features: &[Feature],
 ) -> Result<(), Failure> {
-    judge(client, namespace, name, |deployment| {
+    check_deployment(client, namespace, name, |deployment| {
         let on: Vec<_> = features
             .iter()
             .filter(|feature| feature.is_on(deployment))
@@ -94,7 +94,7 @@ pub async fn refuse_unless_released(
     name: &str,
     release: &str,
 ) -> Result<(), Failure> {
-    judge(client, namespace, name, |deployment| {
+    check_deployment(client, namespace, name, |deployment| {
         let annotation = |key: &str| deployment.annotations().get(key).map(String::as_str);
         let owner = annotation("meta.helm.sh/release-name");
         if owner == Some(release) && annotation("meta.helm.sh/release-namespace") == Some(namespace) {
@@ -108,8 +108,8 @@ pub async fn refuse_unless_released(
     .await
 }
 
-/// Asks for a Deployment, and refuses for the reason that `refusal` finds in one that is there to stay.
-async fn judge(
+/// Reads a Deployment, and applies `refusal` unless the Deployment is absent or being deleted.
+async fn check_deployment(
     client: &Client,
     namespace: &str,
     name: &str,
@@ -153,7 +153,7 @@ async fn judge(
 /// Scales a Deployment to 0; one that is not there has stopped.
 ///
 /// # Errors
-/// What the API server says.
+/// The API server refuses the request.
 pub async fn scale_down(client: &Client, namespace: &str, name: &str) -> Result<(), Failure> {
     let api: Api<Deployment> = Api::namespaced(client.clone(), namespace);
     let patch = Patch::Merge(json!({"spec": {"replicas": 0}}));
@@ -170,8 +170,8 @@ pub async fn scale_down(client: &Client, namespace: &str, name: &str) -> Result<
 /// Waits until all Pods with these labels have stopped.
 ///
 /// # Errors
-/// Some still do after a while; or the API server cannot be asked.
-pub async fn gone(client: &Client, namespace: &str, labels: &str) -> Result<(), Failure> {
+/// Pods still run after the time limit, or cannot be listed.
+pub async fn wait_for_pods(client: &Client, namespace: &str, labels: &str) -> Result<(), Failure> {
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let running = ListParams::default()
         .labels(labels)

@@ -1,5 +1,4 @@
-//! From objects of manifests to what a cluster would answer: the operator's own decoding, planner, model and translation,
-//! fed once. Pure.
+//! Computes a cluster's answer to manifests with the operator's own decoders, planner, model and translation. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,6 +15,11 @@ use super::{
 };
 use routewright_tyk::{
     Settings,
+    controllers::{
+        gateway::{build_listener_entry, format_addresses},
+        gatewayclass::format_features,
+        httproute::format_parent_ref,
+    },
     model::Model,
     objects::{Event, Key, Kind, Object, route::ParentRef},
     translate::translate,
@@ -34,11 +38,11 @@ pub struct Answer {
     pub statuses: Vec<Value>,
     /// Events that the operator would publish.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub events: Vec<Told>,
-    /// What the input lacks, with what to add.
+    pub events: Vec<ObjectEvent>,
+    /// The objects that the input lacks, each with a remedy.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
-    /// What was assumed or passed over. Told on standard error.
+    /// Assumptions and skipped objects, for standard error.
     #[serde(skip)]
     pub notes: Vec<String>,
     /// The controllerName whose entries in the status of a route are the operator's.
@@ -49,7 +53,7 @@ pub struct Answer {
     pub rejected: bool,
 }
 
-/// One API with what it is for.
+/// One API and its origin.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Api {
     /// Its id.
@@ -71,7 +75,7 @@ pub struct Api {
 
 /// An event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Told {
+pub struct ObjectEvent {
     /// `Kind namespace/name`.
     pub object: String,
     /// `Warning` or `Normal`.
@@ -79,11 +83,11 @@ pub struct Told {
     pub type_: &'static str,
     /// CamelCase reason.
     pub reason: String,
-    /// For people.
+    /// The text of the event.
     pub message: String,
 }
 
-/// What the input holds, sorted out.
+/// The decoded objects of the input.
 #[derive(Debug, Default)]
 struct Input {
     objects: BTreeMap<(Kind, Key), (Object, Value)>,
@@ -165,7 +169,7 @@ impl Input {
         }
     }
 
-    /// Remembers where an object stands, and tells when it stood somewhere else before.
+    /// Records the position of an object, and adds a note if the object is a duplicate.
     fn once(&mut self, name: &str, place: Place) {
         if let Some(before) = self.places.insert(name.to_owned(), place.clone()) {
             self.notes.push(format!(
@@ -174,7 +178,7 @@ impl Input {
         }
     }
 
-    /// Of a CRD of Gateway API its release is read, as the operator reads it from the cluster.
+    /// Reads the release of a Gateway API CRD, as the operator does in a cluster.
     fn crd(&mut self, value: &Value) {
         let group = value.pointer("/spec/group").and_then(Value::as_str);
         let name = value.pointer("/metadata/name").and_then(Value::as_str);
@@ -224,7 +228,7 @@ impl Input {
     }
 }
 
-/// What the API server fills in when an object is created, as far as an answer depends on it.
+/// Adds the API server's defaults, as far as the answer depends on them.
 fn as_created(value: &mut Value) {
     let service = value.get("kind").and_then(Value::as_str) == Some("Service")
         && value.get("apiVersion").and_then(Value::as_str) == Some("v1");
@@ -287,7 +291,7 @@ impl Answer {
 
     fn tell(&mut self, kind: Kind, key: &Key, notices: &[Notice]) {
         for notice in notices {
-            self.events.push(Told {
+            self.events.push(ObjectEvent {
                 object: format!("{kind} {key}"),
                 type_: if notice.warning { "Warning" } else { "Normal" },
                 reason: notice.reason.to_owned(),
@@ -312,10 +316,10 @@ impl Answer {
                         .collect(),
                     document: api.document,
                 }),
-                // What the controller would report once it is about to write.
+                // The controller reports the same before it writes.
                 Err(refusal) => {
                     self.rejected = true;
-                    self.events.push(Told {
+                    self.events.push(ObjectEvent {
                         object: format!("{} {key}", Kind::HttpRoute),
                         type_: "Warning",
                         reason: "TranslationFailed".to_owned(),
@@ -400,7 +404,7 @@ impl Answer {
         }
     }
 
-    /// What the exposure controllers say about a bucket, once the parents of its HTTPRoute have spoken.
+    /// Adds the status of a bucket, given the status of its HTTPRoute.
     fn bucket(&mut self, bucket: &Exposed, buckets: &Buckets, model: &Model, settings: &Settings) {
         let mut live = bucket.child.clone();
         if let Some(route) = live.as_mut()
@@ -430,7 +434,7 @@ impl Answer {
             .iter()
             .any(|condition| condition.status.as_str() == "False" && condition.reason != "NotReady");
         for note in report.notes {
-            self.events.push(Told {
+            self.events.push(ObjectEvent {
                 object: format!("GarageBucket {}", bucket.key),
                 type_: if note.warning { "Warning" } else { "Normal" },
                 reason: note.reason.to_string(),
@@ -459,7 +463,7 @@ fn refuses(parent: &ParentVerdict) -> bool {
     !is("Accepted", "True") || is("PartiallyInvalid", "True")
 }
 
-/// What to add for an object that answers looked for.
+/// Returns the remedy for a missing object.
 fn lacking(kind: Kind, key: &Key, settings: &Settings) -> String {
     let what = match kind {
         Kind::GatewayClass => format!(
@@ -503,47 +507,30 @@ fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64
 }
 
 fn class(verdict: &ClassVerdict, generation: i64) -> Value {
-    let features: Vec<Value> = verdict
-        .supported_features
-        .iter()
-        .map(|name| json!({ "name": name }))
-        .collect();
     json!({
         "conditions": conditions(&verdict.conditions, generation),
-        "supportedFeatures": features,
+        "supportedFeatures": format_features(verdict),
     })
 }
 
 fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
-    let addresses: Vec<Value> = verdict
-        .addresses
-        .iter()
-        .map(|(type_, value)| json!({"type": type_, "value": value}))
-        .collect();
     let listeners: Vec<Value> = verdict
         .listeners
         .iter()
         .map(|one| listener(one, generation))
         .collect();
     json!({
-        "addresses": addresses,
+        "addresses": format_addresses(verdict),
         "conditions": conditions(&verdict.conditions, generation),
         "listeners": listeners,
     })
 }
 
 fn listener(verdict: &ListenerVerdict, generation: i64) -> Value {
-    let kinds: Vec<Value> = verdict
-        .supported_kinds
-        .iter()
-        .map(|(group, kind)| json!({"group": group, "kind": kind}))
-        .collect();
-    json!({
-        "name": verdict.name,
-        "attachedRoutes": verdict.attached_routes,
-        "supportedKinds": kinds,
-        "conditions": conditions(&verdict.conditions, generation),
-    })
+    let mut fields = build_listener_entry(verdict).rest;
+    fields.insert("name".into(), json!(verdict.name));
+    fields.insert("conditions".into(), conditions(&verdict.conditions, generation));
+    fields.into()
 }
 
 /// Entries of other controllers in `status.parents`, which stay as they are.
@@ -562,7 +549,7 @@ fn parents(verdict: &RouteVerdict, generation: i64, settings: &Settings) -> Vec<
         .iter()
         .map(|parent| {
             json!({
-                "parentRef": parent_ref(&parent.parent),
+                "parentRef": format_parent_ref(&parent.parent),
                 "controllerName": settings.controller_name,
                 "conditions": conditions(&parent.conditions, generation),
             })
@@ -570,24 +557,7 @@ fn parents(verdict: &RouteVerdict, generation: i64, settings: &Settings) -> Vec<
         .collect()
 }
 
-fn parent_ref(parent: &ParentRef) -> Value {
-    let mut fields = Map::new();
-    fields.insert("group".to_owned(), json!(parent.group));
-    fields.insert("kind".to_owned(), json!(parent.kind));
-    if let Some(namespace) = &parent.namespace {
-        fields.insert("namespace".to_owned(), json!(namespace));
-    }
-    fields.insert("name".to_owned(), json!(parent.name));
-    if let Some(section) = &parent.section_name {
-        fields.insert("sectionName".to_owned(), json!(section));
-    }
-    if let Some(port) = parent.port {
-        fields.insert("port".to_owned(), json!(port));
-    }
-    fields.into()
-}
-
-impl fmt::Display for Told {
+impl fmt::Display for ObjectEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

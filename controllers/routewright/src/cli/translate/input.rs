@@ -1,5 +1,5 @@
-//! Manifests as they are given: files, folders, standard input; YAML with several documents, JSON, lists. Out come objects
-//! with the place that they stand at, and what could not be read, each with its place.
+//! Reads manifests from files, folders and standard input: YAML streams, JSON and lists. Returns objects and errors, each
+//! with its position. Knows nothing of the objects' meaning.
 
 use std::{
     fmt, fs,
@@ -12,13 +12,13 @@ use serde_json::Value;
 /// A text with its name: a path as the user gave it, or `standard input`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
-    /// What messages call it.
+    /// The name in messages.
     pub name: String,
     /// Its content.
     pub text: String,
 }
 
-/// Where an object stands.
+/// The position of an object in the input.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     /// Name of the source.
@@ -47,16 +47,16 @@ impl fmt::Display for Place {
 /// An object of a manifest.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Found {
-    /// Where it stands.
+    /// The position of the object.
     pub place: Place,
     /// The object.
     pub value: Value,
 }
 
-/// Largest file that is read, in bytes: far beyond what an API server takes, and a bound for what is held.
+/// The limit of a file in bytes. It bounds memory, and is far above the API server's limit.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Deepest folder that is looked into: a bound, should links go round.
+/// Limits the depth of folders, because links can form a loop.
 const MAX_DEPTH: usize = 32;
 
 /// Reads the paths from `-f` in the order given, and the files of a folder by name. Reports every error, not only the first.
@@ -122,7 +122,7 @@ fn path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut Vec<S
     }
 }
 
-/// The objects of a source, lists taken apart; and what is wrong, with its place.
+/// Returns the objects of a source, with lists flattened, and the errors with their positions.
 pub fn objects(source: &Source) -> (Vec<Found>, Vec<String>) {
     let mut found = Vec::new();
     let mut errors = Vec::new();
@@ -147,14 +147,14 @@ fn documents(source: &Source, text: &str) -> Documents {
             continue;
         }
         let json = json(source, all.len(), first, &text);
-        // What begins with a JSON value is JSON throughout.
+        // A text that begins with a JSON value is JSON throughout.
         if json.first().is_some_and(|(_, value)| value.is_ok()) {
             all.extend(json);
             continue;
         }
         match yaml(source, all.len() + 1, first, &text) {
             Some((place, Ok(value))) => all.push((place, Ok(value))),
-            // What is neither is mostly meant as JSON.
+            // A text that is neither is usually meant as JSON.
             _ => all.extend(json),
         }
     }
@@ -264,7 +264,7 @@ fn split(text: &str) -> Vec<(usize, String)> {
             Some(rest) => {
                 end(first, std::mem::take(&mut current));
                 first = index + 1;
-                // What stands behind the marker belongs to the document.
+                // Text after the marker belongs to the document.
                 current.push_str(rest);
             }
             None => current.push_str(line),

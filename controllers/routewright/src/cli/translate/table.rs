@@ -1,143 +1,51 @@
-//! The answer as tables for people.
+//! Renders the answer as tables. Decides nothing.
 
 use serde_json::Value;
 
-use super::answer::Answer;
+use super::answer::{Answer, Api, ObjectEvent};
 
-/// The tables that have rows, with an empty line between them.
+/// Renders the tables that have rows, with an empty line between them.
 pub(super) fn render(answer: &Answer) -> String {
-    let statuses = |kind: &'static str| {
+    let of = |kind: &'static str| {
         answer
             .statuses
             .iter()
-            .filter(move |one| one.get("kind").and_then(Value::as_str) == Some(kind))
+            .filter(move |one| text(one, "kind") == kind)
     };
-    let mut tables = Vec::new();
-    tables.push(table(
-        &["API", "ROUTE", "GATEWAY", "HOST", "PATH", "METHODS", "UPSTREAM"],
-        answer.apis.iter().map(|api| {
-            vec![
-                api.id.clone(),
-                api.route.clone(),
-                api.gateway.clone(),
-                api.host.clone().unwrap_or_else(|| "*".to_owned()),
-                api.path.clone(),
-                if api.methods.len() == 8 {
-                    "all".to_owned()
-                } else {
-                    api.methods.join(",")
-                },
-                upstream(&api.document),
-            ]
-        }),
-    ));
-    tables.push(table(
-        &["GATEWAYCLASS", "ACCEPTED", "REASON", "MESSAGE"],
-        statuses("GatewayClass").map(|one| {
-            let accepted = condition(one.pointer("/status"), "Accepted");
-            vec![name(one), accepted.status, accepted.reason, accepted.message]
-        }),
-    ));
-    tables.push(table(
-        &["GATEWAY", "ACCEPTED", "PROGRAMMED", "ADDRESSES", "MESSAGE"],
-        statuses("Gateway").map(|one| {
-            let status = one.pointer("/status");
-            let (accepted, programmed) = (condition(status, "Accepted"), condition(status, "Programmed"));
-            let addresses: Vec<&str> = items(status, "addresses")
-                .filter_map(|address| address.get("value")?.as_str())
-                .collect();
-            let message = worst(&[&accepted, &programmed]);
-            vec![
-                name(one),
-                accepted.short(),
-                programmed.short(),
-                addresses.join(","),
-                message,
-            ]
-        }),
-    ));
-    tables.push(table(
-        &[
-            "LISTENER",
-            "ROUTES",
-            "ACCEPTED",
-            "RESOLVED",
-            "PROGRAMMED",
-            "MESSAGE",
-        ],
-        statuses("Gateway").flat_map(|one| {
-            items(one.pointer("/status"), "listeners").map(|listener| {
-                let of = |type_| condition(Some(listener), type_);
-                let (accepted, resolved, programmed) = (of("Accepted"), of("ResolvedRefs"), of("Programmed"));
-                let message = worst(&[&accepted, &resolved, &programmed]);
-                vec![
-                    format!("{} {}", name(one), text(listener, "name")),
-                    listener
-                        .get("attachedRoutes")
-                        .map(Value::to_string)
-                        .unwrap_or_default(),
-                    accepted.short(),
-                    resolved.short(),
-                    programmed.short(),
-                    message,
-                ]
-            })
-        }),
-    ));
-    tables.push(table(
-        &["HTTPROUTE", "PARENT", "ACCEPTED", "RESOLVED", "MESSAGE"],
-        statuses("HTTPRoute").flat_map(|one| {
-            let ours = |parent: &&Value| text(parent, "controllerName") == answer.controller;
-            items(one.pointer("/status"), "parents")
-                .filter(ours)
-                .map(|parent| {
-                    let of = |type_| condition(Some(parent), type_);
-                    let (accepted, resolved, partial) =
-                        (of("Accepted"), of("ResolvedRefs"), of("PartiallyInvalid"));
-                    let message = match (accepted.status.as_str(), partial.status.as_str()) {
-                        ("True", "True") => partial.message.clone(),
-                        _ => worst(&[&accepted, &resolved]),
-                    };
-                    let shown = if partial.status == "True" {
-                        "Partially".to_owned()
-                    } else {
-                        accepted.short()
-                    };
-                    vec![
-                        name(one),
-                        parent_of(parent, one),
-                        shown,
-                        resolved.short(),
-                        message,
-                    ]
-                })
-        }),
-    ));
-    tables.push(table(
-        &["TYKOASAPIDEFINITION", "ACCEPTED", "MESSAGE"],
-        statuses("TykOasApiDefinition").map(|one| {
-            let accepted = condition(one.pointer("/status"), "Accepted");
-            vec![name(one), accepted.short(), accepted.message]
-        }),
-    ));
-    tables.push(table(
-        &["GARAGEBUCKET", "EXPOSED", "MESSAGE"],
-        statuses("GarageBucket").map(|one| {
-            let exposed = condition(one.pointer("/status"), "WebsiteExposed");
-            vec![name(one), exposed.short(), exposed.message]
-        }),
-    ));
-    tables.push(table(
-        &["EVENT", "OBJECT", "REASON", "MESSAGE"],
-        answer.events.iter().map(|event| {
-            vec![
-                event.type_.to_owned(),
-                event.object.clone(),
-                event.reason.clone(),
-                event.message.clone(),
-            ]
-        }),
-    ));
+    let tables = [
+        render_table(
+            "API ROUTE GATEWAY HOST PATH METHODS UPSTREAM",
+            answer.apis.iter().map(format_api),
+        ),
+        render_table(
+            "GATEWAYCLASS ACCEPTED REASON MESSAGE",
+            of("GatewayClass").map(format_class),
+        ),
+        render_table(
+            "GATEWAY ACCEPTED PROGRAMMED ADDRESSES MESSAGE",
+            of("Gateway").map(format_gateway),
+        ),
+        render_table(
+            "LISTENER ROUTES ACCEPTED RESOLVED PROGRAMMED MESSAGE",
+            of("Gateway").flat_map(format_listeners),
+        ),
+        render_table(
+            "HTTPROUTE PARENT ACCEPTED RESOLVED MESSAGE",
+            of("HTTPRoute").flat_map(|route| format_parents(route, &answer.controller)),
+        ),
+        render_table(
+            "TYKOASAPIDEFINITION ACCEPTED MESSAGE",
+            of("TykOasApiDefinition").map(|one| format_condition(one, "Accepted")),
+        ),
+        render_table(
+            "GARAGEBUCKET EXPOSED MESSAGE",
+            of("GarageBucket").map(|one| format_condition(one, "WebsiteExposed")),
+        ),
+        render_table(
+            "EVENT OBJECT REASON MESSAGE",
+            answer.events.iter().map(format_event),
+        ),
+    ];
     let mut text = tables.into_iter().flatten().collect::<Vec<_>>().join("\n");
     if text.is_empty() {
         text.push_str("nothing to serve and nothing to say\n");
@@ -145,9 +53,89 @@ pub(super) fn render(answer: &Answer) -> String {
     text
 }
 
-/// Rows under a head, columns as wide as they need; nothing without rows.
-fn table(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Option<String> {
-    let mut all: Vec<Vec<String>> = vec![head.iter().map(|cell| (*cell).to_owned()).collect()];
+fn format_api(api: &Api) -> Vec<String> {
+    vec![
+        api.id.clone(),
+        api.route.clone(),
+        api.gateway.clone(),
+        api.host.clone().unwrap_or_else(|| "*".to_owned()),
+        api.path.clone(),
+        match api.methods.len() {
+            8 => "all".to_owned(),
+            _ => api.methods.join(","),
+        },
+        format_upstream(&api.document),
+    ]
+}
+
+fn format_class(class: &Value) -> Vec<String> {
+    let accepted = find_condition(class.get("status"), "Accepted");
+    vec![
+        format_name(class),
+        accepted.status,
+        accepted.reason,
+        accepted.message,
+    ]
+}
+
+fn format_gateway(gateway: &Value) -> Vec<String> {
+    let status = gateway.get("status");
+    let conditions = ["Accepted", "Programmed"].map(|type_| find_condition(status, type_));
+    let addresses: Vec<&str> = items(status, "addresses")
+        .filter_map(|address| address.get("value")?.as_str())
+        .collect();
+    let mut row = vec![format_name(gateway)];
+    row.extend(conditions.iter().map(ConditionText::short));
+    row.extend([addresses.join(","), pick_message(&conditions.each_ref())]);
+    row
+}
+
+fn format_listeners(gateway: &Value) -> impl Iterator<Item = Vec<String>> {
+    items(gateway.get("status"), "listeners").map(|listener| {
+        let conditions =
+            ["Accepted", "ResolvedRefs", "Programmed"].map(|type_| find_condition(Some(listener), type_));
+        let routes = listener.get("attachedRoutes").map(Value::to_string);
+        let name = format!("{} {}", format_name(gateway), text(listener, "name"));
+        let mut row = vec![name, routes.unwrap_or_default()];
+        row.extend(conditions.iter().map(ConditionText::short));
+        row.push(pick_message(&conditions.each_ref()));
+        row
+    })
+}
+
+fn format_parents(route: &Value, controller: &str) -> impl Iterator<Item = Vec<String>> {
+    let is_ours = move |parent: &&Value| text(parent, "controllerName") == controller;
+    let parents = items(route.get("status"), "parents").filter(is_ours);
+    parents.map(|parent| {
+        let of = |type_| find_condition(Some(parent), type_);
+        let (accepted, resolved, partial) = (of("Accepted"), of("ResolvedRefs"), of("PartiallyInvalid"));
+        let message = match (accepted.status.as_str(), partial.status.as_str()) {
+            ("True", "True") => partial.message.clone(),
+            _ => pick_message(&[&accepted, &resolved]),
+        };
+        let shown = match partial.status.as_str() {
+            "True" => "Partially".to_owned(),
+            _ => accepted.short(),
+        };
+        let parent = format_parent(parent, route);
+        vec![format_name(route), parent, shown, resolved.short(), message]
+    })
+}
+
+fn format_condition(object: &Value, type_: &str) -> Vec<String> {
+    let found = find_condition(object.get("status"), type_);
+    vec![format_name(object), found.short(), found.message]
+}
+
+fn format_event(event: &ObjectEvent) -> Vec<String> {
+    let cells = [event.type_, &event.object, &event.reason, &event.message];
+    cells.map(str::to_owned).into()
+}
+
+/// Aligns the rows under the words of `head`; `None` without rows.
+fn render_table(head: &str, rows: impl Iterator<Item = Vec<String>>) -> Option<String> {
+    let head: Vec<String> = head.split(' ').map(str::to_owned).collect();
+    let mut all = vec![head.clone()];
     all.extend(rows.map(|row| {
         row.into_iter()
             .map(|cell| match cell.as_str() {
@@ -179,13 +167,13 @@ fn table(head: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Option<Strin
 
 /// The content of one condition; empty if the condition is absent.
 #[derive(Default)]
-struct Said {
+struct ConditionText {
     status: String,
     reason: String,
     message: String,
 }
 
-impl Said {
+impl ConditionText {
     /// The status, and the reason unless it says the same.
     fn short(&self) -> String {
         match self.status.as_str() {
@@ -195,10 +183,10 @@ impl Said {
     }
 }
 
-fn condition(of: Option<&Value>, type_: &str) -> Said {
+fn find_condition(of: Option<&Value>, type_: &str) -> ConditionText {
     items(of, "conditions")
         .find(|condition| text(condition, "type") == type_)
-        .map(|condition| Said {
+        .map(|condition| ConditionText {
             status: text(condition, "status"),
             reason: text(condition, "reason"),
             message: text(condition, "message"),
@@ -207,7 +195,7 @@ fn condition(of: Option<&Value>, type_: &str) -> Said {
 }
 
 /// The message of the first condition that is not True, or of the first.
-fn worst(conditions: &[&Said]) -> String {
+fn pick_message(conditions: &[&ConditionText]) -> String {
     conditions
         .iter()
         .find(|one| one.status != "True" && !one.status.is_empty())
@@ -231,28 +219,21 @@ fn text(value: &Value, name: &str) -> String {
         .to_owned()
 }
 
-fn name(object: &Value) -> String {
-    let of = |field: &str| {
-        object
-            .pointer(field)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
-    };
-    match of("/metadata/namespace").as_str() {
-        "" => of("/metadata/name"),
-        namespace => format!("{namespace}/{}", of("/metadata/name")),
+fn read_metadata(object: &Value, field: &str) -> String {
+    text(object.get("metadata").unwrap_or(&Value::Null), field)
+}
+
+fn format_name(object: &Value) -> String {
+    match read_metadata(object, "namespace").as_str() {
+        "" => read_metadata(object, "name"),
+        namespace => format!("{namespace}/{}", read_metadata(object, "name")),
     }
 }
 
-fn parent_of(parent: &Value, route: &Value) -> String {
+fn format_parent(parent: &Value, route: &Value) -> String {
     let reference = parent.get("parentRef").unwrap_or(&Value::Null);
     let namespace = match text(reference, "namespace").as_str() {
-        "" => route
-            .pointer("/metadata/namespace")
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned(),
+        "" => read_metadata(route, "namespace"),
         namespace => namespace.to_owned(),
     };
     let section = match text(reference, "sectionName").as_str() {
@@ -267,15 +248,11 @@ fn parent_of(parent: &Value, route: &Value) -> String {
 }
 
 /// Where an API sends its requests, in short.
-fn upstream(document: &Value) -> String {
+fn format_upstream(document: &Value) -> String {
     let upstream = document
         .pointer("/x-tyk-api-gateway/upstream")
         .unwrap_or(&Value::Null);
-    let targets: Vec<String> = upstream
-        .pointer("/loadBalancing/targets")
-        .and_then(Value::as_array)
-        .into_iter()
-        .flatten()
+    let targets: Vec<String> = items(upstream.get("loadBalancing"), "targets")
         .map(|target| {
             let weight = target.get("weight").map(Value::to_string).unwrap_or_default();
             format!("{} ×{weight}", text(target, "url"))

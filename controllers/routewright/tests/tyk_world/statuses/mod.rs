@@ -6,13 +6,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fake_apiserver::ApiServer;
-use reconcile_kit::Context;
-use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
+use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
     client::{TykError, TykErrorClass},
+    contexts::KubeContexts,
     controllers::{self, Reach},
-    httproute::contexts::KubeContexts,
     objects::Key,
     sync::{Done, Job, Syncing, Trouble},
     verdict::Connection,

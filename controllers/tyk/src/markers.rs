@@ -1,5 +1,5 @@
-//! Under which names an installation marks routes: finalizer and annotation. Installations with different controllerNames
-//! share a cluster, and a route may be served by both; each must see its own marks and no others. Pure.
+//! Names the finalizer and the annotation that an installation puts on routes. Installations with different controllerNames
+//! can serve the same route, so each has its own names. Pure.
 
 use std::borrow::Cow;
 
@@ -15,16 +15,16 @@ pub const ANNOTATION: &str = "routewright.dev/tyk-apis";
 
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
-    own(FINALIZER, controller)
+    qualify_name(FINALIZER, controller)
 }
 
 /// The annotation that an installation writes on routes.
 pub fn annotation(controller: &str) -> Cow<'static, str> {
-    own(ANNOTATION, controller)
+    qualify_name(ANNOTATION, controller)
 }
 
 /// A controllerName has a slash and up to 253 characters: a name of metadata holds its digest only.
-fn own(name: &'static str, controller: &str) -> Cow<'static, str> {
+fn qualify_name(name: &'static str, controller: &str) -> Cow<'static, str> {
     if controller == CONTROLLER_NAME {
         return Cow::Borrowed(name);
     }

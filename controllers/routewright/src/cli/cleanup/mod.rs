@@ -1,29 +1,29 @@
-//! `routewright cleanup`: takes back what would keep objects from being deleted once the operator is gone. The chart runs
-//! it on uninstall. Buckets in Garage are not touched; APIs in Tyk are deleted.
+//! `routewright cleanup`: removes everything that would block deletions once the operator is gone. The chart runs it on
+//! uninstall. It deletes APIs in Tyk, but never buckets in Garage.
 
+mod garage;
+mod objects;
 mod other_installations;
+mod report;
 pub mod stop;
 pub mod tyk;
-mod tyk_access;
+mod tyk_apis;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{Api, ListParams, Patch, PatchParams};
-use kube::core::{DynamicObject, ObjectList, Request};
-use kube::{Client, ResourceExt};
-use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
-use routewright_crds::GarageBucket;
-use serde_json::json;
+use kube::{Api, Client};
+
+pub use garage::release_buckets;
 
 use super::{Failure, connect, namespaces::WatchNamespaces};
 use routewright_garage::bucket_controller::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,
     client::http::{Limits, Pools},
+    contexts::{open_record, record_name},
     controllers::{Reach, reach},
-    httproute::places::{InMemory, KubeRecord, Record, record_name},
     metrics::TykMeter,
     objects::Key,
 };
@@ -117,13 +117,7 @@ Exit codes:
      (--unless-deployed, --helm-release), and nothing was changed
   2  wrong usage";
 
-/// How often a failed pass is repeated, and how long is waited before.
-const TRIES: u32 = 5;
-const PAUSE: Duration = Duration::from_secs(2);
-/// Objects per page.
-const PAGE: u32 = 500;
-
-/// Does it and says how much there was to do.
+/// Runs the command and prints the counts.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
     let failed = |error: kube::Error| Failure::other(format!("cleanup: {}", connect::one_line(&error)));
@@ -139,21 +133,21 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         stop::scale_down(&client, operator, name).await?;
     }
     if let Some(labels) = &args.after_pods {
-        stop::gone(&client, operator, labels).await?;
+        stop::wait_for_pods(&client, operator, labels).await?;
     }
     if args.garage {
         let named = args.namespaces.named();
         let namespaces: Vec<&str> = named.iter().map(String::as_str).collect();
-        let freed = free(&client, &namespaces).await.map_err(failed)?;
+        let freed = release_buckets(&client, &namespaces).await.map_err(failed)?;
         println!("GarageBuckets freed of {FINALIZER}: {freed}");
     }
     if args.tyk {
-        let way = if args.keep_apis {
+        let access = if args.keep_apis {
             None
         } else {
-            Some(way(&args, &client).await?)
+            Some(build_tyk_access(&args, &client).await?)
         };
-        let report = tyk::clean(&client, &args.tyk_controller_name, way.as_ref())
+        let report = tyk::clean(&client, &args.tyk_controller_name, access.as_ref())
             .await
             .map_err(failed)?;
         println!("{report}");
@@ -180,86 +174,8 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Takes the finalizer off the GarageBuckets of these namespaces, of all when there are none; how many had it. What
-/// fails is tried some times.
-///
-/// # Errors
-/// The last try's.
-pub async fn free(client: &Client, namespaces: &[&str]) -> Result<usize, kube::Error> {
-    let mut scopes: Vec<Api<GarageBucket>> = Vec::new();
-    scopes.extend(namespaces.iter().map(|n| Api::namespaced(client.clone(), n)));
-    if scopes.is_empty() {
-        scopes.push(Api::all(client.clone()));
-    }
-    let mut freed = 0;
-    for scope in scopes {
-        let mut tries = 0;
-        loop {
-            tries += 1;
-            let before = freed;
-            match pass(client, &scope, &mut freed).await {
-                Ok(()) => break,
-                // No such kind: nothing can hold a finalizer.
-                Err(error) if classify(&error).0 == ErrorClass::NotServed => break,
-                // Tries without any progress are what counts.
-                Err(error) if freed == before && tries >= TRIES => return Err(error),
-                Err(_) => tokio::time::sleep(PAUSE).await,
-            }
-        }
-    }
-    Ok(freed)
-}
-
-/// One look at every bucket. What has changed meanwhile fails and is looked at again.
-async fn pass(client: &Client, scope: &Api<GarageBucket>, freed: &mut usize) -> Result<(), kube::Error> {
-    let mut page = ListParams::default().limit(PAGE);
-    let mut again = None;
-    loop {
-        // Metadata only: a bucket that does not decode holds its finalizer too.
-        let list = Request::new(scope.resource_url()).list_metadata(&page);
-        let buckets: ObjectList<Pruned<DynamicObject>> =
-            client.request(list.map_err(kube::Error::BuildRequest)?).await?;
-        for Pruned(bucket) in &buckets.items {
-            if !bucket.finalizers().iter().any(|f| f == FINALIZER) {
-                continue;
-            }
-            let rest: Vec<&String> = bucket.finalizers().iter().filter(|f| *f != FINALIZER).collect();
-            // Send the version that was read, so that the patch cannot drop another controller's finalizer.
-            let patch =
-                json!({"metadata": {"resourceVersion": bucket.resource_version(), "finalizers": rest}});
-            let namespace = bucket.namespace().unwrap_or_default();
-            let api: Api<GarageBucket> = Api::namespaced(client.clone(), &namespace);
-            let params = PatchParams {
-                field_manager: Some("routewright-cleanup".to_owned()),
-                ..PatchParams::default()
-            };
-            let request = Request::new(api.resource_url()).patch_metadata(
-                &bucket.name_any(),
-                &params,
-                &Patch::Merge(&patch),
-            );
-            match client
-                .request_text(request.map_err(kube::Error::BuildRequest)?)
-                .await
-            {
-                Ok(_) => *freed += 1,
-                Err(error) => match classify(&error).0 {
-                    ErrorClass::NotFound => {}
-                    // Another client changed this bucket. Retry it later, so that the remaining buckets do not wait.
-                    ErrorClass::Conflict => again = Some(error),
-                    _ => return Err(error),
-                },
-            }
-        }
-        match buckets.metadata.continue_ {
-            Some(token) if !token.is_empty() => page = page.continue_token(&token),
-            _ => return again.map_or(Ok(()), Err),
-        }
-    }
-}
-
-/// How Tyk is reached: as the operator does, without a lease.
-async fn way(args: &CleanupArgs, client: &Client) -> Result<tyk::Way, Failure> {
+/// Accesses Tyk as the operator does, but without a Lease.
+async fn build_tyk_access(args: &CleanupArgs, client: &Client) -> Result<tyk::TykAccess, Failure> {
     let extra_ca = args.extra_ca_file.as_deref().map(std::fs::read).transpose();
     let extra_ca = extra_ca.map_err(|error| Failure::usage(format!("--extra-ca-file: {error}")))?;
     let pools = Pools::new(extra_ca.as_deref(), Limits::default())
@@ -281,14 +197,9 @@ async fn way(args: &CleanupArgs, client: &Client) -> Result<tyk::Way, Failure> {
         Arc::new(|_| {}),
         TykMeter::default(),
     );
-    let record: Arc<dyn Record> = match &args.namespace {
-        Some(namespace) => {
-            let key = Key::new(namespace, record_name(&args.instance));
-            Arc::new(KubeRecord::new(client.clone(), key))
-        }
-        None => Arc::new(InMemory::default()),
-    };
-    Ok(tyk::Way {
+    let to_key = |namespace| Key::new(namespace, record_name(&args.instance));
+    let record = open_record(client, args.namespace.as_ref().map(to_key));
+    Ok(tyk::TykAccess {
         sync,
         contexts,
         record,

@@ -1,11 +1,10 @@
-//! Which Tyks an annotation may lead to. Anybody who may write a route may write its annotation, so a context in it is a
-//! claim: it is followed while a GatewayClass of this installation names the context, or where the record says that one
-//! did when the context led to the same Tyk. The record is a ConfigMap in the operator's namespace.
+//! Decides which Tyks an annotation may lead to. Any author of a route can write its annotation, so a context in it is only
+//! a claim. The operator follows the context while one of its GatewayClasses names it, or if the record shows that one did
+//! when the context led to the same Tyk. The record is a ConfigMap in the operator's namespace. Nothing here calls Tyk.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -15,6 +14,7 @@ use kube::{
     Api, Client,
     api::{Patch, PatchParams, PostParams},
 };
+use parking_lot::Mutex;
 use reconcile_kit::{ErrorClass, error::classify};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -32,11 +32,10 @@ use crate::{
 const MANAGER: &str = "routewright-tyk-places";
 /// The key of the ConfigMap that holds the record: a line for each place.
 const KEY: &str = "places";
-/// The most places that are recorded.
-const MOST: usize = 256;
-/// Before the record is read again for a context that it does not name, or after it could not be read or written.
-const AGAIN: Duration = Duration::from_secs(60);
-/// Writes that meet another one's are tried so often.
+const MAX_PLACES: usize = 256;
+/// Applies to a context that the record lacks, and after a failed read or write.
+const REREAD_AFTER: Duration = Duration::from_secs(60);
+/// Attempts of a write that conflicts.
 const TRIES: usize = 3;
 
 /// The name of the record of an installation.
@@ -44,7 +43,7 @@ pub fn record_name(instance: &str) -> String {
     format!("{instance}-tyk-places")
 }
 
-/// Why a context is not followed, as events of a route may say it: what exists in other namespaces is not told.
+/// Messages for the events of a route. They must not reveal which objects exist in other namespaces.
 const UNNAMED: &str = "no GatewayClass of this operator names it, and the operator has no record that one did; let a \
                        GatewayClass name it";
 const ELSEWHERE: &str = "no GatewayClass of this operator names it now, and it does not lead to the Tyk that it led to \
@@ -53,19 +52,19 @@ const UNUSABLE: &str = "it cannot be used: it or its Secret does not exist, or a
                         namespace counts only while a GatewayClass of this operator names the OperatorContext)";
 const UNREAD: &str = "the API server does not answer for it";
 
-/// What contexts led to while a GatewayClass of this installation named them.
+/// Records the Tyks that contexts led to while a GatewayClass of this installation named them.
 #[async_trait]
 pub trait Record: Send + Sync + 'static {
-    /// The Tyks that a context led to, each as [`whole`] names it; or why that is not known.
+    /// Returns the [`hash_tyk`] of each Tyk that a context led to.
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String>;
 
-    /// Takes down what a context leads to, before a route names it. A record that cannot be written costs only that the
-    /// context is not followed once no class names it, so that a failure is logged and holds nothing up.
+    /// Records the Tyk of a context, before a route names it. A failure is only logged: its only cost is that the context
+    /// is not followed once no class names it.
     async fn add(&self, connection: &Connection);
 }
 
 /// Digest of a Tyk's URL, organisation and kind: all of SHA-256, so that no second address with it can be made up.
-pub fn whole(connection: &Connection) -> String {
+pub fn hash_tyk(connection: &Connection) -> String {
     let (url, org) = connection.tyk();
     let mode = match connection.mode {
         Mode::OpenSource => "ce",
@@ -81,21 +80,20 @@ pub fn whole(connection: &Connection) -> String {
 
 /// Why a context is not followed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Astray {
-    /// No class names it, and none is known to have done so.
+pub enum FollowError {
+    /// No class names the context, and the record lacks it.
     Unnamed,
     /// No class names it, and it leads to another Tyk than when one did.
     Elsewhere,
-    /// No class names it, and what earlier ones named is not known.
+    /// No class names the context, and the record cannot be read.
     Unrecorded(String),
-    /// It leads nowhere, or could not be read.
+    /// The context is incomplete or cannot be read.
     Unusable(TykError),
 }
 
-impl Astray {
-    /// For the author of a route. The same whether or not a class names the context by now: the class says what is wrong
-    /// with it, to those who may read classes.
-    pub fn brief(self, context: &Key) -> TykError {
+impl FollowError {
+    /// Hides the details from the author of a route. The status of the class has them, for users who may read classes.
+    pub fn describe_for_tenant(self, context: &Key) -> TykError {
         match self {
             Self::Unusable(error) => {
                 debug!(%context, %error, "an OperatorContext cannot be used");
@@ -105,12 +103,12 @@ impl Astray {
                 };
                 TykError::new(error.class, why)
             }
-            other => other.detailed(),
+            other => other.describe_for_admin(),
         }
     }
 
-    /// For an administrator.
-    pub fn detailed(self) -> TykError {
+    /// Keeps the details.
+    pub fn describe_for_admin(self) -> TykError {
         let none = |why: &str| TykError::new(TykErrorClass::NoConnection, why);
         match self {
             Self::Unnamed => none(UNNAMED),
@@ -123,29 +121,37 @@ impl Astray {
     }
 }
 
-/// Where a context leads, as far as it may be followed. `named`: a GatewayClass of this installation names it now.
+/// Resolves a context if it may be followed. `is_named`: a GatewayClass of this installation names it now.
 ///
 /// # Errors
-/// It may not be followed, leads nowhere, or could not be asked.
-pub async fn lead(
+/// The context may not be followed, is incomplete, or cannot be read.
+pub async fn follow_context(
     contexts: &dyn Contexts,
     record: &dyn Record,
-    named: bool,
+    is_named: bool,
     context: &Key,
-) -> Result<Arc<Connection>, Astray> {
-    if named {
+) -> Result<Arc<Connection>, FollowError> {
+    if is_named {
         let found = contexts.connection(context, Secrets::Anywhere).await;
-        return found.map_err(Astray::Unusable);
+        return found.map_err(FollowError::Unusable);
     }
-    let places = record.places(context).await.map_err(Astray::Unrecorded)?;
+    let places = record.places(context).await.map_err(FollowError::Unrecorded)?;
     if places.is_empty() {
-        return Err(Astray::Unnamed);
+        return Err(FollowError::Unnamed);
     }
     let found = contexts.connection(context, Secrets::OwnNamespace).await;
-    let found = found.map_err(Astray::Unusable)?;
-    match places.contains(&whole(&found)) {
+    let found = found.map_err(FollowError::Unusable)?;
+    match places.contains(&hash_tyk(&found)) {
         true => Ok(found),
-        false => Err(Astray::Elsewhere),
+        false => Err(FollowError::Elsewhere),
+    }
+}
+
+/// Returns the record in this ConfigMap, or one in memory.
+pub fn open_record(client: &Client, config_map: Option<Key>) -> Arc<dyn Record> {
+    match config_map {
+        Some(key) => Arc::new(KubeRecord::new(client.clone(), key)),
+        None => Arc::new(InMemory::default()),
     }
 }
 
@@ -158,14 +164,13 @@ pub struct InMemory(Arc<Mutex<Places>>);
 #[async_trait]
 impl Record for InMemory {
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String> {
-        let places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(places.get(context).cloned().unwrap_or_default())
+        Ok(self.0.lock().get(context).cloned().unwrap_or_default())
     }
 
     async fn add(&self, connection: &Connection) {
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut places = self.0.lock();
         let of = places.entry(connection.context.clone()).or_default();
-        of.insert(whole(connection));
+        of.insert(hash_tyk(connection));
     }
 }
 
@@ -173,12 +178,12 @@ impl Record for InMemory {
 pub struct KubeRecord {
     client: Client,
     key: Key,
-    known: tokio::sync::Mutex<Known>,
+    cached: tokio::sync::Mutex<CachedRecord>,
 }
 
 #[derive(Default)]
-struct Known {
-    /// Of the ConfigMap as it was read or written last; `None` if there was none.
+struct CachedRecord {
+    /// The last resourceVersion seen; `None` if the ConfigMap was not found.
     version: Option<String>,
     places: Places,
     read: Option<Instant>,
@@ -186,12 +191,12 @@ struct Known {
 }
 
 impl KubeRecord {
-    /// In this ConfigMap.
+    /// Sends no request yet.
     pub fn new(client: Client, key: Key) -> Self {
         Self {
             client,
             key,
-            known: tokio::sync::Mutex::default(),
+            cached: tokio::sync::Mutex::default(),
         }
     }
 
@@ -199,36 +204,36 @@ impl KubeRecord {
         Api::namespaced(self.client.clone(), &self.key.namespace)
     }
 
-    fn failed(&self, known: &mut Known, error: &kube::Error) -> String {
+    fn record_failure(&self, cached: &mut CachedRecord, error: &kube::Error) -> String {
         let why = format!("ConfigMap {}: {}", self.key, classify(error).1);
-        known.failed = Some((Instant::now(), why.clone()));
+        cached.failed = Some((Instant::now(), why.clone()));
         why
     }
 
-    /// Reads it, unless that failed a moment ago.
-    async fn read(&self, known: &mut Known) -> Result<(), String> {
-        if let Some((at, why)) = &known.failed
-            && at.elapsed() < AGAIN
+    /// Reads the ConfigMap, unless a request failed recently.
+    async fn read(&self, cached: &mut CachedRecord) -> Result<(), String> {
+        if let Some((at, why)) = &cached.failed
+            && at.elapsed() < REREAD_AFTER
         {
             return Err(why.clone());
         }
         let found = match self.api().get_opt(&self.key.name).await {
             Ok(found) => found,
-            Err(error) => return Err(self.failed(known, &error)),
+            Err(error) => return Err(self.record_failure(cached, &error)),
         };
-        known.failed = None;
-        known.read = Some(Instant::now());
-        known.version = found
+        cached.failed = None;
+        cached.read = Some(Instant::now());
+        cached.version = found
             .as_ref()
             .and_then(|map| map.metadata.resource_version.clone());
         let data = found.and_then(|map| map.data).unwrap_or_default();
-        known.places = data.get(KEY).map(|text| parse(text)).unwrap_or_default();
+        cached.places = data.get(KEY).map(|text| parse_places(text)).unwrap_or_default();
         Ok(())
     }
 
-    async fn write(&self, known: &mut Known, places: Places) -> Result<(), kube::Error> {
-        let data = json!({ KEY: text(&places) });
-        let written = match &known.version {
+    async fn write(&self, cached: &mut CachedRecord, places: Places) -> Result<(), kube::Error> {
+        let data = json!({ KEY: format_places(&places) });
+        let written = match &cached.version {
             None => {
                 let map = json!({
                     "metadata": {
@@ -255,8 +260,8 @@ impl KubeRecord {
                     .await?
             }
         };
-        known.version = written.metadata.resource_version;
-        known.places = places;
+        cached.version = written.metadata.resource_version;
+        cached.places = places;
         Ok(())
     }
 }
@@ -264,48 +269,48 @@ impl KubeRecord {
 #[async_trait]
 impl Record for KubeRecord {
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String> {
-        let mut known = self.known.lock().await;
-        let stale = known.read.is_none_or(|at| at.elapsed() >= AGAIN);
-        if stale && !known.places.contains_key(context) {
-            self.read(&mut known).await?;
+        let mut cached = self.cached.lock().await;
+        let stale = cached.read.is_none_or(|at| at.elapsed() >= REREAD_AFTER);
+        if stale && !cached.places.contains_key(context) {
+            self.read(&mut cached).await?;
         }
-        Ok(known.places.get(context).cloned().unwrap_or_default())
+        Ok(cached.places.get(context).cloned().unwrap_or_default())
     }
 
     async fn add(&self, connection: &Connection) {
-        let (context, place) = (&connection.context, whole(connection));
-        let mut known = self.known.lock().await;
-        let has = |known: &Known| {
-            let of = known.places.get(context);
+        let (context, place) = (&connection.context, hash_tyk(connection));
+        let mut cached = self.cached.lock().await;
+        let has = |cached: &CachedRecord| {
+            let of = cached.places.get(context);
             of.is_some_and(|of| of.contains(&place))
         };
         for _ in 0..TRIES {
-            if has(&known) {
+            if has(&cached) {
                 return;
             }
-            // What was read is what a write builds on.
-            if (known.read.is_none() || known.failed.is_some()) && self.read(&mut known).await.is_err() {
+            // A write replaces the whole record, so it needs a current read.
+            if (cached.read.is_none() || cached.failed.is_some()) && self.read(&mut cached).await.is_err() {
                 return;
             }
-            if has(&known) {
+            if has(&cached) {
                 return;
             }
-            let mut places = known.places.clone();
-            if places.values().map(BTreeSet::len).sum::<usize>() >= MOST {
+            let mut places = cached.places.clone();
+            if places.values().map(BTreeSet::len).sum::<usize>() >= MAX_PLACES {
                 warn!(record = %self.key, "the record of OperatorContexts is full: delete the lines of those that are out of use");
-                known.failed = Some((Instant::now(), format!("ConfigMap {} is full", self.key)));
+                cached.failed = Some((Instant::now(), format!("ConfigMap {} is full", self.key)));
                 return;
             }
             places.entry(context.clone()).or_default().insert(place.clone());
-            let Err(error) = self.write(&mut known, places).await else {
+            let Err(error) = self.write(&mut cached, places).await else {
                 return;
             };
             match classify(&error).0 {
                 // Another client has written or deleted it.
-                ErrorClass::Conflict | ErrorClass::NotFound => known.read = None,
+                ErrorClass::Conflict | ErrorClass::NotFound => cached.read = None,
                 _ => {
-                    let why = self.failed(&mut known, &error);
-                    warn!(%context, %why, "it cannot be recorded where an OperatorContext leads: its APIs cannot be deleted once no GatewayClass names it");
+                    let why = self.record_failure(&mut cached, &error);
+                    warn!(%context, %why, "the Tyk of an OperatorContext cannot be recorded: its APIs cannot be deleted once no GatewayClass names it");
                     return;
                 }
             }
@@ -314,7 +319,7 @@ impl Record for KubeRecord {
 }
 
 /// Reads the lines of a record and skips all others.
-fn parse(text: &str) -> Places {
+fn parse_places(text: &str) -> Places {
     let mut places = Places::new();
     for line in text.lines() {
         let Some((context, digest)) = line.trim().split_once('@') else {
@@ -329,12 +334,11 @@ fn parse(text: &str) -> Places {
     places
 }
 
-fn text(places: &Places) -> String {
+fn format_places(places: &Places) -> String {
     let mut text = String::new();
     for (context, digests) in places {
         for digest in digests {
-            // Writing to a String does not fail.
-            let _ = writeln!(text, "{context}@{digest}");
+            text.push_str(&format!("{context}@{digest}\n"));
         }
     }
     text
@@ -375,12 +379,12 @@ mod tests {
     async fn a_context_is_followed_while_a_class_names_it_or_where_one_did() {
         let here = connection("http://tyk", Mode::OpenSource);
         let record = InMemory::default();
-        let ask = async |connection: &Connection, far: bool, named: bool| {
+        let ask = async |connection: &Connection, far: bool, is_named: bool| {
             let leading = Leading(connection.clone(), far);
-            let found = lead(&leading, &record, named, &connection.context).await;
+            let found = follow_context(&leading, &record, is_named, &connection.context).await;
             found
                 .map(drop)
-                .map_err(|astray| astray.brief(&connection.context).message)
+                .map_err(|error| error.describe_for_tenant(&connection.context).message)
         };
         // before anything is recorded, only a class leads there
         assert_eq!(ask(&here, true, true).await, Ok(()));
@@ -405,8 +409,8 @@ mod tests {
             let of = places.entry(Key::new("tyk", context)).or_default();
             of.insert(digest.to_owned());
         }
-        let written = text(&places);
+        let written = format_places(&places);
         assert_eq!(written, "tyk/a@00\ntyk/a@01\ntyk/b@02\n");
-        assert_eq!(parse(&format!("\nx\n@\ny@z\n  {written}")), places);
+        assert_eq!(parse_places(&format!("\nx\n@\ny@z\n  {written}")), places);
     }
 }

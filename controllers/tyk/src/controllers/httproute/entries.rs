@@ -1,32 +1,28 @@
-//! The own entries of `status.parents`: what they should say, and what those that stand say of the past. Pure.
+//! Builds this controller's entries of `status.parents`, and reads the live ones as evidence of earlier writes. Pure.
 
 use reconcile_kit::{Condition, Entries, Entry, Limits};
 use serde_json::{Map, Value, json};
 
 use crate::{objects::route::ParentRef, verdict::ParentVerdict};
 
-/// The field of status.
-pub const FIELD: &str = "parents";
-/// The key of an entry that says whose it is.
+pub(super) const FIELD: &str = "parents";
 const CONTROLLER: &str = "controllerName";
-/// The key of an entry that says what it is about.
 const PARENT: &str = "parentRef";
 
-/// What the schema of `status.parents` takes: entries of all controllers together, conditions of one entry.
+/// The schema's limits: entries of all controllers together, and conditions per entry.
 const LIMITS: Limits = Limits {
     entries: 32,
     conditions: 8,
 };
 
-/// What the own entries should say; without parents there should be none.
-pub fn entries(controller: &str, parents: Vec<(ParentRef, Vec<Condition>)>) -> Entries {
+pub(super) fn build_entries(controller: &str, parents: Vec<(ParentRef, Vec<Condition>)>) -> Entries {
     Entries {
         ours: Some((CONTROLLER, controller.to_owned())),
         identity: PARENT,
         entries: parents
             .into_iter()
             .map(|(parent, conditions)| Entry {
-                identity: reference(&parent),
+                identity: format_parent_ref(&parent),
                 rest: Map::new(),
                 conditions,
             })
@@ -35,8 +31,8 @@ pub fn entries(controller: &str, parents: Vec<(ParentRef, Vec<Condition>)>) -> E
     }
 }
 
-/// As the API server stores it: group and kind spelled out, the rest as the user wrote it.
-fn reference(parent: &ParentRef) -> Value {
+/// Formats a parentRef as the API server stores it: with group and kind, and the rest as the user wrote it.
+pub fn format_parent_ref(parent: &ParentRef) -> Value {
     let mut value = json!({"group": parent.group, "kind": parent.kind, "name": parent.name});
     let optional = [
         ("namespace", parent.namespace.as_deref().map(Value::from)),
@@ -53,9 +49,9 @@ fn reference(parent: &ParentRef) -> Value {
     value
 }
 
-/// Whether the entries that stand say of every parent what the model says now, Accepted True among it: then Tyk confirmed
-/// the APIs as this generation wants them. `live`: `status.parents`.
-pub fn confirmed(
+/// Whether the live entries equal the model's verdict for every accepted parent. If so, Tyk has confirmed the APIs of this
+/// generation. `live`: `status.parents`.
+pub(super) fn is_confirmed(
     live: Option<&Value>,
     controller: &str,
     parents: &[ParentVerdict],
@@ -69,19 +65,22 @@ pub fn confirmed(
     let mut served = parents.iter().filter(accepted).peekable();
     served.peek().is_some()
         && served.all(|parent| {
-            let identity = reference(&parent.parent);
+            let identity = format_parent_ref(&parent.parent);
             let of = |entry: &&Value| {
                 entry.get(CONTROLLER).and_then(Value::as_str) == Some(controller)
                     && entry.get(PARENT) == Some(&identity)
             };
-            live.iter()
-                .find(of)
-                .is_some_and(|entry| parent.conditions.iter().all(|c| stands(entry, c, generation)))
+            live.iter().find(of).is_some_and(|entry| {
+                parent
+                    .conditions
+                    .iter()
+                    .all(|c| has_condition(entry, c, generation))
+            })
         })
 }
 
 /// Whether an entry of this controller reports on this generation, whatever it says. `live`: `status.parents`.
-pub fn is_observed(live: Option<&Value>, controller: &str, generation: Option<i64>) -> bool {
+pub(super) fn is_observed(live: Option<&Value>, controller: &str, generation: Option<i64>) -> bool {
     let entries = live.and_then(Value::as_array).into_iter().flatten();
     entries
         .filter(|entry| entry.get(CONTROLLER).and_then(Value::as_str) == Some(controller))
@@ -90,7 +89,7 @@ pub fn is_observed(live: Option<&Value>, controller: &str, generation: Option<i6
         .any(|condition| condition.get("observedGeneration").and_then(Value::as_i64) == generation)
 }
 
-fn stands(entry: &Value, wanted: &Condition, generation: Option<i64>) -> bool {
+fn has_condition(entry: &Value, wanted: &Condition, generation: Option<i64>) -> bool {
     let conditions = entry.get("conditions").and_then(Value::as_array);
     let is = |condition: &&Value| {
         let text = |key: &str| condition.get(key).and_then(Value::as_str).unwrap_or_default();
@@ -131,7 +130,7 @@ mod tests {
     }
 
     fn live(controller: &str, name: &str, generation: i64) -> Value {
-        json!({"controllerName": controller, "parentRef": reference(&parent(name)), "conditions": [
+        json!({"controllerName": controller, "parentRef": format_parent_ref(&parent(name)), "conditions": [
             {"type": "Other"},
             {"type": "Accepted", "status": "True", "reason": "Accepted", "message": "1 API",
              "observedGeneration": generation}]})
@@ -143,7 +142,7 @@ mod tests {
         full.namespace = Some("infra".into());
         full.section_name = Some("web".into());
         full.port = Some(80);
-        let entries = entries("c", vec![(parent("edge"), vec![]), (full, vec![])]);
+        let entries = build_entries("c", vec![(parent("edge"), vec![]), (full, vec![])]);
         let identities: Vec<&Value> = entries.entries.iter().map(|e| &e.identity).collect();
         let plain = json!({"group": GATEWAY_GROUP, "kind": "Gateway", "name": "edge"});
         let whole = json!({"group": GATEWAY_GROUP, "kind": "Gateway", "namespace": "infra", "name": "edge",
@@ -154,7 +153,7 @@ mod tests {
     #[test]
     fn only_own_entries_of_this_generation_that_say_the_same_confirm() {
         let parents = [verdict("edge", true, "1 API"), verdict("other", false, "no")];
-        let confirms = |live: Value| confirmed(Some(&live), "ours", &parents, Some(3));
+        let confirms = |live: Value| is_confirmed(Some(&live), "ours", &parents, Some(3));
         assert!(confirms(json!([
             live("theirs", "edge", 1),
             live("ours", "edge", 3)
@@ -170,8 +169,14 @@ mod tests {
         }
         let more = [verdict("edge", true, "2 APIs")];
         let live = json!([live("ours", "edge", 3)]);
-        assert!(!confirmed(Some(&live), "ours", &more, Some(3)), "another count");
-        assert!(!confirmed(Some(&live), "ours", &[], Some(3)), "nothing is served");
-        assert!(!confirmed(None, "ours", &parents, Some(3)));
+        assert!(
+            !is_confirmed(Some(&live), "ours", &more, Some(3)),
+            "another count"
+        );
+        assert!(
+            !is_confirmed(Some(&live), "ours", &[], Some(3)),
+            "nothing is served"
+        );
+        assert!(!is_confirmed(None, "ours", &parents, Some(3)));
     }
 }

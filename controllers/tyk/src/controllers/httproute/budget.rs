@@ -2,9 +2,10 @@
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A route with up to this many bytes never waits: the number of reconciles bounds their sum.
@@ -59,7 +60,7 @@ impl Budget {
     }
 
     fn find_turnstile(&self, namespace: &str) -> Arc<Turnstile> {
-        let mut turnstiles = self.turnstiles.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turnstiles = self.turnstiles.lock();
         turnstiles.retain(|_, turnstile| turnstile.strong_count() > 0);
         let turnstile: Arc<Turnstile> = turnstiles
             .get(namespace)
@@ -84,10 +85,10 @@ mod tests {
         let routes = ["a", "a", "a", "a", "b"].map(async |namespace| {
             let reservation = budget.reserve_bytes(namespace, usize::MAX).await;
             assert!(reservation.covers(usize::MAX));
-            order.lock().unwrap().push_str(namespace);
+            order.lock().push_str(namespace);
             tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         });
         futures::future::join_all(routes).await;
-        assert_eq!(*order.lock().unwrap(), "aabaa");
+        assert_eq!(*order.lock(), "aabaa");
     }
 }

@@ -20,7 +20,7 @@ use crate::{
     verdict::Connection,
 };
 
-/// [`Contexts`] by a kube client.
+/// Reads OperatorContexts and their Secrets from the API server.
 #[derive(Clone)]
 pub struct KubeContexts(pub Client);
 
@@ -36,7 +36,7 @@ impl KubeContexts {
             Ok(found) => Ok(serde_json::to_value(found).ok()),
             Err(error) => match classify(&error) {
                 (ErrorClass::NotFound, _) => Ok(None),
-                (ErrorClass::NotServed, _) => Err(none(format!("{kind} is not served"))),
+                (ErrorClass::NotServed, _) => Err(no_connection(format!("{kind} is not served"))),
                 (_, why) => Err(TykError::new(
                     TykErrorClass::Failing,
                     format!("{kind} {key} cannot be read: {why}"),
@@ -46,7 +46,7 @@ impl KubeContexts {
     }
 }
 
-fn none(why: impl Into<String>) -> TykError {
+fn no_connection(why: impl Into<String>) -> TykError {
     TykError::new(TykErrorClass::NoConnection, why)
 }
 
@@ -56,15 +56,15 @@ impl Contexts for KubeContexts {
         let found = self
             .get::<WatchedContext>(context)
             .await?
-            .ok_or_else(|| none(format!("OperatorContext {context} does not exist")))?;
+            .ok_or_else(|| no_connection(format!("OperatorContext {context} does not exist")))?;
         let found = OperatorContext::decode(&found)
-            .map_err(|error| none(format!("OperatorContext {context} cannot be read: {error}")))?;
+            .map_err(|error| no_connection(format!("OperatorContext {context} cannot be read: {error}")))?;
         let secret = match &found.secret_ref {
             None => None,
             Some((name, namespace)) => {
                 let key = Key::new(namespace.as_ref().unwrap_or(&context.namespace), name);
                 if secrets == Secrets::OwnNamespace && key.namespace != context.namespace {
-                    return Err(none(format!(
+                    return Err(no_connection(format!(
                         "OperatorContext {context}: spec.secretRef names another namespace, which is followed only \
                          while a GatewayClass names the context"
                     )));
@@ -74,6 +74,6 @@ impl Contexts for KubeContexts {
                     .and_then(|secret| Secret::decode(&secret).ok())
             }
         };
-        connection_of(found, secret).map(Arc::new).map_err(none)
+        connection_of(found, secret).map(Arc::new).map_err(no_connection)
     }
 }

@@ -14,13 +14,13 @@ use reconcile_kit::{
     status::{StatusContract, StatusMode},
 };
 
+use super::report::report_without_status;
 use crate::{
-    gatewayclass::{Found, report_without_status},
     index::{Answer, Index, WatchedDefinition, watches::REQUIRED},
     model::unavailable,
 };
 
-/// What is ours in the status of a definition.
+/// The status fields that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-oas-definition",
     conditions: &[ACCEPTED],
@@ -28,25 +28,22 @@ pub const CONTRACT: StatusContract = StatusContract {
     mode: StatusMode::Apply,
 };
 
-/// The condition.
 const ACCEPTED: &str = "Accepted";
 /// Field managers of this operator's controllers of Gateway API on Tyk begin with this.
 const MANAGERS: &str = "routewright-tyk-";
 
-/// The controller.
-pub struct DefinitionController {
-    /// Who decides; `None` while Gateway API on Tyk is switched off.
+pub(super) struct DefinitionController {
+    /// `None` while Gateway API on Tyk is disabled.
     pub index: Option<Index>,
-    /// What is served.
     pub presence: Presence,
 }
 
 impl DefinitionController {
     /// Returns the condition for a definition; `Known(None)` if there is no longer a condition to report.
-    fn find(&self, definition: &WatchedDefinition) -> Found<Option<Condition>> {
+    fn find_condition(&self, definition: &WatchedDefinition) -> Answer<Option<Condition>> {
         let Some(index) = &self.index else {
             let why = "Gateway API on Tyk is switched off in this operator; tyk.enabled of its chart (--enable-tyk) switches it on";
-            return Found::Known(Some(unavailable(why)));
+            return Answer::Known(Some(unavailable(why)));
         };
         let absent: Vec<String> = REQUIRED
             .iter()
@@ -58,18 +55,18 @@ impl DefinitionController {
                 "the API server does not serve {}: install the CRDs",
                 absent.join(", ")
             );
-            return Found::Known(Some(unavailable(&why)));
+            return Answer::Known(Some(unavailable(&why)));
         }
         match index.definition(&definition.key()) {
-            Answer::None => Found::NotOurs,
-            Answer::Pending(..) => Found::Waiting,
-            Answer::Known(verdict) => Found::Known(Some(verdict.condition)),
+            Answer::None => Answer::None,
+            Answer::Pending(kind, key) => Answer::Pending(kind, key),
+            Answer::Known(verdict) => Answer::Known(Some(verdict.condition)),
         }
     }
 }
 
 /// Asks the API server which field manager owns an Accepted. The cache does not keep managedFields.
-pub struct AcceptedOwner(pub Client);
+pub(super) struct AcceptedOwner(pub Client);
 
 impl Effects<DefinitionController> for AcceptedOwner {
     fn finalizer(&self) -> Option<&str> {
@@ -79,16 +76,16 @@ impl Effects<DefinitionController> for AcceptedOwner {
     async fn perform(
         &self,
         request: &Request<WatchedDefinition>,
-        plan: &Found<Option<Condition>>,
+        plan: &Answer<Option<Condition>>,
         _: &OwnerPatch,
     ) -> Result<bool, ReconcileError> {
-        Ok(*plan == Found::Known(None) && self.left_behind(&request.object).await?)
+        Ok(*plan == Answer::Known(None) && self.has_own_accepted(&request.object).await?)
     }
 
     async fn undo(
         &self,
         _: &Request<WatchedDefinition>,
-        _: &Found<Option<Condition>>,
+        _: &Answer<Option<Condition>>,
         _: &OwnerPatch,
     ) -> Result<Undone<bool>, ReconcileError> {
         Ok(Undone::Released)
@@ -96,9 +93,8 @@ impl Effects<DefinitionController> for AcceptedOwner {
 }
 
 impl AcceptedOwner {
-    /// Whether a definition without targetRefs still says what this operator once said of it. A list of one: it needs no
-    /// right that watching does not need.
-    async fn left_behind(&self, definition: &WatchedDefinition) -> Result<bool, ReconcileError> {
+    /// Whether this operator wrote the definition's Accepted. Lists one object, so that it needs no right to `get`.
+    async fn has_own_accepted(&self, definition: &WatchedDefinition) -> Result<bool, ReconcileError> {
         let key = definition.key();
         let api: Api<WatchedDefinition> = Api::namespaced(self.0.clone(), &key.namespace);
         let one = ListParams::default().fields(&format!("metadata.name={}", key.name));
@@ -137,7 +133,7 @@ pub fn owns_accepted(managed: &[ManagedFieldsEntry]) -> bool {
 
 impl Controller for DefinitionController {
     type Object = WatchedDefinition;
-    type Plan = Found<Option<Condition>>;
+    type Plan = Answer<Option<Condition>>;
     /// Whether the definition has an Accepted to withdraw.
     type Done = bool;
     const NAME: &'static str = "tyk-oas-definition";
@@ -145,18 +141,18 @@ impl Controller for DefinitionController {
     async fn plan(&self, request: &Request<WatchedDefinition>) -> Result<Plan<Self::Plan>, ReconcileError> {
         let definition = &request.object;
         Ok(Plan::new(if definition.has_targets() {
-            self.find(definition)
+            self.find_condition(definition)
         } else if definition.conditions().iter().any(|c| c.type_ == ACCEPTED) {
-            Found::Known(None)
+            Answer::Known(None)
         } else {
-            Found::NotOurs
+            Answer::None
         }))
     }
 
     fn report(&self, _: &WatchedDefinition, end: End<'_, Self>) -> Report {
         match end {
             End::Settled {
-                plan: Found::Known(Some(accepted)),
+                plan: Answer::Known(Some(accepted)),
                 ..
             } => Report::new(Outcome::Done).condition(accepted.clone()),
             End::Settled { done: true, .. } => Report::new(Outcome::Done),

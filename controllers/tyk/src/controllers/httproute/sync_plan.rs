@@ -1,7 +1,7 @@
 //! Plans the work for one route, Tyk by Tyk: which APIs to write, which to remove, which to leave untouched, and which ids
 //! to record before the first write. Pure.
 //!
-//! The model has decided which APIs are wanted and which may stay; here this meets what was written before.
+//! The model decides which APIs are wanted and which may stay. This file compares that with the recorded ids.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,9 +11,9 @@ use std::{
 
 use sha2::{Digest as _, Sha256};
 
-use super::annotation::{MOST, Memory, Place};
 use crate::{
     Settings,
+    annotation::{MAX_IDS, RecordedIds, TykPlace},
     objects::{Key, hex},
     sync::PackedApi,
     translate::{self, Owner, attach, identity},
@@ -22,25 +22,20 @@ use crate::{
 
 /// An API that the model wants.
 #[derive(Clone, PartialEq)]
-pub struct Made {
-    /// Its id.
-    pub id: String,
-    /// The parent that it is for.
-    pub gateway: Key,
+pub(super) struct WantedApi {
+    pub(super) id: String,
+    pub(super) gateway: Key,
     /// Host and path, for messages.
-    pub label: String,
-    /// Where it is written to.
-    pub connection: Arc<Connection>,
-    /// The API's document, or the reason why it was refused.
-    pub document: Result<Arc<PackedApi>, Refused>,
-    /// Certificates that it names.
-    pub certificates: Vec<CertificateUse>,
+    pub(super) label: String,
+    pub(super) connection: Arc<Connection>,
+    pub(super) document: Result<Arc<PackedApi>, Refused>,
+    pub(super) certificates: Vec<CertificateUse>,
 }
 
-// A document may hold what a definition holds: it is shown nowhere.
-impl fmt::Debug for Made {
+// A document may hold the secrets of a definition.
+impl fmt::Debug for WantedApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Made")
+        f.debug_struct("WantedApi")
             .field("id", &self.id)
             .field("label", &self.label)
             .field("refused", &self.document.as_ref().err())
@@ -50,53 +45,50 @@ impl fmt::Debug for Made {
 
 /// Why an API has no document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub(super) struct Refused {
     /// Reason of the condition Accepted.
-    pub reason: &'static str,
-    /// For people.
-    pub message: String,
+    pub(super) reason: &'static str,
+    pub(super) message: String,
 }
 
-/// What is wanted of a route. The default wants nothing: everything goes.
+/// The desired APIs of a route. The default is empty, which removes every API.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Wanted {
-    /// The APIs that should stand.
-    pub made: Vec<Made>,
+pub(super) struct WantedApis {
+    pub(super) apis: Vec<WantedApi>,
     /// Ids that stay as they are if they are there.
-    pub keep: BTreeSet<String>,
+    pub(super) keep: BTreeSet<String>,
 }
 
-impl Wanted {
-    /// By the model's answer.
-    pub fn of(verdict: &RouteVerdict, settings: &Settings) -> Self {
+impl WantedApis {
+    pub(super) fn of(verdict: &RouteVerdict, settings: &Settings) -> Self {
         Self {
-            made: verdict.apis.iter().map(|plan| make(plan, settings)).collect(),
+            apis: verdict
+                .apis
+                .iter()
+                .map(|plan| translate_api(plan, settings))
+                .collect(),
             keep: verdict.keep.values().flatten().cloned().collect(),
         }
     }
 
     /// The size of all documents in bytes.
-    pub fn bytes(&self) -> usize {
-        self.made
+    pub(super) fn bytes(&self) -> usize {
+        self.apis
             .iter()
-            .flat_map(|made| &made.document)
+            .flat_map(|api| &api.document)
             .map(|api| api.bytes())
             .sum()
     }
 
     /// A digest of the documents, with the owner that they are written for and the Tyk of each: eight hexadecimal digits,
     /// equal in every process.
-    pub fn digest(&self, owner: &Owner) -> String {
+    pub(super) fn digest(&self, owner: &Owner) -> String {
         let mut parts: Vec<(&str, String, &str)> = self
-            .made
+            .apis
             .iter()
-            .filter_map(|made| {
-                let document = made.document.as_ref().ok()?;
-                Some((
-                    made.id.as_str(),
-                    made.connection.digest(),
-                    document.digest.as_str(),
-                ))
+            .filter_map(|api| {
+                let document = api.document.as_ref().ok()?;
+                Some((api.id.as_str(), api.connection.digest(), document.digest.as_str()))
             })
             .collect();
         parts.sort();
@@ -115,8 +107,8 @@ impl Wanted {
     }
 }
 
-fn make(plan: &ApiPlan, settings: &Settings) -> Made {
-    // The model asks the same; but nothing is written that was not asked about.
+fn translate_api(plan: &ApiPlan, settings: &Settings) -> WantedApi {
+    // The model checks for conflicts too. This check ensures that no unchecked document is written.
     let document = match attach::conflict(plan) {
         Ok(Some(message)) => Err(Refused {
             reason: "AttachmentConflict",
@@ -133,7 +125,7 @@ fn make(plan: &ApiPlan, settings: &Settings) -> Made {
         Some(host) => format!("host {host}"),
         None => "any host".to_owned(),
     };
-    Made {
+    WantedApi {
         id: identity(plan),
         gateway: plan.gateway.clone(),
         label: format!("{host}, path {}", plan.path),
@@ -143,114 +135,67 @@ fn make(plan: &ApiPlan, settings: &Settings) -> Made {
     }
 }
 
-/// What one Tyk that a Gateway leads to is asked for.
+/// The work in one Tyk that a Gateway leads to.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Task {
-    /// The way there.
-    pub connection: Arc<Connection>,
-    /// How it is remembered.
-    pub place: Place,
-    /// These should stand.
-    pub apis: Vec<Standing>,
-    /// These should not.
-    pub remove: BTreeSet<String>,
-    /// To be in the certificate store.
-    pub certificates: BTreeSet<CertificateUse>,
+pub(super) struct TykTask {
+    pub(super) connection: Arc<Connection>,
+    pub(super) place: TykPlace,
+    pub(super) apis: Vec<ApiToWrite>,
+    pub(super) remove: BTreeSet<String>,
+    pub(super) certificates: BTreeSet<CertificateUse>,
 }
 
-impl Task {
-    /// Ids of what should stand.
-    pub fn ids(&self) -> impl Iterator<Item = &str> {
-        self.apis.iter().map(|standing| standing.api.id.as_str())
+impl TykTask {
+    /// Returns the ids of the APIs to write.
+    pub(super) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.apis.iter().map(|write| write.api.id.as_str())
     }
 }
 
-/// An API that should stand, and what to call it.
-#[derive(Clone, PartialEq)]
-pub struct Standing {
-    /// The parent that it is for.
-    pub gateway: Key,
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct ApiToWrite {
+    pub(super) gateway: Key,
     /// Host and path.
-    pub label: String,
-    /// Id and document.
-    pub api: Arc<PackedApi>,
-}
-
-impl fmt::Debug for Standing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Standing")
-            .field(&self.api.id)
-            .field(&self.label)
-            .finish()
-    }
+    pub(super) label: String,
+    pub(super) api: Arc<PackedApi>,
 }
 
 /// Recorded APIs in a Tyk that the route's Gateways no longer lead to. They are handled after the tasks.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Leftover {
-    /// Which Tyk.
-    pub tyk: String,
+pub(super) struct Leftover {
+    /// See [`Connection::digest`].
+    pub(super) tyk: String,
     /// Contexts that led there once; any that still does will do.
-    pub contexts: BTreeSet<Key>,
-    /// These should not stand there.
-    pub remove: BTreeSet<String>,
+    pub(super) contexts: BTreeSet<Key>,
+    pub(super) remove: BTreeSet<String>,
 }
 
-/// What is to be done.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Intent {
-    /// To be remembered before the first write.
-    pub before: Memory,
-    /// First, and all at once.
-    pub tasks: Vec<Task>,
-    /// Then.
-    pub leftovers: Vec<Leftover>,
-    /// APIs that have no document, with their Gateway; what stands of them stays.
-    pub refused: Vec<(Key, String, Refused)>,
+pub(super) struct SyncPlan {
+    /// The ids to record before the first write.
+    pub(super) before: RecordedIds,
+    /// The tasks run first, concurrently.
+    pub(super) tasks: Vec<TykTask>,
+    pub(super) leftovers: Vec<Leftover>,
+    /// Gateway, label and reason of each API without a document. Its last document stays in Tyk.
+    pub(super) refused: Vec<(Key, String, Refused)>,
 }
 
-/// Meets what is wanted with what is remembered.
+/// Compares the wanted APIs with the recorded ids.
 ///
-/// * An id that is wanted at the Tyk where it is remembered stands there, and is written again if it differs.
-/// * An id that may be kept, or whose document is refused, stays wherever it is remembered; nothing is created from it.
-/// * Every other id is removed where it is remembered.
-pub fn intent(wanted: &Wanted, memory: Memory) -> Intent {
-    // One way to each Tyk: two contexts may lead to one, and a route's APIs there are one matter. But certificates are of
-    // an organisation, and a gateway may be told of several.
-    let mut ways: BTreeMap<(String, &str), Arc<Connection>> = BTreeMap::new();
-    for made in &wanted.made {
-        let way = ways
-            .entry((made.connection.digest(), &made.connection.org))
-            .or_insert_with(|| Arc::clone(&made.connection));
-        if made.connection.context < way.context {
-            *way = Arc::clone(&made.connection);
-        }
-    }
-    let mut places: BTreeMap<&str, Place> = BTreeMap::new();
-    for ((tyk, _), way) in &ways {
-        let place = places.entry(tyk).or_insert_with(|| Place::of(way));
-        if way.context < place.context {
-            *place = Place::of(way);
-        }
-    }
-    let mut before = memory.under(|tyk| places.get(tyk).map(|place| place.context.clone()));
-    let mut intent = Intent::default();
-    let mut tasks: BTreeMap<(String, &str), Task> = ways
-        .iter()
-        .filter_map(|((tyk, org), connection)| {
-            let task = Task {
-                place: places.get(tyk.as_str())?.clone(),
-                connection: Arc::clone(connection),
-                apis: Vec::new(),
-                remove: BTreeSet::new(),
-                certificates: BTreeSet::new(),
-            };
-            Some(((tyk.clone(), *org), task))
-        })
-        .collect();
-    let mut stays: BTreeSet<&str> = wanted.keep.iter().map(String::as_str).collect();
-    for made in &wanted.made {
-        let Some(task) = tasks.get_mut(&(made.connection.digest(), &*made.connection.org)) else {
+/// * An id that is wanted at the Tyk where it is recorded stays there, and is written again if it differs.
+/// * An id that may be kept, or whose document is refused, stays wherever it is recorded; nothing is created from it.
+/// * Every other id is removed where it is recorded.
+pub(super) fn plan_sync(wanted: &WantedApis, recorded: RecordedIds) -> SyncPlan {
+    let mut tasks = create_tasks(wanted);
+    let mut before = recorded.regroup(|tyk| {
+        let task = tasks.values().find(|task| task.place.tyk == tyk)?;
+        Some(task.place.context.clone())
+    });
+    let mut sync_plan = SyncPlan::default();
+    let mut kept: BTreeSet<&str> = wanted.keep.iter().map(String::as_str).collect();
+    for api in &wanted.apis {
+        let Some(task) = tasks.get_mut(&(api.connection.digest(), &*api.connection.org)) else {
             continue;
         };
         let full = || Refused {
@@ -261,58 +206,101 @@ pub fn intent(wanted: &Wanted, memory: Memory) -> Intent {
                 before.len()
             ),
         };
-        let document = match &made.document {
-            Ok(_) if before.len() >= MOST && !before.has(&task.place, &made.id) => Err(full()),
-            Ok(api) => Ok(api),
+        let document = match &api.document {
+            Ok(_) if before.len() >= MAX_IDS && !before.has(&task.place, &api.id) => Err(full()),
+            Ok(document) => Ok(document),
             Err(refused) => Err(refused.clone()),
         };
         match document {
-            Ok(api) => {
-                before.add(&task.place, made.id.as_str());
-                task.certificates.extend(made.certificates.iter().cloned());
-                task.apis.push(Standing {
-                    gateway: made.gateway.clone(),
-                    label: made.label.clone(),
-                    api: Arc::clone(api),
+            Ok(document) => {
+                before.add(&task.place, api.id.as_str());
+                task.certificates.extend(api.certificates.iter().cloned());
+                task.apis.push(ApiToWrite {
+                    gateway: api.gateway.clone(),
+                    label: api.label.clone(),
+                    api: Arc::clone(document),
                 });
             }
             Err(refused) => {
-                stays.insert(&made.id);
-                intent
+                kept.insert(&api.id);
+                sync_plan
                     .refused
-                    .push((made.gateway.clone(), made.label.clone(), refused));
+                    .push((api.gateway.clone(), api.label.clone(), refused));
             }
         }
     }
+    sync_plan.leftovers = assign_removals(&before, &kept, &mut tasks);
+    sync_plan.tasks = tasks
+        .into_values()
+        .filter(|task| !task.apis.is_empty() || !task.remove.is_empty())
+        .collect();
+    sync_plan.before = before;
+    sync_plan
+}
+
+/// Tasks by Tyk and organisation.
+type Tasks<'a> = BTreeMap<(String, &'a str), TykTask>;
+
+fn create_tasks(wanted: &WantedApis) -> Tasks<'_> {
+    // Two contexts may lead to one Tyk, and share a task then. But certificates belong to an organisation, and a Tyk
+    // gateway can have several, so each organisation has its own task.
+    let mut connections: BTreeMap<(String, &str), Arc<Connection>> = BTreeMap::new();
+    for api in &wanted.apis {
+        let chosen = connections
+            .entry((api.connection.digest(), &api.connection.org))
+            .or_insert_with(|| Arc::clone(&api.connection));
+        if api.connection.context < chosen.context {
+            *chosen = Arc::clone(&api.connection);
+        }
+    }
+    let mut places: BTreeMap<&str, TykPlace> = BTreeMap::new();
+    for ((tyk, _), chosen) in &connections {
+        let place = places.entry(tyk).or_insert_with(|| TykPlace::of(chosen));
+        if chosen.context < place.context {
+            *place = TykPlace::of(chosen);
+        }
+    }
+    connections
+        .iter()
+        .filter_map(|((tyk, org), connection)| {
+            let task = TykTask {
+                place: places.get(tyk.as_str())?.clone(),
+                connection: Arc::clone(connection),
+                apis: Vec::new(),
+                remove: BTreeSet::new(),
+                certificates: BTreeSet::new(),
+            };
+            Some(((tyk.clone(), *org), task))
+        })
+        .collect()
+}
+
+/// Hands each unwanted id to the first task of its Tyk. Returns the ids of Tyks without a task.
+fn assign_removals(before: &RecordedIds, kept: &BTreeSet<&str>, tasks: &mut Tasks<'_>) -> Vec<Leftover> {
     let mut leftovers: BTreeMap<&str, Leftover> = BTreeMap::new();
     for (place, ids) in before.places() {
-        let goes = ids.iter().filter(|id| !stays.contains(id.as_str()));
+        let unwanted = ids.iter().filter(|id| !kept.contains(id.as_str()));
         let here = tasks.values().filter(|task| task.place.tyk == place.tyk);
-        let stand: BTreeSet<&str> = here.flat_map(Task::ids).collect();
-        let goes: Vec<String> = goes.filter(|id| !stand.contains(id.as_str())).cloned().collect();
+        let written: BTreeSet<&str> = here.flat_map(TykTask::ids).collect();
+        let unwanted: Vec<String> = unwanted
+            .filter(|id| !written.contains(id.as_str()))
+            .cloned()
+            .collect();
         match tasks.values_mut().find(|task| task.place.tyk == place.tyk) {
-            Some(task) => task.remove.extend(goes),
+            Some(task) => task.remove.extend(unwanted),
+            None if unwanted.is_empty() => {}
             None => {
-                if goes.is_empty() {
-                    continue;
-                }
                 let leftover = leftovers.entry(&place.tyk).or_insert_with(|| Leftover {
                     tyk: place.tyk.clone(),
                     contexts: BTreeSet::new(),
                     remove: BTreeSet::new(),
                 });
                 leftover.contexts.insert(place.context.clone());
-                leftover.remove.extend(goes);
+                leftover.remove.extend(unwanted);
             }
         }
     }
-    intent.leftovers = leftovers.into_values().collect();
-    intent.tasks = tasks
-        .into_values()
-        .filter(|task| !task.apis.is_empty() || !task.remove.is_empty())
-        .collect();
-    intent.before = before;
-    intent
+    leftovers.into_values().collect()
 }
 
 #[cfg(test)]
@@ -336,8 +324,8 @@ mod tests {
         format!("gwapi-{n:020x}")
     }
 
-    fn made(n: u8, connection: &Arc<Connection>) -> Made {
-        Made {
+    fn made(n: u8, connection: &Arc<Connection>) -> WantedApi {
+        WantedApi {
             id: id(n),
             gateway: Key::new("infra", "edge"),
             label: format!("any host, path /{n}"),
@@ -353,8 +341,8 @@ mod tests {
         }
     }
 
-    fn refused(n: u8, connection: &Arc<Connection>) -> Made {
-        Made {
+    fn refused(n: u8, connection: &Arc<Connection>) -> WantedApi {
+        WantedApi {
             document: Err(Refused {
                 reason: "AttachmentConflict",
                 message: "both".into(),
@@ -363,36 +351,36 @@ mod tests {
         }
     }
 
-    fn memory(places: &[(&Arc<Connection>, &[u8])]) -> Memory {
-        let mut memory = Memory::default();
+    fn recorded(places: &[(&Arc<Connection>, &[u8])]) -> RecordedIds {
+        let mut recorded = RecordedIds::default();
         for (connection, ids) in places {
             for n in *ids {
-                memory.add(&Place::of(connection), id(*n));
+                recorded.add(&TykPlace::of(connection), id(*n));
             }
         }
-        memory
+        recorded
     }
 
     /// Of each task: what stands, what goes.
-    fn tasks(intent: &Intent) -> Vec<(Vec<String>, Vec<String>)> {
-        let of = |task: &Task| {
+    fn tasks(sync_plan: &SyncPlan) -> Vec<(Vec<String>, Vec<String>)> {
+        let of = |task: &TykTask| {
             let stand = task.apis.iter().map(|s| s.api.id.clone()).collect();
             (stand, task.remove.iter().cloned().collect())
         };
-        intent.tasks.iter().map(of).collect()
+        sync_plan.tasks.iter().map(of).collect()
     }
 
-    fn goes(intent: &Intent) -> Vec<(Vec<String>, Vec<String>)> {
+    fn goes(sync_plan: &SyncPlan) -> Vec<(Vec<String>, Vec<String>)> {
         let of = |leftover: &'_ Leftover| leftover.remove.iter().cloned().collect();
         let contexts = |leftover: &'_ Leftover| -> Vec<String> {
             leftover.contexts.iter().map(|c| c.name.clone()).collect()
         };
-        intent.leftovers.iter().map(|l| (contexts(l), of(l))).collect()
+        sync_plan.leftovers.iter().map(|l| (contexts(l), of(l))).collect()
     }
 
-    fn wanted(made: Vec<Made>, keep: &[u8]) -> Wanted {
-        Wanted {
-            made,
+    fn wanted(made: Vec<WantedApi>, keep: &[u8]) -> WantedApis {
+        WantedApis {
+            apis: made,
             keep: keep.iter().map(|n| id(*n)).collect(),
         }
     }
@@ -401,10 +389,10 @@ mod tests {
     fn what_is_wanted_is_remembered_before_it_is_written_and_the_rest_goes() {
         let tyk = connection("main", "http://tyk");
         let wanted = wanted(vec![made(1, &tyk), made(2, &tyk)], &[]);
-        let intent = intent(&wanted, memory(&[(&tyk, &[2, 3])]));
-        assert_eq!(intent.before, memory(&[(&tyk, &[1, 2, 3])]));
-        assert_eq!(tasks(&intent), [(vec![id(1), id(2)], vec![id(3)])]);
-        assert!(intent.leftovers.is_empty());
+        let sync_plan = plan_sync(&wanted, recorded(&[(&tyk, &[2, 3])]));
+        assert_eq!(sync_plan.before, recorded(&[(&tyk, &[1, 2, 3])]));
+        assert_eq!(tasks(&sync_plan), [(vec![id(1), id(2)], vec![id(3)])]);
+        assert!(sync_plan.leftovers.is_empty());
     }
 
     #[test]
@@ -416,7 +404,7 @@ mod tests {
             route: Key::new("shop", "r"),
             uid: uid.into(),
         };
-        let of = |made: Vec<Made>| wanted(made, &[]).digest(&owner("1"));
+        let of = |made: Vec<WantedApi>| wanted(made, &[]).digest(&owner("1"));
         let digest = of(vec![made(1, &tyk), made(2, &tyk)]);
         assert_eq!(digest.len(), 8);
         // order, labels and another credential are no difference
@@ -445,30 +433,30 @@ mod tests {
     #[test]
     fn what_may_be_kept_stays_and_is_not_created() {
         let tyk = connection("main", "http://tyk");
-        let intent = intent(&wanted(vec![], &[1, 2]), memory(&[(&tyk, &[2, 3])]));
-        assert_eq!(intent.before, memory(&[(&tyk, &[2, 3])]));
-        assert!(intent.tasks.is_empty(), "no Gateway leads there now");
-        assert_eq!(goes(&intent), [(vec!["main".to_owned()], vec![id(3)])]);
+        let sync_plan = plan_sync(&wanted(vec![], &[1, 2]), recorded(&[(&tyk, &[2, 3])]));
+        assert_eq!(sync_plan.before, recorded(&[(&tyk, &[2, 3])]));
+        assert!(sync_plan.tasks.is_empty(), "no Gateway leads there now");
+        assert_eq!(goes(&sync_plan), [(vec!["main".to_owned()], vec![id(3)])]);
         // and with nothing to remove, the context is not resolved
-        let intent = super::intent(&wanted(vec![], &[1, 2]), memory(&[(&tyk, &[2])]));
-        assert_eq!((intent.tasks.len(), intent.leftovers.len()), (0, 0));
+        let sync_plan = super::plan_sync(&wanted(vec![], &[1, 2]), recorded(&[(&tyk, &[2])]));
+        assert_eq!((sync_plan.tasks.len(), sync_plan.leftovers.len()), (0, 0));
     }
 
     #[test]
     fn a_refused_document_keeps_what_stands_and_creates_nothing() {
         let tyk = connection("main", "http://tyk");
         let both = vec![refused(1, &tyk), refused(2, &tyk), made(3, &tyk)];
-        let intent = intent(&wanted(both, &[]), memory(&[(&tyk, &[2, 4])]));
-        assert_eq!(intent.before, memory(&[(&tyk, &[2, 3, 4])]));
-        assert_eq!(tasks(&intent), [(vec![id(3)], vec![id(4)])]);
-        assert_eq!(intent.refused.len(), 2);
+        let sync_plan = plan_sync(&wanted(both, &[]), recorded(&[(&tyk, &[2, 4])]));
+        assert_eq!(sync_plan.before, recorded(&[(&tyk, &[2, 3, 4])]));
+        assert_eq!(tasks(&sync_plan), [(vec![id(3)], vec![id(4)])]);
+        assert_eq!(sync_plan.refused.len(), 2);
     }
 
     #[test]
     fn nothing_wanted_removes_all() {
         let (one, two) = (connection("a", "http://one"), connection("b", "http://two"));
-        let intent = intent(&Wanted::default(), memory(&[(&one, &[1]), (&two, &[2, 3])]));
-        let mut all = goes(&intent);
+        let sync_plan = plan_sync(&WantedApis::default(), recorded(&[(&one, &[1]), (&two, &[2, 3])]));
+        let mut all = goes(&sync_plan);
         all.sort();
         assert_eq!(
             all,
@@ -478,35 +466,35 @@ mod tests {
             ]
         );
         assert_eq!(
-            super::intent(&Wanted::default(), Memory::default()),
-            Intent::default()
+            super::plan_sync(&WantedApis::default(), RecordedIds::default()),
+            SyncPlan::default()
         );
     }
 
     #[test]
     fn gateways_of_two_classes_are_two_tasks() {
         let (one, two) = (connection("a", "http://one"), connection("b", "http://two"));
-        let intent = intent(
+        let sync_plan = plan_sync(
             &wanted(vec![made(1, &one), made(2, &two)], &[]),
-            Memory::default(),
+            RecordedIds::default(),
         );
-        let mut all = tasks(&intent);
+        let mut all = tasks(&sync_plan);
         all.sort();
         assert_eq!(all, [(vec![id(1)], vec![]), (vec![id(2)], vec![])]);
-        assert_eq!(intent.before, memory(&[(&one, &[1]), (&two, &[2])]));
+        assert_eq!(sync_plan.before, recorded(&[(&one, &[1]), (&two, &[2])]));
     }
 
     #[test]
     fn two_contexts_of_one_tyk_are_one_task_under_the_first() {
         let (a, b) = (connection("a", "http://tyk"), connection("b", "http://tyk"));
         for made in [vec![made(1, &a), made(2, &b)], vec![made(2, &b), made(1, &a)]] {
-            let intent = intent(&wanted(made, &[]), memory(&[(&b, &[2, 3])]));
-            let [task] = intent.tasks.as_slice() else {
-                panic!("{intent:?}");
+            let sync_plan = plan_sync(&wanted(made, &[]), recorded(&[(&b, &[2, 3])]));
+            let [task] = sync_plan.tasks.as_slice() else {
+                panic!("{sync_plan:?}");
             };
             assert_eq!((task.apis.len(), &task.connection), (2, &a));
             assert_eq!(task.remove, [id(3)].into());
-            assert_eq!(intent.before, memory(&[(&a, &[1, 2, 3])]));
+            assert_eq!(sync_plan.before, recorded(&[(&a, &[1, 2, 3])]));
         }
     }
 
@@ -519,57 +507,57 @@ mod tests {
         });
         for made in [vec![made(1, &a), made(2, &b)], vec![made(2, &b), made(1, &a)]] {
             // given what was remembered under either context
-            let intent = intent(&wanted(made, &[]), memory(&[(&b, &[2, 3]), (&a, &[1, 4])]));
+            let sync_plan = plan_sync(&wanted(made, &[]), recorded(&[(&b, &[2, 3]), (&a, &[1, 4])]));
             // then each is written as its organisation wants it, and what goes goes once
-            let mut all = tasks(&intent);
+            let mut all = tasks(&sync_plan);
             all.sort();
             assert_eq!(all, [(vec![id(1)], vec![id(3), id(4)]), (vec![id(2)], vec![])]);
-            assert!(intent.tasks.iter().all(|task| task.place == Place::of(&a)));
-            assert_eq!(intent.before, memory(&[(&a, &[1, 2, 3, 4])]));
-            assert!(intent.leftovers.is_empty());
+            assert!(sync_plan.tasks.iter().all(|task| task.place == TykPlace::of(&a)));
+            assert_eq!(sync_plan.before, recorded(&[(&a, &[1, 2, 3, 4])]));
+            assert!(sync_plan.leftovers.is_empty());
         }
     }
 
     #[test]
     fn a_context_that_was_replaced_by_another_of_the_same_tyk_moves_nothing() {
         let (old, new) = (connection("old", "http://tyk"), connection("new", "http://tyk"));
-        let intent = intent(&wanted(vec![made(1, &new)], &[]), memory(&[(&old, &[1])]));
-        assert_eq!(tasks(&intent), [(vec![id(1)], vec![])]);
-        assert_eq!(intent.before, memory(&[(&new, &[1])]));
-        assert!(intent.leftovers.is_empty());
+        let sync_plan = plan_sync(&wanted(vec![made(1, &new)], &[]), recorded(&[(&old, &[1])]));
+        assert_eq!(tasks(&sync_plan), [(vec![id(1)], vec![])]);
+        assert_eq!(sync_plan.before, recorded(&[(&new, &[1])]));
+        assert!(sync_plan.leftovers.is_empty());
     }
 
     #[test]
     fn another_url_is_another_tyk_and_the_old_one_is_cleaned() {
         let (old, new) = (connection("main", "http://old"), connection("main", "http://new"));
-        let intent = intent(&wanted(vec![made(1, &new)], &[]), memory(&[(&old, &[1, 2])]));
-        assert_eq!(tasks(&intent), [(vec![id(1)], vec![])]);
-        assert_eq!(goes(&intent), [(vec!["main".to_owned()], vec![id(1), id(2)])]);
-        assert_eq!(intent.before, memory(&[(&old, &[1, 2]), (&new, &[1])]));
+        let sync_plan = plan_sync(&wanted(vec![made(1, &new)], &[]), recorded(&[(&old, &[1, 2])]));
+        assert_eq!(tasks(&sync_plan), [(vec![id(1)], vec![])]);
+        assert_eq!(goes(&sync_plan), [(vec!["main".to_owned()], vec![id(1), id(2)])]);
+        assert_eq!(sync_plan.before, recorded(&[(&old, &[1, 2]), (&new, &[1])]));
     }
 
     #[test]
     fn what_is_kept_or_refused_stays_where_it_was_written() {
         let (old, new) = (connection("main", "http://old"), connection("main", "http://new"));
         let wanted = wanted(vec![refused(1, &new), made(2, &new)], &[3]);
-        let intent = intent(&wanted, memory(&[(&old, &[1, 2, 3, 4])]));
-        assert_eq!(tasks(&intent), [(vec![id(2)], vec![])]);
-        assert_eq!(goes(&intent), [(vec!["main".to_owned()], vec![id(2), id(4)])]);
+        let sync_plan = plan_sync(&wanted, recorded(&[(&old, &[1, 2, 3, 4])]));
+        assert_eq!(tasks(&sync_plan), [(vec![id(2)], vec![])]);
+        assert_eq!(goes(&sync_plan), [(vec!["main".to_owned()], vec![id(2), id(4)])]);
     }
 
     #[test]
     fn a_full_memory_takes_nothing_new_and_says_so() {
         let (old, new) = (connection("main", "http://old"), connection("main", "http://new"));
-        let mut full = Memory::default();
-        for n in 0..MOST {
-            full.add(&Place::of(&old), format!("gwapi-{n:020x}"));
+        let mut full = RecordedIds::default();
+        for n in 0..MAX_IDS {
+            full.add(&TykPlace::of(&old), format!("gwapi-{n:020x}"));
         }
-        full.take(&Place::of(&old), &id(0));
-        full.add(&Place::of(&new), id(0));
-        let intent = intent(&wanted(vec![made(0, &new), made(1, &new)], &[]), full.clone());
-        assert_eq!(intent.before, full);
-        assert_eq!(tasks(&intent), [(vec![id(0)], vec![])]);
-        let [(_, label, refused)] = intent.refused.as_slice() else {
+        full.remove(&TykPlace::of(&old), &id(0));
+        full.add(&TykPlace::of(&new), id(0));
+        let sync_plan = plan_sync(&wanted(vec![made(0, &new), made(1, &new)], &[]), full.clone());
+        assert_eq!(sync_plan.before, full);
+        assert_eq!(tasks(&sync_plan), [(vec![id(0)], vec![])]);
+        let [(_, label, refused)] = sync_plan.refused.as_slice() else {
             panic!();
         };
         assert_eq!(label, "any host, path /1");
@@ -588,8 +576,8 @@ mod tests {
             .into(),
         ));
         let wanted = wanted(vec![api], &[]);
-        let intent = intent(&wanted, Memory::default());
-        let shown = format!("{wanted:?} {intent:?}");
+        let sync_plan = plan_sync(&wanted, RecordedIds::default());
+        let shown = format!("{wanted:?} {sync_plan:?}");
         assert!(!shown.contains("s3cret"), "{shown}");
     }
 }

@@ -1,6 +1,6 @@
 //! Registers the controllers of Gateway API on Tyk, and connects the index to their queues. No decision lives here.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -11,30 +11,24 @@ use reconcile_kit::{
     run::{Unit, WorkQueue},
 };
 
-use crate::{
-    Settings,
-    client::{
-        TykError,
-        connect::KubeConnector,
-        http::{Limits, MayWrite, Pools},
-    },
+use super::{
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
-    gatewayclass::{self, ClassController, InUse},
-    httproute::{
-        Drive, RouteController,
-        contexts::KubeContexts,
-        places::{InMemory, KubeRecord, Record},
-        planner,
-    },
+    gatewayclass::{self, ClassController, InUseFinalizer},
+    httproute::{self, RouteController, RouteEffects},
+    tyk_access::{NewReach, Reach},
+};
+use crate::{
+    Settings,
+    contexts::open_record,
     index::{
         Caches, Feeding, Index,
         cached::{DEFINITIONS, WatchedContext, WatchedSecret},
         watches::REQUIRED,
     },
-    metrics::TykMeter,
     objects::Key,
-    sync::{self, Actors, Contexts, Drifted, Syncing},
+    sync::{Routes, Syncing},
+    verdict::Connection,
 };
 
 /// Feature of everything but definitions.
@@ -44,14 +38,13 @@ pub const DEFINITIONS_FEATURE: &str = "enable-tyk-definitions";
 /// Name of the unit that feeds the model.
 pub const INDEX: &str = "tyk-index";
 /// A Gateway's status is written no more often than this: its counts of routes change in bursts.
-const PACE: Duration = Duration::from_millis(500);
+const GATEWAY_STATUS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A reconcile of a route waits for a reload of Tyk nearly all of its time, and those that wait together share one: so
-/// many times more of them at once than of others, or a thousand routes would need a thousand sixteenths of reloads. Each
-/// holds its documents meanwhile.
-const WAITING: u16 = 4;
+/// A route's reconcile mostly waits for a reload of Tyk, and concurrent reconciles share one reload. More of them need
+/// fewer reloads, but each holds its documents meanwhile.
+const ROUTE_CONCURRENCY_FACTOR: u16 = 4;
 
-/// What the operator is started with, as far as Tyk is concerned.
+/// The flags that concern Tyk.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// `--enable-tyk`
@@ -62,59 +55,8 @@ pub struct Options {
     pub settings: Settings,
     /// `--tyk-cluster-id`
     pub cluster: Option<String>,
-    /// The ConfigMap that records where OperatorContexts led; `None`: it is known as long as the process runs.
+    /// The ConfigMap that records where OperatorContexts led. `None` keeps the record in memory.
     pub record: Option<Key>,
-}
-
-/// How routes get to Tyk.
-pub struct Reach {
-    /// The actors.
-    pub sync: Arc<dyn Syncing>,
-    /// Where contexts lead that no Gateway leads to.
-    pub contexts: Arc<dyn Contexts>,
-}
-
-/// Makes the way to Tyk for one process, given whom to tell that something drifted.
-pub type NewReach = Arc<dyn Fn(&Context, Drifted) -> Reach + Send + Sync>;
-
-/// The way to Tyk by HTTP, with what contexts and Secrets of the cluster say. `extra_ca`: PEM certificates that are trusted
-/// besides the system's.
-///
-/// # Errors
-/// The certificates cannot be used.
-pub fn by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
-    // Connections are shared by everything that is made here.
-    let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
-    Ok(Arc::new(move |context: &Context, drifted: Drifted| {
-        let lease = context.leadership.clone();
-        let may_write = move || lease.may_act();
-        reach(
-            &context.client,
-            Arc::clone(&pools),
-            Arc::new(may_write),
-            drifted,
-            meter.clone(),
-        )
-    }))
-}
-
-/// The way to Tyk of any process that may write while `may_write`.
-pub fn reach(
-    client: &kube::Client,
-    pools: Arc<Pools>,
-    may_write: MayWrite,
-    drifted: Drifted,
-    meter: TykMeter,
-) -> Reach {
-    let connector = KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), meter.clone());
-    let settings = sync::Settings {
-        meter,
-        ..sync::Settings::default()
-    };
-    Reach {
-        sync: Arc::new(Actors::new(Arc::new(connector), drifted, may_write, settings)),
-        contexts: Arc::new(KubeContexts(client.clone())),
-    }
 }
 
 /// Registers the index and the four controllers. While the flags are off, they send no request.
@@ -181,7 +123,7 @@ impl Wiring<'_> {
     }
 
     /// Adds the settings of a controller that the index triggers.
-    fn drive<C: Controller>(
+    fn attach_to_index<C: Controller>(
         &self,
         builder: ControllerBuilder<C>,
         objects: &Handle<C::Object>,
@@ -197,31 +139,37 @@ impl Wiring<'_> {
 
     fn register_classes(&self, operator: Operator) -> Operator {
         let builder = operator.controller(ClassController(self.index.clone()));
-        self.drive(builder, &self.caches.classes)
-            .effects(InUse)
+        self.attach_to_index(builder, &self.caches.classes)
+            .effects(InUseFinalizer)
             .status(gatewayclass::CONTRACT)
     }
 
     fn register_gateways(&self, operator: Operator) -> Operator {
         let builder = operator.controller(GatewayController(self.index.clone()));
-        self.drive(builder, &self.caches.gateways)
-            .status_interval(PACE)
+        self.attach_to_index(builder, &self.caches.gateways)
+            .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(gateway::CONTRACT)
     }
 
     fn register_routes(&self, operator: Operator, reach: &NewReach) -> Operator {
         let (index, hub, all) = (self.index.clone(), &self.context.hub, Selector::default());
-        let controller = RouteController::new(Arc::new(index.clone()), self.options.settings.clone());
-        let (drive, sync) = self.build_route_effects(reach);
-        let on_context = self.enqueue_blocked(&drive, |d, c: &WatchedContext| d.blocked_by_context(&c.key()));
-        let on_secret = self.enqueue_blocked(&drive, |d, s: &WatchedSecret| d.blocked_by_secret(&s.key()));
-        self.drive(operator.controller(controller), &self.caches.routes)
+        let controller = RouteController::new(index.clone(), self.options.settings.clone());
+        let (effects, sync) = self.build_route_effects(reach);
+        let on_context = self.enqueue_blocked(&effects, |_, new: &WatchedContext, key| new.key() == *key);
+        let on_secret = self.enqueue_blocked(&effects, |index, new: &WatchedSecret, key| {
+            index.secret_of(key) == Some(new.key())
+        });
+        self.attach_to_index(operator.controller(controller), &self.caches.routes)
             .listens(&hub.typed(&Scope::All, &all), on_context)
             .listens(&hub.metadata_as(&Scope::All, &all), on_secret)
             .waits_for(move || sweep_at_start(index.clone(), Arc::clone(&sync)))
-            .concurrency(self.context.concurrency().saturating_mul(WAITING))
-            .shared_effects(drive)
-            .status(planner::CONTRACT)
+            .concurrency(
+                self.context
+                    .concurrency()
+                    .saturating_mul(ROUTE_CONCURRENCY_FACTOR),
+            )
+            .shared_effects(effects)
+            .status(httproute::CONTRACT)
     }
 
     fn register_definitions(&self, operator: Operator) -> Operator {
@@ -237,36 +185,31 @@ impl Wiring<'_> {
             .status(definition::CONTRACT)
     }
 
-    fn build_route_effects(&self, reach: &NewReach) -> (Arc<Drive>, Arc<dyn Syncing>) {
+    fn build_route_effects(&self, reach: &NewReach) -> (Arc<RouteEffects>, Arc<dyn Syncing>) {
         let (context, name) = (&self.context, &self.options.settings.controller_name);
         let queue = context.queue::<RouteController>();
         let Reach { sync, contexts } = reach(context, Arc::new(move |route| enqueue(&queue, [route])));
-        sync.ask(Arc::new(planner::Present {
+        sync.ask(Arc::new(IndexedRoutes {
             index: self.index.clone(),
             controller: name.clone(),
         }));
-        let record: Arc<dyn Record> = match &self.options.record {
-            Some(key) => Arc::new(KubeRecord::new(context.client.clone(), key.clone())),
-            None => Arc::new(InMemory::default()),
-        };
-        let (index, events) = (
-            Arc::new(self.index.clone()),
-            Arc::new(context.events::<RouteController>()),
-        );
-        let drive = Arc::new(Drive::new(sync.clone(), contexts, record, index, events, name));
-        self.follow_classes(Arc::clone(&drive), Arc::clone(&sync));
-        (drive, sync)
+        let record = open_record(&context.client, self.options.record.clone());
+        let events = Arc::new(context.events::<RouteController>());
+        let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
+        let effects = Arc::new(effects);
+        self.follow_classes(Arc::clone(&effects), Arc::clone(&sync));
+        (effects, sync)
     }
 
     /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
-    fn follow_classes(&self, drive: Arc<Drive>, sync: Arc<dyn Syncing>) {
+    fn follow_classes(&self, effects: Arc<RouteEffects>, sync: Arc<dyn Syncing>) {
         let (index, queue) = (self.index.clone(), self.context.queue::<RouteController>());
         let swept = Mutex::new(Vec::new());
         self.index.listen(Box::new(move |changes| {
             if changes.classes.is_empty() {
                 return;
             }
-            enqueue(&queue, &drive.blocked());
+            enqueue(&queue, &effects.unblock_routes(|_| true));
             let (current, mut swept) = (index.connections(), swept.lock());
             for connection in current.iter().filter(|one| !swept.contains(*one)) {
                 sync.sweep(connection);
@@ -275,16 +218,17 @@ impl Wiring<'_> {
         }));
     }
 
-    /// Enqueues the routes whose access to Tyk depends on the changed object.
+    /// Enqueues the routes that wait for a context which the changed object `affects`.
     fn enqueue_blocked<K: Cached>(
         &self,
-        drive: &Arc<Drive>,
-        find: fn(&Drive, &K) -> BTreeSet<Key>,
+        effects: &Arc<RouteEffects>,
+        affects: fn(&Index, &K, &Key) -> bool,
     ) -> Listener<K> {
-        let (drive, queue) = (Arc::clone(drive), self.context.queue::<RouteController>());
+        let (effects, queue) = (Arc::clone(effects), self.context.queue::<RouteController>());
+        let index = self.index.clone();
         Box::new(move |change| {
             if let Change::Applied { new, .. } = change {
-                enqueue(&queue, &find(&drive, new));
+                enqueue(&queue, &effects.unblock_routes(|key| affects(&index, new, key)));
             }
         })
     }
@@ -312,5 +256,24 @@ async fn enqueue_definitions_on_presence(context: Context, caches: Caches) {
     );
     while changed.changed().await.is_ok() {
         queue.push_all(&caches.definitions.store());
+    }
+}
+
+/// The routes of the cluster, used to find APIs whose route is gone.
+struct IndexedRoutes {
+    index: Index,
+    controller: String,
+}
+
+impl Routes for IndexedRoutes {
+    fn installation(&self) -> Option<(String, String)> {
+        Some((self.index.cluster()?, self.controller.clone()))
+    }
+    fn exists(&self, route: &Key) -> Option<bool> {
+        self.index.exists(route)
+    }
+    fn leads_to(&self, connection: &Connection) -> bool {
+        let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
+        self.index.names(&connection.context) || self.index.connections().iter().any(same)
     }
 }

@@ -3,20 +3,19 @@
 //! leaves our classes keeps its last status, as Gateway API allows: the next controller writes its own.
 
 use reconcile_kit::{
-    Controller, End, Entries, Entry, Limits, Note, Outcome, Plan, ReconcileError, Report, Request,
-    StatusField,
+    Controller, End, Entries, Entry, Limits, Outcome, Plan, ReconcileError, Report, Request, StatusField,
     status::{StatusContract, StatusMode},
 };
 use serde_json::{Map, Value, json};
 
+use super::report::{report_without_status, to_note};
 use crate::{
-    gatewayclass::{Found, report_without_status},
-    index::{Index, WatchedGateway},
+    index::{Answer, Index, WatchedGateway},
     verdict::{GatewayVerdict, ListenerVerdict},
 };
 
-/// What is ours in the status of a Gateway, in its listeners' conditions too. With force: the class says that it is ours,
-/// and what the API server or an earlier controller left there is replaced. Other conditions stay.
+/// The status fields that this controller owns, including conditions of listeners. Writes use force, because the class
+/// assigns the Gateway to us: they replace the values of the API server or an earlier controller. Other conditions stay.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-gateway",
     conditions: &[
@@ -30,68 +29,59 @@ pub const CONTRACT: StatusContract = StatusContract {
     mode: StatusMode::Force,
 };
 
-/// What the schema of `status.listeners` takes.
+/// The limits in the schema of `status.listeners`.
 const LISTENER_LIMITS: Limits = Limits {
     entries: 64,
     conditions: 8,
 };
 
-/// The controller.
-pub struct GatewayController(pub Index);
+pub(super) struct GatewayController(pub Index);
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;
-    type Plan = Found<GatewayVerdict>;
+    type Plan = Answer<GatewayVerdict>;
     type Done = ();
     const NAME: &'static str = "tyk-gateway";
 
     async fn plan(&self, request: &Request<WatchedGateway>) -> Result<Plan<Self::Plan>, ReconcileError> {
-        Ok(Plan::new(self.0.gateway(&request.object.key()).into()))
+        Ok(Plan::new(self.0.gateway(&request.object.key())))
     }
 
     fn report(&self, _: &WatchedGateway, end: End<'_, Self>) -> Report {
         let End::Settled {
-            plan: Found::Known(gateway),
+            plan: Answer::Known(gateway),
             ..
         } = end
         else {
             return report_without_status(end);
         };
-        let addresses: Vec<Value> = gateway
-            .addresses
-            .iter()
-            .map(|(type_, value)| json!({"type": type_, "value": value}))
-            .collect();
-        let addresses = if addresses.is_empty() {
-            StatusField::Clear
-        } else {
-            StatusField::Set(Value::Array(addresses))
+        let addresses = match gateway.addresses.is_empty() {
+            true => StatusField::Clear,
+            false => StatusField::Set(format_addresses(gateway)),
         };
         let listeners = Entries {
             ours: None,
             identity: "name",
-            entries: gateway.listeners.iter().map(listener).collect(),
+            entries: gateway.listeners.iter().map(build_listener_entry).collect(),
             limits: LISTENER_LIMITS,
         };
         let mut report = Report::new(Outcome::Done)
             .field("addresses", addresses)
             .field("listeners", StatusField::Entries(listeners));
         report.conditions = gateway.conditions.clone();
-        report.notes = gateway.notices.iter().map(note).collect();
+        report.notes = gateway.notices.iter().map(to_note).collect();
         report
     }
 }
 
-/// A notice of the model as an event.
-pub(super) fn note(notice: &crate::verdict::Notice) -> Note {
-    Note {
-        warning: notice.warning,
-        reason: notice.reason.into(),
-        message: notice.message.clone(),
-    }
+/// Returns `status.addresses`.
+pub fn format_addresses(gateway: &GatewayVerdict) -> Value {
+    let format = |(type_, value): &(_, _)| json!({"type": type_, "value": value});
+    gateway.addresses.iter().map(format).collect()
 }
 
-fn listener(verdict: &ListenerVerdict) -> Entry {
+/// Returns an entry of `status.listeners`.
+pub fn build_listener_entry(verdict: &ListenerVerdict) -> Entry {
     let kinds: Vec<Value> = verdict
         .supported_kinds
         .iter()

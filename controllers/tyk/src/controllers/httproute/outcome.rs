@@ -1,14 +1,12 @@
-//! Evaluates the results of an intent: which ids to record, which parents report trouble, which events are due, and when to
-//! requeue. Pure.
+//! Evaluates Tyk's answers to a sync plan: which ids to record, which parents report trouble, which events are due, and
+//! when to retry. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use reconcile_kit::{Condition, ErrorClass, Note};
 
-use super::{
-    annotation::{Memory, Place},
-    sync_plan::{Intent, Leftover, Refused, Task},
-};
+use super::sync_plan::{Leftover, Refused, SyncPlan, TykTask};
+use crate::annotation::{RecordedIds, TykPlace};
 use crate::{
     client::{TykError, TykErrorClass},
     objects::Key,
@@ -23,54 +21,46 @@ pub const CERT_UPLOAD_FAILED: &str = "CertUploadFailed";
 pub const DELETION_FAILED: &str = "DeletionFailed";
 /// Warning: nothing leads to the Tyk where APIs wait for their deletion.
 pub const CLEANUP_BLOCKED: &str = "CleanupBlocked";
-/// Normal: what Tyk had lost or held otherwise stands again.
+/// Normal: an API that Tyk had lost or changed is restored.
 pub const DRIFT_MENDED: &str = "DriftMended";
 
 /// How many things of a kind a message names before it counts the rest.
 const NAMED: usize = 3;
 
-/// Takes down what came of an intent.
-#[derive(Debug)]
-pub struct Ledger {
-    /// What is remembered from now on.
-    pub memory: Memory,
-    /// By Gateway: why Accepted is False, the first reason and what is the matter.
+/// The accumulated results of one sync plan.
+#[derive(Debug, Default)]
+pub(super) struct SyncResult {
+    /// The ids to keep in the annotation.
+    pub(super) recorded: RecordedIds,
+    /// The reason and the messages of Accepted=False, by Gateway.
     troubles: BTreeMap<Key, (&'static str, Vec<String>)>,
-    /// Ids that do not stand as wanted.
-    pub troubled: BTreeSet<String>,
+    /// Ids that Tyk does not serve as wanted.
+    pub(super) troubled: BTreeSet<String>,
     notes: Vec<Note>,
-    /// Where APIs wait for their deletion and nothing leads to: how many, and why.
-    unled: Vec<(Place, usize, String)>,
-    /// What happened once, to be told once.
-    pub happened: Vec<Note>,
-    /// Contexts that must lead somewhere, or with another credential, before this can end.
-    pub blocked_on: BTreeSet<Key>,
+    /// Places that no context leads to, each with the number of APIs to delete and the cause.
+    blocked: Vec<(TykPlace, usize, String)>,
+    /// One-time events. In contrast, `notes` describe a lasting state.
+    pub(super) events: Vec<Note>,
+    /// Contexts that must change before the deletions can succeed.
+    pub(super) blocked_on: BTreeSet<Key>,
     failures: Vec<ErrorClass>,
     /// This process has lost the right to write.
-    pub fenced: bool,
+    pub(super) is_fenced: bool,
 }
 
-impl Ledger {
-    /// Before anything is done.
-    pub fn new(intent: &Intent) -> Self {
-        let mut ledger = Self {
-            memory: intent.before.clone(),
-            troubles: BTreeMap::new(),
-            troubled: BTreeSet::new(),
-            notes: Vec::new(),
-            unled: Vec::new(),
-            happened: Vec::new(),
-            blocked_on: BTreeSet::new(),
-            failures: Vec::new(),
-            fenced: false,
+impl SyncResult {
+    pub(super) fn new(sync_plan: &SyncPlan) -> Self {
+        let mut result = Self {
+            recorded: sync_plan.before.clone(),
+            ..Self::default()
         };
-        for (gateway, label, Refused { reason, message }) in &intent.refused {
-            ledger.trouble(gateway, reason, format!("{label}: {message}"));
+        for (gateway, label, Refused { reason, message }) in &sync_plan.refused {
+            result.reject_parent(gateway, reason, format!("{label}: {message}"));
         }
-        ledger
+        result
     }
 
-    fn trouble(&mut self, gateway: &Key, reason: &'static str, message: String) {
+    fn reject_parent(&mut self, gateway: &Key, reason: &'static str, message: String) {
         let known = self
             .troubles
             .entry(gateway.clone())
@@ -82,32 +72,23 @@ impl Ledger {
         known.1.push(message);
     }
 
-    fn failed(&mut self, error: &TykError) {
-        self.fenced |= error.class == TykErrorClass::Fenced;
-        self.failures.push(class(error.class));
+    fn record_failure(&mut self, error: &TykError) {
+        self.is_fenced |= error.class == TykErrorClass::Fenced;
+        self.failures.push(classify_error(error.class));
     }
 
-    fn warn(&mut self, reason: &'static str, message: String) {
-        self.notes.push(Note {
-            warning: true,
-            reason: reason.into(),
-            message,
-        });
-    }
-
-    /// A task is done.
-    pub fn task(&mut self, task: &Task, done: &Done) {
-        for standing in &task.apis {
-            let Some(trouble) = done.troubled.get(&standing.api.id) else {
+    pub(super) fn record_task(&mut self, task: &TykTask, done: &Done) {
+        for write in &task.apis {
+            let Some(trouble) = done.troubled.get(&write.api.id) else {
                 continue;
             };
-            self.troubled.insert(standing.api.id.clone());
+            self.troubled.insert(write.api.id.clone());
             let why = match trouble {
                 Trouble::Foreign { owner } => {
                     self.failures.push(ErrorClass::Foreign);
                     format!(
                         "the id {} is taken by an API of {owner}, which is not touched; delete it in Tyk if it is unused",
-                        standing.api.id
+                        write.api.id
                     )
                 }
                 Trouble::Renamed { path } => {
@@ -120,13 +101,13 @@ impl Ledger {
                     self.failures.push(ErrorClass::Transient);
                     format!(
                         "Tyk took {} and does not serve it; the log of the gateway says why",
-                        standing.api.id
+                        write.api.id
                     )
                 }
                 Trouble::Failed(error) => {
-                    self.failed(error);
+                    self.record_failure(error);
                     match error.class {
-                        // Not about the document: whose connection it is tells where to look.
+                        // The connection is at fault, not the document, so the message names the context.
                         TykErrorClass::Unreachable
                         | TykErrorClass::Failing
                         | TykErrorClass::Busy
@@ -137,117 +118,114 @@ impl Ledger {
                     }
                 }
             };
-            self.trouble(
-                &standing.gateway,
+            self.reject_parent(
+                &write.gateway,
                 "TranslationFailed",
-                format!("{}: {why}", standing.label),
+                format!("{}: {why}", write.label),
             );
         }
-        self.removed(&task.place, &task.remove, done);
+        self.record_removals(&task.place, &task.remove, done);
         let org = &task.connection.org;
         for used in &task.certificates {
             let Some(error) = done.certificates.get(&certificate_id(org, &used.certificate)) else {
                 continue;
             };
-            self.failed(error);
+            self.record_failure(error);
             let message = format!(
                 "the certificate of Secret {} is not in Tyk's store, so that HTTPS does not serve it; the APIs are \
                  written: {}",
                 used.secret, error.message
             );
-            self.warn(CERT_UPLOAD_FAILED, message);
+            self.notes.push(build_warning(CERT_UPLOAD_FAILED, message));
         }
         if !done.mended.is_empty() {
-            let ids: Vec<&str> = done.mended.iter().map(String::as_str).collect();
-            self.happened.push(Note {
+            let ids: Vec<String> = done.mended.iter().cloned().collect();
+            self.events.push(Note {
                 warning: false,
                 reason: DRIFT_MENDED.into(),
                 message: format!(
                     "{} changed or lost in Tyk, now restored: {}",
-                    apis(ids.len()),
-                    some(ids.len(), ids)
+                    count_apis(ids.len()),
+                    abbreviate(&ids, NAMED)
                 ),
             });
         }
     }
 
-    /// A leftover was asked for at a context that leads there.
-    pub fn leftover(&mut self, leftover: &Leftover, asked: &BTreeSet<String>, done: &Done) {
-        let places: Vec<Place> = leftover
-            .contexts
-            .iter()
-            .map(|context| Place {
+    pub(super) fn record_leftover(&mut self, leftover: &Leftover, asked: &BTreeSet<String>, done: &Done) {
+        for (n, context) in leftover.contexts.iter().enumerate() {
+            let place = &TykPlace {
                 context: context.clone(),
                 tyk: leftover.tyk.clone(),
-            })
-            .collect();
-        for (n, place) in places.iter().enumerate() {
+            };
             if n == 0 {
-                self.removed(place, asked, done);
+                self.record_removals(place, asked, done);
             } else {
-                self.forget(place, asked, done);
+                self.drop_removed_ids(place, asked, done);
             }
         }
     }
 
-    /// No context leads to a leftover. `why`: by context.
-    pub fn blocked(&mut self, leftover: &Leftover, asked: &BTreeSet<String>, why: &[(Key, String, bool)]) {
+    /// Records that no context leads to a leftover.
+    pub(super) fn record_blocked(
+        &mut self,
+        leftover: &Leftover,
+        asked: &BTreeSet<String>,
+        why: &[(Key, TykError)],
+    ) {
         self.blocked_on.extend(leftover.contexts.iter().cloned());
-        let asked_in_vain = why.iter().any(|(_, _, passes)| *passes);
-        self.failures.push(if asked_in_vain {
+        let is_transient = why
+            .iter()
+            .any(|(_, error)| error.class != TykErrorClass::NoConnection);
+        self.failures.push(if is_transient {
             ErrorClass::Transient
         } else {
             ErrorClass::NotFound
         });
-        for (context, why, _) in why {
-            let place = Place {
+        for (context, error) in why {
+            let place = TykPlace {
                 context: context.clone(),
                 tyk: leftover.tyk.clone(),
             };
-            self.unled.push((place, asked.len(), why.clone()));
+            self.blocked.push((place, asked.len(), error.message.clone()));
         }
     }
 
     /// One event for all places: a route may name many.
-    fn unled(&self, annotation: &str) -> Option<Note> {
-        let (place, count, why) = self.unled.first()?;
+    fn describe_blocked(&self, annotation: &str) -> Option<Note> {
+        let (place, count, why) = self.blocked.first()?;
         let mut message = format!(
             "{} of this route cannot be deleted from the Tyk of OperatorContext {}: {why}. It is tried again and goes on \
              when the context leads there; to leave what stands there, take {place} out of the annotation {annotation}",
-            apis(*count),
+            count_apis(*count),
             place.context
         );
-        if self.unled.len() > 1 {
+        if self.blocked.len() > 1 {
             let others: Vec<String> = self
-                .unled
+                .blocked
                 .iter()
                 .skip(1)
                 .map(|(place, ..)| place.to_string())
                 .collect();
-            message.push_str(&format!("; the same of {}", some(others.len(), others)));
+            message.push_str(&format!("; the same of {}", abbreviate(&others, NAMED)));
         }
-        Some(Note {
-            warning: true,
-            reason: CLEANUP_BLOCKED.into(),
-            message,
-        })
+        Some(build_warning(CLEANUP_BLOCKED, message))
     }
 
-    /// Takes down which ids are gone and which are not.
-    fn removed(&mut self, place: &Place, asked: &BTreeSet<String>, done: &Done) {
-        self.forget(place, asked, done);
+    fn record_removals(&mut self, place: &TykPlace, asked: &BTreeSet<String>, done: &Done) {
+        self.drop_removed_ids(place, asked, done);
         let (mut foreign, mut failed) = (Vec::new(), Vec::new());
         for id in asked {
             match done.remaining.get(id) {
                 None => {}
-                // Ours is gone, or never was: nothing to wait for. Whose it is, is no business of a route that names it.
+                // The route's API is gone or never existed. The event must not reveal the other owner.
                 Some(Trouble::Foreign { owner }) => {
                     tracing::info!(api = %id, context = %place.context, %owner, "an HTTPRoute names an API that is not its own");
                     foreign.push(id.clone());
                 }
                 Some(Trouble::Failed(error)) => {
-                    self.failed(error);
-                    // No timer is as good as the change that mends it.
+                    self.record_failure(error);
+                    // Only a change of the context helps, so that change triggers the retry.
                     if matches!(error.class, TykErrorClass::Denied | TykErrorClass::NoConnection) {
                         self.blocked_on.insert(place.context.clone());
                     }
@@ -262,16 +240,12 @@ impl Ledger {
         if !foreign.is_empty() {
             let message = format!(
                 "{} that this route remembers at OperatorContext {} are not its own and were left alone: {}",
-                apis(foreign.len()),
+                count_apis(foreign.len()),
                 place.context,
-                some(foreign.len(), foreign)
+                abbreviate(&foreign, NAMED)
             );
-            // Told once and forgotten with the id.
-            self.happened.push(Note {
-                warning: true,
-                reason: DELETION_FAILED.into(),
-                message,
-            });
+            // The id leaves the annotation, so the event occurs once.
+            self.events.push(build_warning(DELETION_FAILED, message));
         }
         if !failed.is_empty() {
             let count = failed.len();
@@ -279,34 +253,37 @@ impl Ledger {
             failed.dedup();
             let message = format!(
                 "{} of this route could not be deleted from the Tyk of OperatorContext {}; it is tried again: {}",
-                apis(count),
+                count_apis(count),
                 place.context,
-                some(failed.len(), failed)
+                abbreviate(&failed, NAMED)
             );
-            self.warn(DELETION_FAILED, message);
+            self.notes.push(build_warning(DELETION_FAILED, message));
         }
     }
 
-    fn forget(&mut self, place: &Place, asked: &BTreeSet<String>, done: &Done) {
+    fn drop_removed_ids(&mut self, place: &TykPlace, asked: &BTreeSet<String>, done: &Done) {
         for id in asked {
             if matches!(done.remaining.get(id), None | Some(Trouble::Foreign { .. })) {
-                self.memory.take(place, id);
+                self.recorded.remove(place, id);
             }
         }
     }
 
-    /// Gateways some of whose APIs do not stand.
-    pub fn failing(&self) -> BTreeSet<Key> {
+    pub(super) fn failing_gateways(&self) -> BTreeSet<Key> {
         self.troubles.keys().cloned().collect()
     }
 
-    /// Events that hold while it is like this. `annotation`: where the route remembers.
-    pub fn notes(&self, annotation: &str) -> Vec<Note> {
-        self.notes.iter().cloned().chain(self.unled(annotation)).collect()
+    /// Returns the events that describe a lasting state. `annotation` is the annotation's name.
+    pub(super) fn notes(&self, annotation: &str) -> Vec<Note> {
+        self.notes
+            .iter()
+            .cloned()
+            .chain(self.describe_blocked(annotation))
+            .collect()
     }
 
     /// The class that is tried again soonest; `None` when nothing is left to do.
-    pub fn failure(&self) -> Option<ErrorClass> {
+    pub(super) fn failure(&self) -> Option<ErrorClass> {
         let soon = |class: &ErrorClass| match class {
             ErrorClass::Transient => 0,
             ErrorClass::RateLimited(_) => 1,
@@ -317,7 +294,7 @@ impl Ledger {
     }
 
     /// Returns the conditions of a parent: those of the model, unless its APIs have trouble in Tyk.
-    pub fn conditions(&self, parent: &ParentVerdict) -> Vec<Condition> {
+    pub(super) fn conditions(&self, parent: &ParentVerdict) -> Vec<Condition> {
         let accepted = |c: &&Condition| c.type_ == "Accepted" && c.status == true.into();
         let Some((reason, troubles)) = self.troubles.get(&parent.gateway) else {
             return parent.conditions.clone();
@@ -325,15 +302,11 @@ impl Ledger {
         if !parent.conditions.iter().any(|c| accepted(&c)) {
             return parent.conditions.clone();
         }
-        let more = troubles.len().saturating_sub(1);
-        let mut message = troubles.first().cloned().unwrap_or_default();
-        if more > 0 {
-            message.push_str(&format!("; and {more} more"));
-        }
+        let message = abbreviate(troubles, 1);
         parent
             .conditions
             .iter()
-            // What is dropped of a route says nothing while nothing of it can be relied on.
+            // PartiallyInvalid has no meaning while Accepted is False.
             .filter(|c| c.type_ != "PartiallyInvalid")
             .map(|c| match c.type_ {
                 "Accepted" => Condition::new("Accepted", false, reason, message.clone()),
@@ -343,8 +316,8 @@ impl Ledger {
     }
 }
 
-/// When a failed call is worth another try.
-fn class(class: TykErrorClass) -> ErrorClass {
+/// The class decides the retry delay.
+fn classify_error(class: TykErrorClass) -> ErrorClass {
     match class {
         TykErrorClass::Unreachable | TykErrorClass::Failing => ErrorClass::Transient,
         TykErrorClass::Busy => ErrorClass::RateLimited(None),
@@ -355,18 +328,25 @@ fn class(class: TykErrorClass) -> ErrorClass {
     }
 }
 
-fn apis(count: usize) -> String {
+fn build_warning(reason: &'static str, message: String) -> Note {
+    Note {
+        warning: true,
+        reason: reason.into(),
+        message,
+    }
+}
+
+fn count_apis(count: usize) -> String {
     match count {
         1 => "1 API".to_owned(),
         many => format!("{many} APIs"),
     }
 }
 
-/// The first few, and how many more.
-fn some(count: usize, items: impl IntoIterator<Item = impl Into<String>>) -> String {
-    let named: Vec<String> = items.into_iter().take(NAMED).map(Into::into).collect();
-    let more = count.saturating_sub(named.len());
-    let mut text = named.join("; ");
+/// Joins the first `limit` items and counts the rest.
+fn abbreviate(items: &[String], limit: usize) -> String {
+    let mut text = items.get(..limit).unwrap_or(items).join("; ");
+    let more = items.len().saturating_sub(limit);
     if more > 0 {
         text.push_str(&format!("; and {more} more"));
     }
@@ -378,9 +358,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::httproute::{
+    use crate::{
+        controllers::httproute::sync_plan::{WantedApi, WantedApis, plan_sync},
         markers::ANNOTATION,
-        sync_plan::{Made, Wanted, intent},
     };
     use crate::{
         objects::{Fingerprint, core::Certificate, route::ParentRef},
@@ -402,8 +382,8 @@ mod tests {
         format!("gwapi-{n:020x}")
     }
 
-    fn made(n: u8, gateway: &str, connection: &Arc<Connection>) -> Made {
-        Made {
+    fn made(n: u8, gateway: &str, connection: &Arc<Connection>) -> WantedApi {
+        WantedApi {
             id: id(n),
             gateway: Key::new("infra", gateway),
             label: format!("any host, path /{n}"),
@@ -454,48 +434,48 @@ mod tests {
         TykError::new(TykErrorClass::Unreachable, "no answer")
     }
 
-    fn said(ledger: &Ledger, gateway: &str) -> (Vec<&'static str>, String) {
-        let conditions = ledger.conditions(&parent(gateway, true));
+    fn said(result: &SyncResult, gateway: &str) -> (Vec<&'static str>, String) {
+        let conditions = result.conditions(&parent(gateway, true));
         let message = conditions[0].message.clone();
         (conditions.iter().map(|c| c.reason).collect(), message)
     }
 
     /// Two APIs on Gateway `edge`, one on `other`; ids 8 and 9 go.
-    fn tale() -> (Intent, Place) {
+    fn tale() -> (SyncPlan, TykPlace) {
         let tyk = connection("http://tyk");
-        let place = Place::of(&tyk);
-        let wanted = Wanted {
-            made: vec![
+        let place = TykPlace::of(&tyk);
+        let wanted = WantedApis {
+            apis: vec![
                 made(1, "edge", &tyk),
                 made(2, "edge", &tyk),
                 made(3, "other", &tyk),
             ],
-            ..Wanted::default()
+            ..WantedApis::default()
         };
-        let mut memory = Memory::default();
-        memory.add(&place, id(8));
-        memory.add(&place, id(9));
-        (intent(&wanted, memory), place)
+        let mut recorded = RecordedIds::default();
+        recorded.add(&place, id(8));
+        recorded.add(&place, id(9));
+        (plan_sync(&wanted, recorded), place)
     }
 
     #[test]
     fn what_is_done_is_said_as_the_model_says_it_and_what_is_gone_is_forgotten() {
-        let (intent, place) = tale();
-        let mut ledger = Ledger::new(&intent);
-        ledger.task(&intent.tasks[0], &Done::default());
+        let (sync_plan, place) = tale();
+        let mut result = SyncResult::new(&sync_plan);
+        result.record_task(&sync_plan.tasks[0], &Done::default());
         assert_eq!(
-            ledger.conditions(&parent("edge", true)),
+            result.conditions(&parent("edge", true)),
             parent("edge", true).conditions
         );
         assert_eq!(
-            (ledger.memory.len(), ledger.memory.has(&place, &id(8))),
+            (result.recorded.len(), result.recorded.has(&place, &id(8))),
             (3, false)
         );
         assert_eq!(
             (
-                ledger.notes(ANNOTATION).len(),
-                ledger.happened.len(),
-                ledger.failure()
+                result.notes(ANNOTATION).len(),
+                result.events.len(),
+                result.failure()
             ),
             (0, 0, None)
         );
@@ -503,32 +483,32 @@ mod tests {
 
     #[test]
     fn translation_failed_names_the_first_trouble_and_counts_the_rest_on_its_gateway_only() {
-        let (intent, _) = tale();
-        let mut ledger = Ledger::new(&intent);
+        let (sync_plan, _) = tale();
+        let mut result = SyncResult::new(&sync_plan);
         let failed = |n| (id(n), Trouble::Failed(unreachable()));
         let done = Done {
             troubled: [failed(1), failed(2)].into(),
             ..Done::default()
         };
-        ledger.task(&intent.tasks[0], &done);
-        let (reasons, message) = said(&ledger, "edge");
+        result.record_task(&sync_plan.tasks[0], &done);
+        let (reasons, message) = said(&result, "edge");
         assert_eq!(reasons, ["TranslationFailed", "ResolvedRefs"]);
-        let context = &intent.tasks[0].place.context;
+        let context = &sync_plan.tasks[0].place.context;
         assert_eq!(
             message,
             format!("any host, path /1: OperatorContext {context}: no answer; and 1 more")
         );
         assert_eq!(
-            said(&ledger, "other").0,
+            said(&result, "other").0,
             ["Accepted", "ResolvedRefs", "UnsupportedValue"]
         );
         // a parent that is refused anyway keeps its reason
         assert_eq!(
-            ledger.conditions(&parent("edge", false)),
+            result.conditions(&parent("edge", false)),
             parent("edge", false).conditions
         );
-        assert_eq!(ledger.failing(), [Key::new("infra", "edge")].into());
-        assert_eq!(ledger.failure(), Some(ErrorClass::Transient));
+        assert_eq!(result.failing_gateways(), [Key::new("infra", "edge")].into());
+        assert_eq!(result.failure(), Some(ErrorClass::Transient));
     }
 
     #[test]
@@ -563,23 +543,23 @@ mod tests {
                 ErrorClass::RateLimited(None),
             ),
         ] {
-            let (intent, _) = tale();
-            let mut ledger = Ledger::new(&intent);
+            let (sync_plan, _) = tale();
+            let mut result = SyncResult::new(&sync_plan);
             let done = Done {
                 troubled: [(id(1), trouble)].into(),
                 ..Done::default()
             };
-            ledger.task(&intent.tasks[0], &done);
-            let (_, message) = said(&ledger, "edge");
+            result.record_task(&sync_plan.tasks[0], &done);
+            let (_, message) = said(&result, "edge");
             assert!(message.contains(words), "{message}");
-            assert_eq!(ledger.failure(), Some(class));
+            assert_eq!(result.failure(), Some(class));
         }
     }
 
     #[test]
     fn of_several_failures_the_one_that_passes_soonest_decides() {
-        let (intent, _) = tale();
-        let mut ledger = Ledger::new(&intent);
+        let (sync_plan, _) = tale();
+        let mut result = SyncResult::new(&sync_plan);
         let done = Done {
             troubled: [
                 (
@@ -591,14 +571,14 @@ mod tests {
             .into(),
             ..Done::default()
         };
-        ledger.task(&intent.tasks[0], &done);
-        assert_eq!(ledger.failure(), Some(ErrorClass::Transient));
+        result.record_task(&sync_plan.tasks[0], &done);
+        assert_eq!(result.failure(), Some(ErrorClass::Transient));
     }
 
     #[test]
     fn what_cannot_be_deleted_is_remembered_and_what_is_foreign_is_let_go() {
-        let (intent, place) = tale();
-        let mut ledger = Ledger::new(&intent);
+        let (sync_plan, place) = tale();
+        let mut result = SyncResult::new(&sync_plan);
         let owner = "HTTPRoute a/b".to_owned();
         let done = Done {
             remaining: [
@@ -608,24 +588,24 @@ mod tests {
             .into(),
             ..Done::default()
         };
-        ledger.task(&intent.tasks[0], &done);
+        result.record_task(&sync_plan.tasks[0], &done);
         assert_eq!(
             (
-                ledger.memory.has(&place, &id(8)),
-                ledger.memory.has(&place, &id(9))
+                result.recorded.has(&place, &id(8)),
+                result.recorded.has(&place, &id(9))
             ),
             (false, true)
         );
-        let [happened] = ledger.happened.as_slice() else {
+        let [events] = result.events.as_slice() else {
             panic!()
         };
-        assert_eq!(happened.reason, DELETION_FAILED);
+        assert_eq!(events.reason, DELETION_FAILED);
         assert!(
-            happened.message.contains(&id(8)) && !happened.message.contains("a/b"),
+            events.message.contains(&id(8)) && !events.message.contains("a/b"),
             "{}",
-            happened.message
+            events.message
         );
-        let notes = ledger.notes(ANNOTATION);
+        let notes = result.notes(ANNOTATION);
         let [note] = &notes[..] else { panic!() };
         assert_eq!(note.reason, DELETION_FAILED);
         assert!(
@@ -634,23 +614,23 @@ mod tests {
             note.message
         );
         // the parents do not suffer for what goes
-        assert!(ledger.failing().is_empty());
-        assert_eq!(ledger.failure(), Some(ErrorClass::Transient));
+        assert!(result.failing_gateways().is_empty());
+        assert_eq!(result.failure(), Some(ErrorClass::Transient));
     }
 
     #[test]
     fn a_certificate_that_is_not_there_is_an_event_that_names_its_secret() {
-        let (intent, _) = tale();
-        let mut ledger = Ledger::new(&intent);
+        let (sync_plan, _) = tale();
+        let mut result = SyncResult::new(&sync_plan);
         let refused = TykError::new(TykErrorClass::Refused, "certificate is expired");
         let done = Done {
             certificates: [("oab".to_owned(), refused)].into(),
             ..Done::default()
         };
-        ledger.task(&intent.tasks[0], &done);
-        let notes = ledger.notes(ANNOTATION);
+        result.record_task(&sync_plan.tasks[0], &done);
+        let notes = result.notes(ANNOTATION);
         let [note] = &notes[..] else {
-            panic!("{:?}", ledger.notes(ANNOTATION))
+            panic!("{:?}", result.notes(ANNOTATION))
         };
         assert_eq!(note.reason, CERT_UPLOAD_FAILED);
         for part in [
@@ -660,58 +640,60 @@ mod tests {
         ] {
             assert!(note.message.contains(part), "{}", note.message);
         }
-        assert!(ledger.failing().is_empty(), "the API stands");
-        assert!(ledger.failure().is_some(), "it is tried again");
+        assert!(result.failing_gateways().is_empty(), "the API stands");
+        assert!(result.failure().is_some(), "it is tried again");
     }
 
     #[test]
     fn a_leftover_without_a_way_is_remembered_and_names_context_count_and_way_out() {
         let old = connection("http://old");
-        let mut memory = Memory::default();
-        memory.add(&Place::of(&old), id(1));
-        memory.add(&Place::of(&old), id(2));
-        let intent = intent(&Wanted::default(), memory.clone());
-        let leftover = &intent.leftovers[0];
-        let mut ledger = Ledger::new(&intent);
+        let mut recorded = RecordedIds::default();
+        recorded.add(&TykPlace::of(&old), id(1));
+        recorded.add(&TykPlace::of(&old), id(2));
+        let sync_plan = plan_sync(&WantedApis::default(), recorded.clone());
+        let leftover = &sync_plan.leftovers[0];
+        let mut result = SyncResult::new(&sync_plan);
         let context = Key::new("tyk", "main");
         let why = [(
             context.clone(),
-            "OperatorContext tyk/main does not exist".to_owned(),
-            false,
+            TykError::new(
+                TykErrorClass::NoConnection,
+                "OperatorContext tyk/main does not exist",
+            ),
         )];
-        ledger.blocked(leftover, &leftover.remove, &why);
-        assert_eq!(ledger.memory, memory);
-        let notes = ledger.notes(ANNOTATION);
+        result.record_blocked(leftover, &leftover.remove, &why);
+        assert_eq!(result.recorded, recorded);
+        let notes = result.notes(ANNOTATION);
         let [note] = &notes[..] else { panic!() };
         assert_eq!(note.reason, CLEANUP_BLOCKED);
         for part in [
             "2 APIs",
             "OperatorContext tyk/main",
             "does not exist",
-            &Place::of(&old).to_string(),
+            &TykPlace::of(&old).to_string(),
             ANNOTATION,
         ] {
             assert!(note.message.contains(part), "{} lacks {part}", note.message);
         }
         assert_eq!(
-            (ledger.failure(), ledger.blocked_on.len()),
+            (result.failure(), result.blocked_on.len()),
             (Some(ErrorClass::NotFound), 1)
         );
         // and when there is a way, all is forgotten
-        let mut ledger = Ledger::new(&intent);
-        ledger.leftover(leftover, &leftover.remove, &Done::default());
-        assert!(ledger.memory.is_empty());
+        let mut result = SyncResult::new(&sync_plan);
+        result.record_leftover(leftover, &leftover.remove, &Done::default());
+        assert!(result.recorded.is_empty());
     }
 
     #[test]
     fn a_lost_lease_is_no_trouble_of_the_route() {
-        let (intent, _) = tale();
-        let mut ledger = Ledger::new(&intent);
+        let (sync_plan, _) = tale();
+        let mut result = SyncResult::new(&sync_plan);
         let done = Done {
             troubled: [(id(1), Trouble::Failed(TykError::new(TykErrorClass::Fenced, "")))].into(),
             ..Done::default()
         };
-        ledger.task(&intent.tasks[0], &done);
-        assert!(ledger.fenced);
+        result.record_task(&sync_plan.tasks[0], &done);
+        assert!(result.is_fenced);
     }
 }

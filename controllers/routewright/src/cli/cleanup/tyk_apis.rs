@@ -1,0 +1,278 @@
+//! Deletes the APIs that routes have recorded from Tyk. An annotation only says where to look: the owner key of a document
+//! decides whether it is deleted. Changes no Kubernetes object.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt, stream};
+use kube::{Client, ResourceExt, api::DynamicObject};
+use parking_lot::Mutex;
+use routewright_tyk::{
+    annotation::{RecordedIds, TykPlace},
+    client::{TykError, TykErrorClass},
+    contexts::{FollowError, Record, follow_context},
+    markers,
+    objects::{Key, TYK_GROUP},
+    sync::{Contexts, Done, Job, Syncing, Trouble},
+    translate::Owner,
+    verdict::Connection,
+};
+use tokio::time::Instant;
+
+use super::{
+    objects::{Objects, PAUSE, key_of, text_at},
+    report::{RemainingApi, Report},
+};
+
+const CONCURRENT_ROUTES: usize = 32;
+
+/// The access of a cleanup to Tyk.
+pub struct TykAccess {
+    /// Runs the deletions.
+    pub sync: Arc<dyn Syncing>,
+    /// Resolves the recorded contexts.
+    pub contexts: Arc<dyn Contexts>,
+    /// The Tyks that contexts led to while a GatewayClass named them.
+    pub record: Arc<dyn Record>,
+    /// Tells this cluster's APIs from those of others.
+    pub cluster: String,
+    /// The time limit of all deletions. After it, the cleanup reports the remaining APIs and continues.
+    pub limit: Duration,
+}
+
+/// The ids that leave each route's annotation: their APIs are deleted or have another owner.
+pub(super) type SettledIds = HashMap<Key, RecordedIds>;
+
+pub(super) fn parse_recorded(object: &DynamicObject, annotation: &str) -> RecordedIds {
+    object
+        .annotations()
+        .get(annotation)
+        .map_or_else(RecordedIds::default, |text| RecordedIds::parse(text))
+}
+
+pub(super) fn drop_settled(recorded: &mut RecordedIds, route: &Key, settled: &SettledIds) {
+    for (place, ids) in settled.get(route).into_iter().flat_map(RecordedIds::places) {
+        ids.iter().for_each(|id| recorded.remove(place, id));
+    }
+}
+
+/// Deletes the recorded APIs that belong to their routes. Retries transient failures until the time limit.
+pub(super) async fn delete_apis(
+    client: &Client,
+    controller: &str,
+    access: &TykAccess,
+    report: &mut Report,
+) -> Result<SettledIds, kube::Error> {
+    let mut routes = Vec::new();
+    let annotation = markers::annotation(controller);
+    let api = Objects::of_gateway_api(client, "HTTPRoute");
+    api.for_each_page(async |page| {
+        routes.extend(page.iter().filter_map(|route| {
+            let recorded = parse_recorded(route, &annotation);
+            (!recorded.is_empty()).then(|| RecordedRoute {
+                owner: Owner {
+                    cluster: access.cluster.clone(),
+                    controller: controller.to_owned(),
+                    route: key_of(route),
+                    uid: route.uid().unwrap_or_default(),
+                },
+                recorded,
+            })
+        }));
+    })
+    .await?;
+    if routes.is_empty() {
+        return Ok(SettledIds::new());
+    }
+    let named = list_named_contexts(client, controller).await?;
+    let deadline = Instant::now() + access.limit;
+    let mut settled = SettledIds::new();
+    loop {
+        let pass = DeletionPass {
+            access,
+            named: &named,
+            deadline,
+            known: Mutex::default(),
+        };
+        let done: Vec<Vec<ApiResult>> = stream::iter(&routes)
+            .map(|route| pass.delete_route_apis(route))
+            .buffer_unordered(CONCURRENT_ROUTES)
+            .collect()
+            .await;
+        report.left.clear();
+        let mut is_final = true;
+        for result in done.into_iter().flatten() {
+            match result.outcome {
+                Deletion::Deleted => report.deleted += 1,
+                Deletion::Foreign => report.foreign.push(result.left.clone()),
+                Deletion::Failed { is_transient } => {
+                    is_final &= !is_transient;
+                    report.left.push(result.left);
+                    continue;
+                }
+            }
+            let known = settled.entry(result.left.route.clone()).or_default();
+            known.add(&result.place, result.left.id);
+        }
+        for route in &mut routes {
+            drop_settled(&mut route.recorded, &route.owner.route, &settled);
+        }
+        routes.retain(|route| !route.recorded.is_empty());
+        if routes.is_empty() || is_final || Instant::now() + PAUSE >= deadline {
+            return Ok(settled);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Returns the OperatorContexts that the operator's classes name. Other contexts need a record, as in the operator.
+async fn list_named_contexts(client: &Client, controller: &str) -> Result<BTreeSet<Key>, kube::Error> {
+    let mut named = BTreeSet::new();
+    let api = Objects::of_gateway_api(client, "GatewayClass");
+    api.for_each_page(async |page| {
+        for class in page {
+            let parameter = |field: &str| text_at(&class.data, &format!("/spec/parametersRef/{field}"));
+            if text_at(&class.data, "/spec/controllerName") == controller
+                && (parameter("group"), parameter("kind")) == (TYK_GROUP, "OperatorContext")
+            {
+                named.insert(Key::new(parameter("namespace"), parameter("name")));
+            }
+        }
+    })
+    .await?;
+    Ok(named)
+}
+
+struct RecordedRoute {
+    owner: Owner,
+    recorded: RecordedIds,
+}
+
+enum Deletion {
+    Deleted,
+    Foreign,
+    Failed { is_transient: bool },
+}
+
+struct ApiResult {
+    place: TykPlace,
+    left: RemainingApi,
+    outcome: Deletion,
+}
+
+/// One pass over the routes. A context that fails is not tried again within the pass.
+struct DeletionPass<'a> {
+    access: &'a TykAccess,
+    /// Contexts that GatewayClasses of the operator name.
+    named: &'a BTreeSet<Key>,
+    deadline: Instant,
+    known: Mutex<BTreeMap<Key, Result<Arc<Connection>, TykError>>>,
+}
+
+impl DeletionPass<'_> {
+    async fn find_connection(&self, place: &TykPlace) -> Result<Arc<Connection>, TykError> {
+        let known = self.known.lock().get(&place.context).cloned();
+        let found = match known {
+            Some(found) => found,
+            None => {
+                let (access, context) = (self.access, &place.context);
+                let named = self.named.contains(context);
+                let found = follow_context(&*access.contexts, &*access.record, named, context).await;
+                let found = found.map_err(FollowError::describe_for_admin);
+                self.known.lock().insert(place.context.clone(), found.clone());
+                found
+            }
+        }?;
+        if found.digest() == place.tyk {
+            return Ok(found);
+        }
+        Err(TykError::new(
+            TykErrorClass::NoConnection,
+            "it leads to another Tyk than when the API was written (its url or org is another)",
+        ))
+    }
+
+    async fn delete_route_apis(&self, route: &RecordedRoute) -> Vec<ApiResult> {
+        let mut results = Vec::new();
+        for (place, ids) in route.recorded.places() {
+            let done = match tokio::time::timeout_at(self.deadline, self.delete_ids(route, place, ids)).await
+            {
+                Ok(done) => done,
+                Err(_) => Err(TykError::new(TykErrorClass::Unreachable, "no answer in time")),
+            };
+            results.extend(ids.iter().map(|id| evaluate_deletion(route, place, id, &done)));
+        }
+        results
+    }
+
+    async fn delete_ids(
+        &self,
+        route: &RecordedRoute,
+        place: &TykPlace,
+        ids: &BTreeSet<String>,
+    ) -> Result<Done, TykError> {
+        let connection = self.find_connection(place).await?;
+        let job = Job {
+            owner: route.owner.clone(),
+            apis: Vec::new(),
+            remove: ids.iter().cloned().collect(),
+            wanted_elsewhere: Vec::new(),
+            certificates: Vec::new(),
+            trusted: false,
+        };
+        let done = self.access.sync.submit(&connection, job).await;
+        self.access.sync.forget(&route.owner.route);
+        let dead = done.remaining.values().find_map(|trouble| match trouble {
+            Trouble::Failed(error)
+                if matches!(
+                    error.class,
+                    TykErrorClass::Unreachable | TykErrorClass::Denied | TykErrorClass::NoConnection
+                ) =>
+            {
+                Some(error.clone())
+            }
+            _ => None,
+        });
+        if let Some(error) = dead {
+            self.known.lock().insert(place.context.clone(), Err(error));
+        }
+        Ok(done)
+    }
+}
+
+fn evaluate_deletion(
+    route: &RecordedRoute,
+    place: &TykPlace,
+    id: &str,
+    done: &Result<Done, TykError>,
+) -> ApiResult {
+    let failed = |error: &TykError| {
+        let is_transient = error.passes();
+        (Deletion::Failed { is_transient }, error.message.clone())
+    };
+    let (outcome, why) = match done {
+        Err(error) => failed(error),
+        Ok(done) => match done.remaining.get(id) {
+            None => (Deletion::Deleted, String::new()),
+            Some(Trouble::Failed(error)) => failed(error),
+            Some(Trouble::Foreign { owner }) => (Deletion::Foreign, format!("it belongs to {owner}")),
+            Some(Trouble::Renamed { .. } | Trouble::NotLoaded) => (
+                Deletion::Failed { is_transient: true },
+                "it is still there".to_owned(),
+            ),
+        },
+    };
+    ApiResult {
+        place: place.clone(),
+        left: RemainingApi {
+            id: id.to_owned(),
+            route: route.owner.route.clone(),
+            context: place.context.clone(),
+            why,
+        },
+        outcome,
+    }
+}

@@ -1,0 +1,163 @@
+//! Plans and reports for `tyk-httproute`: translates the model's verdict into documents, and Tyk's answers into status.
+//! Sends no request.
+
+use kube::{Resource, ResourceExt};
+use reconcile_kit::{
+    Controller, End, ErrorClass, Object as _, Outcome, Plan, ReconcileError, Report, Request, StatusField,
+    status::{StatusContract, StatusMode},
+};
+
+use super::{
+    budget::{Budget, Reservation},
+    entries::{self, FIELD},
+    outcome::SyncResult,
+    sync_plan::WantedApis,
+};
+use crate::{
+    Settings,
+    annotation::RecordedIds,
+    controllers::report::{report_failure, to_note},
+    index::{Answer, Index, WatchedRoute},
+    markers,
+    translate::Owner,
+    verdict::{Notice, ParentVerdict},
+};
+
+/// The status fields that this controller owns. The list of parents is atomic, and other controllers write it too.
+pub const CONTRACT: StatusContract = StatusContract {
+    manager: "routewright-tyk-httproute",
+    conditions: &["Accepted", "ResolvedRefs", "PartiallyInvalid"],
+    fields: &[FIELD],
+    mode: StatusMode::Patch,
+};
+
+/// The desired APIs of a route, and the route's evidence of earlier writes.
+#[derive(Debug, PartialEq)]
+pub struct RoutePlan {
+    pub(super) owner: Owner,
+    /// Empty for a route that is being deleted.
+    pub(super) wanted: WantedApis,
+    /// The ids in the annotation.
+    pub(super) recorded: RecordedIds,
+    /// The annotation's digest of the written documents.
+    pub(super) recorded_digest: Option<String>,
+    /// Status already equals the present verdict.
+    pub(super) is_confirmed: bool,
+    /// Status reports on the present generation, so any change of the documents comes from another object.
+    pub(super) is_observed: bool,
+    /// The verdict for each of our parents, provided that Tyk serves all APIs.
+    parents: Vec<ParentVerdict>,
+    notices: Vec<Notice>,
+    /// Held for as long as the documents of `wanted`.
+    reservation: Reservation,
+}
+
+/// Tyk's answers to a [`RoutePlan`].
+#[derive(Debug)]
+pub struct RouteDone {
+    pub(super) result: SyncResult,
+    pub(super) outcome: Outcome,
+}
+
+/// Reconciles the HTTPRoutes of our Gateways.
+pub struct RouteController {
+    index: Index,
+    settings: Settings,
+    budget: Budget,
+}
+
+impl RouteController {
+    /// Creates a controller that takes its verdicts from `index`.
+    pub fn new(index: Index, settings: Settings) -> Self {
+        Self {
+            index,
+            settings,
+            budget: Budget::new(),
+        }
+    }
+
+    fn build_plan(&self, route: &WatchedRoute, deleting: bool) -> Result<RoutePlan, ReconcileError> {
+        let key = route.key();
+        let cluster = self
+            .index
+            .cluster()
+            .ok_or_else(|| ReconcileError::new(ErrorClass::NotReady, "the cluster's id is not known yet"))?;
+        let verdict = match deleting {
+            // A route that is being deleted needs no verdict.
+            true => None,
+            false => match self.index.route(&key) {
+                Answer::None => None,
+                Answer::Known(verdict) => Some(verdict),
+                Answer::Pending(kind, of) => {
+                    let message = format!("{kind:?} {of} has not been read yet");
+                    return Err(ReconcileError::new(ErrorClass::NotReady, message));
+                }
+            },
+        };
+        let controller = self.settings.controller_name.clone();
+        let owner = Owner {
+            cluster,
+            controller: controller.clone(),
+            uid: route.uid().unwrap_or_default(),
+            route: key,
+        };
+        let annotation = route.annotation(&markers::annotation(&controller));
+        let (status, generation) = (route.status_field(FIELD), route.meta().generation);
+        let (wanted, parents, notices) = verdict
+            .map(|v| (WantedApis::of(&v, &self.settings), v.parents, v.notices))
+            .unwrap_or_default();
+        Ok(RoutePlan {
+            owner,
+            wanted,
+            recorded: annotation.map(RecordedIds::parse).unwrap_or_default(),
+            recorded_digest: annotation.and_then(RecordedIds::parse_digest),
+            is_confirmed: entries::is_confirmed(status.as_ref(), &controller, &parents, generation),
+            is_observed: entries::is_observed(status.as_ref(), &controller, generation),
+            parents,
+            notices,
+            reservation: Reservation::default(),
+        })
+    }
+}
+
+impl Controller for RouteController {
+    type Object = WatchedRoute;
+    type Plan = RoutePlan;
+    type Done = RouteDone;
+    const NAME: &'static str = "tyk-httproute";
+
+    async fn plan(&self, request: &Request<WatchedRoute>) -> Result<Plan<RoutePlan>, ReconcileError> {
+        let deleting = request.deleting || request.object.meta().deletion_timestamp.is_some();
+        let mut plan = self.build_plan(&request.object, deleting)?;
+        while !plan.reservation.covers(plan.wanted.bytes()) {
+            // The route waits without its documents, and may change meanwhile.
+            let bytes = plan.wanted.bytes();
+            drop(plan);
+            let namespace = request.object.key().namespace;
+            let reservation = self.budget.reserve_bytes(&namespace, bytes).await;
+            plan = self.build_plan(&request.object, deleting)?;
+            plan.reservation = reservation;
+        }
+        Ok(Plan::new(plan))
+    }
+
+    fn report(&self, route: &WatchedRoute, end: End<'_, Self>) -> Report {
+        let (plan, RouteDone { result, outcome }) = match end {
+            End::Settled { plan, done, .. } => (plan, done),
+            End::Held(_) => return Report::untouched(Outcome::Done),
+            End::Failed(error) => return report_failure(error),
+        };
+        let controller = &plan.owner.controller;
+        let mut report = if route.meta().deletion_timestamp.is_some() {
+            // A route that is being deleted needs no status; an event reports what blocks the deletion.
+            Report::untouched(outcome.clone())
+        } else {
+            let judge = |verdict: &ParentVerdict| (verdict.parent.clone(), result.conditions(verdict));
+            let entries = entries::build_entries(controller, plan.parents.iter().map(judge).collect());
+            Report::new(outcome.clone()).field(FIELD, StatusField::Entries(entries))
+        };
+        let notes = result.notes(&markers::annotation(controller));
+        report.notes = plan.notices.iter().map(to_note).chain(notes).collect();
+        report
+    }
+}

@@ -1,0 +1,318 @@
+//! The effects of `tyk-httproute`. This file holds their order: the finalizer and the ids are on the route before the first
+//! write to Tyk, and an id leaves the route only after its confirmed deletion. Status belongs to `controller`.
+
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use parking_lot::Mutex;
+use reconcile_kit::{
+    Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
+    events::{EventSink, reference},
+    layers::retry::delay,
+};
+use tracing::Instrument as _;
+
+use super::{
+    context_cache::ContextCache,
+    controller::{RouteController, RouteDone, RoutePlan},
+    jobs::{build_removal_job, build_task_job, create_span, fail_task, redact_errors},
+    metadata::RouteMetadata,
+    outcome::SyncResult,
+    sync_plan::{Leftover, SyncPlan, WantedApi, plan_sync},
+};
+use crate::{
+    annotation::{RecordedIds, TykPlace},
+    client::{TykError, TykErrorClass},
+    contexts::Record,
+    index::{Index, WatchedRoute},
+    markers,
+    metrics::failed,
+    objects::Key,
+    sync::{Contexts, Done, Job, Syncing},
+    verdict::Connection,
+};
+
+/// The error of each task whose Tyk has never answered, by the task's position.
+type Unreached = BTreeMap<usize, TykError>;
+
+/// Brings Tyk in line with the plan of a route.
+pub struct RouteEffects {
+    finalizer: Cow<'static, str>,
+    sync: Arc<dyn Syncing>,
+    contexts: ContextCache,
+    index: Index,
+    events: Arc<dyn EventSink>,
+    /// Consecutive failed reconciles, by route.
+    failures: Mutex<HashMap<Key, u32>>,
+}
+
+impl RouteEffects {
+    /// Creates the effects of the installation with this controllerName.
+    pub fn new(
+        sync: Arc<dyn Syncing>,
+        contexts: Arc<dyn Contexts>,
+        record: Arc<dyn Record>,
+        index: Index,
+        events: Arc<dyn EventSink>,
+        controller_name: &str,
+    ) -> Self {
+        Self {
+            finalizer: markers::finalizer(controller_name),
+            sync,
+            contexts: ContextCache::new(contexts, record),
+            index,
+            events,
+            failures: Mutex::default(),
+        }
+    }
+
+    /// Returns the routes that wait for a changed context. Their next reconcile resolves the context afresh.
+    pub fn unblock_routes(&self, has_changed: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
+        self.contexts.evict_blockers(has_changed)
+    }
+
+    fn schedule_retry(&self, route: &Key, failure: Option<ErrorClass>) -> Outcome {
+        let mut failures = self.failures.lock();
+        let Some(class) = failure else {
+            failures.remove(route);
+            return Outcome::Done;
+        };
+        let count = failures.entry(route.clone()).or_default();
+        *count = count.saturating_add(1);
+        let retry = delay(class, *count);
+        Outcome::Failed { class, retry }
+    }
+
+    /// Returns the ids in the route's annotation, plus those of its APIs that are known to exist but are not listed there.
+    /// So a user who replaces the whole route or removes the annotation leaves no APIs behind. Ids in a Tyk that nothing
+    /// leads to now are not restored: a user who removed those from the annotation wants the APIs left there.
+    async fn recall_ids(&self, plan: &RoutePlan) -> RecordedIds {
+        let mut recorded = plan.recorded.clone();
+        for (connection, ids) in self.sync.known(&plan.owner.route) {
+            let there = connection.digest();
+            let apis = &plan.wanted.apis;
+            let is_there = |api: &WantedApi| api.connection.digest() == there;
+            let forgotten: Vec<String> = ids
+                .into_iter()
+                .filter(|id| {
+                    !recorded.knows(&there, id) && !apis.iter().any(|api| api.id == *id && is_there(api))
+                })
+                .collect();
+            if forgotten.is_empty() {
+                continue;
+            }
+            let context = &connection.context;
+            let current = match apis.iter().any(is_there) {
+                true => Ok(connection),
+                false => self.contexts.resolve_context(context, &self.index).await,
+            };
+            let Some(current) = current.ok().filter(|current| current.digest() == there) else {
+                continue;
+            };
+            let place = TykPlace::of(&current);
+            for id in forgotten {
+                recorded.add(&place, id);
+            }
+        }
+        recorded
+    }
+
+    /// Keeps a route from recording ids for a Tyk that has never answered: ids recorded under a mistyped URL would block the
+    /// route after the user corrects the URL. Returns the error for each task that is skipped.
+    async fn probe_new_tyks(&self, route: &Key, sync_plan: &mut SyncPlan, known: &RecordedIds) -> Unreached {
+        let mut unreached = BTreeMap::new();
+        for (number, task) in sync_plan.tasks.iter().enumerate() {
+            let new = |id: &&str| !known.knows(&task.place.tyk, id);
+            let new: Vec<&str> = task.ids().filter(new).collect();
+            if new.is_empty() {
+                continue;
+            }
+            let span = create_span("reach", &task.connection, 0, 0);
+            let reached = self.sync.reach(&task.connection, route);
+            if let Err(error) = reached.instrument(span.clone()).await {
+                failed(&span, error.class.label());
+                for id in new {
+                    sync_plan.before.remove(&task.place, id);
+                }
+                unreached.insert(number, error);
+            }
+        }
+        unreached
+    }
+
+    /// Submits a job and waits for its result, in one span. The calls to Tyk serve many routes, so they belong to no trace.
+    async fn submit_job(&self, connection: &Arc<Connection>, job: Job) -> Done {
+        let span = create_span("submit", connection, job.apis.len(), job.remove.len());
+        let done = self.sync.submit(connection, job).instrument(span.clone()).await;
+        if let Some(trouble) = done.trouble() {
+            failed(&span, trouble);
+        }
+        done
+    }
+
+    /// Returns a connection to the Tyk of a leftover, or the error of each context.
+    async fn find_connection(&self, leftover: &Leftover) -> Result<Arc<Connection>, Vec<(Key, TykError)>> {
+        let mut errors = Vec::new();
+        for context in &leftover.contexts {
+            match self.contexts.resolve_context(context, &self.index).await {
+                Ok(connection) if connection.digest() == leftover.tyk => return Ok(connection),
+                // The same Tyk under a new URL: its documents name the old one.
+                Ok(connection) if self.sync.is_same(&connection, &leftover.tyk) => return Ok(connection),
+                Ok(_) => {
+                    let why = "it leads to another Tyk now (its url or org is another)";
+                    errors.push((context.clone(), TykError::new(TykErrorClass::NoConnection, why)));
+                }
+                Err(error) => errors.push((context.clone(), error)),
+            }
+        }
+        Err(errors)
+    }
+
+    /// Runs the tasks concurrently, and then removes the leftovers one by one.
+    async fn run_jobs(
+        &self,
+        plan: &RoutePlan,
+        sync_plan: &SyncPlan,
+        unreached: &Unreached,
+        digest: &str,
+    ) -> SyncResult {
+        let tasks = sync_plan.tasks.iter().enumerate();
+        let tasks = tasks.map(async |(number, task)| match unreached.get(&number) {
+            Some(error) => fail_task(task, error),
+            None => {
+                let job = build_task_job(plan, sync_plan, task, digest);
+                self.submit_job(&task.connection, job).await
+            }
+        });
+        let done = futures::future::join_all(tasks).await;
+        let mut result = SyncResult::new(sync_plan);
+        for (task, done) in sync_plan.tasks.iter().zip(&done) {
+            result.record_task(task, done);
+        }
+        for leftover in &sync_plan.leftovers {
+            self.remove_leftover(plan, leftover, &mut result).await;
+        }
+        result
+    }
+
+    async fn remove_leftover(&self, plan: &RoutePlan, leftover: &Leftover, result: &mut SyncResult) {
+        // An API that moves stays in the old Tyk until the new Tyk serves it.
+        let asked: BTreeSet<String> = leftover.remove.difference(&result.troubled).cloned().collect();
+        if asked.is_empty() {
+            return;
+        }
+        let connection = match self.find_connection(leftover).await {
+            Ok(connection) => connection,
+            Err(errors) => return result.record_blocked(leftover, &asked, &errors),
+        };
+        let job = build_removal_job(plan, &connection.digest(), asked.clone());
+        let mut done = self.submit_job(&connection, job).await;
+        if !self.index.names(&connection.context) {
+            redact_errors(&mut done);
+        }
+        result.record_leftover(leftover, &asked, &done);
+    }
+}
+
+/// Records the ids on the route before the first write to Tyk. `digest` covers the wanted documents.
+async fn record_ahead(
+    metadata: &mut RouteMetadata<'_>,
+    plan: &RoutePlan,
+    sync_plan: &SyncPlan,
+    digest: &str,
+) -> Result<(), ReconcileError> {
+    let is_new = sync_plan.before != plan.recorded || !metadata.has_finalizer();
+    let has_changed = plan.recorded_digest.as_ref().is_some_and(|old| old != digest);
+    let has_jobs = !(sync_plan.tasks.is_empty() && sync_plan.leftovers.is_empty());
+    // Another object's change can be undone. Status and digest would then vouch for documents that this run replaces.
+    let is_misleading = plan.is_observed && has_changed && has_jobs;
+    if !sync_plan.before.is_empty() && (is_new || is_misleading) {
+        // A changed digest waits for Tyk if the status would confirm it at once.
+        let is_safe = !plan.is_confirmed || !has_changed;
+        let digest = is_safe.then(|| digest.to_owned());
+        metadata.write_ids(&sync_plan.before, digest).await?;
+    }
+    Ok(())
+}
+
+impl Effects<RouteController> for RouteEffects {
+    fn finalizer(&self) -> Option<&str> {
+        Some(&self.finalizer)
+    }
+
+    // The finalizer comes with the annotation, in one patch.
+    fn wants_finalizer(_: &WatchedRoute) -> bool {
+        false
+    }
+
+    fn on_gone(&self, namespace: &str, name: &str) {
+        let route = Key::new(namespace, name);
+        self.sync.forget(&route);
+        self.index.failing(&route, BTreeSet::new());
+        self.failures.lock().remove(&route);
+        self.contexts.set_blockers(&route, &BTreeSet::new());
+    }
+
+    async fn perform(
+        &self,
+        request: &Request<WatchedRoute>,
+        plan: &RoutePlan,
+        owner: &OwnerPatch,
+    ) -> Result<RouteDone, ReconcileError> {
+        let route = &plan.owner.route;
+        let known = self.recall_ids(plan).await;
+        let digest = plan.wanted.digest(&plan.owner);
+        let mut sync_plan = plan_sync(&plan.wanted, known.clone());
+        let unreached = self.probe_new_tyks(route, &mut sync_plan, &known).await;
+        for (number, task) in sync_plan.tasks.iter().enumerate() {
+            if !unreached.contains_key(&number) {
+                self.contexts.record.add(&task.connection).await;
+            }
+        }
+        let mut metadata = RouteMetadata::new(&request.object, plan, owner);
+        if !request.deleting {
+            record_ahead(&mut metadata, plan, &sync_plan, &digest).await?;
+        }
+        let result = self.run_jobs(plan, &sync_plan, &unreached, &digest).await;
+        let about = reference(request.object.as_ref());
+        for event in &result.events {
+            self.events.publish(&about, event).await;
+        }
+        if result.is_fenced {
+            let message = "this process does not lead";
+            return Err(ReconcileError::new(ErrorClass::Shutdown, message));
+        }
+        let failing = result.failing_gateways();
+        // The framework removes the finalizer of a released route.
+        if !(request.deleting && result.recorded.is_empty()) {
+            // A route without documents keeps its last APIs, and their digest.
+            let is_synced = !plan.wanted.apis.is_empty() && unreached.is_empty() && failing.is_empty();
+            let digest = is_synced.then_some(digest).or_else(|| metadata.digest.clone());
+            metadata.write_ids(&result.recorded, digest).await?;
+        }
+        if result.recorded.is_empty() && !known.is_empty() {
+            self.sync.forget(route);
+        }
+        self.index.failing(route, failing);
+        self.contexts.set_blockers(route, &result.blocked_on);
+        let outcome = self.schedule_retry(route, result.failure());
+        Ok(RouteDone { result, outcome })
+    }
+
+    // The plan of a deleted route wants no API, so performing it removes them all.
+    async fn undo(
+        &self,
+        request: &Request<WatchedRoute>,
+        plan: &RoutePlan,
+        owner: &OwnerPatch,
+    ) -> Result<Undone<RouteDone>, ReconcileError> {
+        let done = self.perform(request, plan, owner).await?;
+        Ok(match done.result.recorded.is_empty() {
+            true => Undone::Released,
+            false => Undone::Pending(done),
+        })
+    }
+}

@@ -1,0 +1,116 @@
+//! Builds the jobs of a route for `sync`, and adjusts their results. Sends no request.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    controller::RoutePlan,
+    sync_plan::{SyncPlan, TykTask},
+};
+use crate::{
+    client::{TykError, TykErrorClass},
+    sync::{Done, Job, Trouble},
+    translate::certificate_id,
+    verdict::Connection,
+};
+
+/// `digest` covers the wanted documents.
+pub(super) fn build_task_job(plan: &RoutePlan, sync_plan: &SyncPlan, task: &TykTask, digest: &str) -> Job {
+    Job {
+        owner: plan.owner.clone(),
+        apis: task.apis.iter().map(|write| Arc::clone(&write.api)).collect(),
+        remove: task.remove.iter().cloned().collect(),
+        wanted_elsewhere: find_wanted_elsewhere(plan, &task.place.tyk, &task.remove),
+        certificates: task.certificates.iter().cloned().collect(),
+        // If the annotation lists more ids than are wanted, the process may have ended between recording and writing
+        // them. If its digest is another one, the documents have changed since they were written.
+        trusted: plan.is_confirmed
+            && plan.recorded_digest.as_deref() == Some(digest)
+            && sync_plan.leftovers.is_empty()
+            && task.remove.is_empty()
+            && task
+                .apis
+                .iter()
+                .all(|write| plan.recorded.has(&task.place, &write.api.id)),
+    }
+}
+
+/// Builds the job that removes leftovers from `tyk`.
+pub(super) fn build_removal_job(plan: &RoutePlan, tyk: &str, mut remove: BTreeSet<String>) -> Job {
+    // If this is the old Tyk under a new URL, a task has just written the wanted ids there. They must stay.
+    for api in &plan.wanted.apis {
+        if api.connection.digest() == tyk {
+            remove.remove(&api.id);
+        }
+    }
+    Job {
+        owner: plan.owner.clone(),
+        apis: Vec::new(),
+        wanted_elsewhere: find_wanted_elsewhere(plan, tyk, &remove),
+        remove: remove.into_iter().collect(),
+        certificates: Vec::new(),
+        trusted: false,
+    }
+}
+
+/// See [`Job::wanted_elsewhere`].
+fn find_wanted_elsewhere(plan: &RoutePlan, tyk: &str, remove: &BTreeSet<String>) -> Vec<(String, String)> {
+    let apis = plan.wanted.apis.iter().filter(|api| remove.contains(&api.id));
+    apis.map(|api| (api.connection.digest(), api.id.clone()))
+        .filter(|(there, _)| there != tyk)
+        .collect()
+}
+
+/// Replaces the answers of a Tyk in the errors: a Tyk that no GatewayClass leads to may be any server, and its answers do not
+/// belong into the events of a route.
+pub(super) fn redact_errors(done: &mut Done) {
+    for trouble in done.remaining.values_mut() {
+        if let Trouble::Failed(error) = trouble {
+            tracing::info!(%error, "APIs of an HTTPRoute could not be deleted from a Tyk that no GatewayClass names now");
+            error.message = match error.class {
+                TykErrorClass::Unreachable => "it does not answer",
+                TykErrorClass::Failing | TykErrorClass::Busy => "it answers with an error that may pass",
+                TykErrorClass::Denied => "it does not take the credential",
+                TykErrorClass::Refused => "it refuses the request",
+                TykErrorClass::NoConnection => "no connection can be made",
+                TykErrorClass::Fenced => "this process does not hold the lease",
+            }
+            .to_owned();
+        }
+    }
+}
+
+/// Creates the span of a request to Tyk in the trace of a reconcile.
+pub(super) fn create_span(
+    what: &'static str,
+    connection: &Connection,
+    apis: usize,
+    removals: usize,
+) -> tracing::Span {
+    let url = reqwest::Url::parse(&connection.url).ok();
+    tracing::info_span!(
+        "tyk",
+        otel.name = what,
+        otel.kind = "client",
+        server.address = url.as_ref().and_then(|url| url.host_str()).unwrap_or_default(),
+        tyk.context = %connection.context,
+        tyk.apis = apis,
+        tyk.removals = removals,
+        otel.status_code = tracing::field::Empty,
+        error.class = tracing::field::Empty,
+    )
+}
+
+/// Returns the result of a task that is skipped because of `error`.
+pub(super) fn fail_task(task: &TykTask, error: &TykError) -> Done {
+    let failed = |id: &str| (id.to_owned(), Trouble::Failed(error.clone()));
+    let org = &task.connection.org;
+    let certificates = task.certificates.iter();
+    Done {
+        troubled: task.ids().map(failed).collect(),
+        remaining: task.remove.iter().map(|id| failed(id)).collect(),
+        certificates: certificates
+            .map(|used| (certificate_id(org, &used.certificate), error.clone()))
+            .collect(),
+        mended: BTreeSet::new(),
+    }
+}

@@ -1,0 +1,18 @@
+//! `tyk-httproute`: keeps the APIs of each HTTPRoute in Tyk and reports the result in the route's status.
+//!
+//! `controller` plans and reports. `effects` patches the route and submits jobs, as the pure `sync_plan` and `outcome`
+//! decide. The meaning of a route belongs to `model`, and the calls to Tyk belong to `sync`.
+
+mod budget;
+mod context_cache;
+mod controller;
+mod effects;
+mod entries;
+mod jobs;
+mod metadata;
+pub mod outcome;
+mod sync_plan;
+
+pub use controller::{CONTRACT, RouteController, RouteDone, RoutePlan};
+pub use effects::RouteEffects;
+pub use entries::format_parent_ref;

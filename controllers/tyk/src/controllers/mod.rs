@@ -1,0 +1,12 @@
+//! The four controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
+
+pub mod definition;
+pub mod gateway;
+pub mod gatewayclass;
+pub mod httproute;
+mod report;
+mod tyk_access;
+mod wiring;
+
+pub use tyk_access::{NewReach, Reach, by_http, reach};
+pub use wiring::{DEFINITIONS_FEATURE, FEATURE, INDEX, Options, register};

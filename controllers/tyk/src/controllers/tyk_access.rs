@@ -1,0 +1,60 @@
+//! Builds the access to Tyk for the operator and for `cleanup`. Tests replace it through [`NewReach`].
+
+use std::sync::Arc;
+
+use reconcile_kit::Context;
+
+use crate::{
+    client::{
+        TykError,
+        connect::KubeConnector,
+        http::{Limits, MayWrite, Pools},
+    },
+    contexts::KubeContexts,
+    metrics::TykMeter,
+    sync::{self, Actors, Contexts, Drifted, Syncing},
+};
+
+/// The access of routes to Tyk.
+pub struct Reach {
+    /// Runs the jobs.
+    pub sync: Arc<dyn Syncing>,
+    /// Resolves the contexts that no Gateway leads to.
+    pub contexts: Arc<dyn Contexts>,
+}
+
+/// Builds the access to Tyk for one process, given the callback for drift.
+pub type NewReach = Arc<dyn Fn(&Context, Drifted) -> Reach + Send + Sync>;
+
+/// Accesses Tyk by HTTP. `extra_ca`: PEM certificates to trust in addition to the system's.
+///
+/// # Errors
+/// The certificates cannot be used.
+pub fn by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
+    // All clients share the connection pools.
+    let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
+    Ok(Arc::new(move |context: &Context, drifted: Drifted| {
+        let lease = context.leadership.clone();
+        let may_write = Arc::new(move || lease.may_act());
+        reach(&context.client, pools.clone(), may_write, drifted, meter.clone())
+    }))
+}
+
+/// Builds the access to Tyk for a process that writes only while `may_write` holds.
+pub fn reach(
+    client: &kube::Client,
+    pools: Arc<Pools>,
+    may_write: MayWrite,
+    drifted: Drifted,
+    meter: TykMeter,
+) -> Reach {
+    let connector = KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), meter.clone());
+    let settings = sync::Settings {
+        meter,
+        ..sync::Settings::default()
+    };
+    Reach {
+        sync: Arc::new(Actors::new(Arc::new(connector), drifted, may_write, settings)),
+        contexts: Arc::new(KubeContexts(client.clone())),
+    }
+}

@@ -30,12 +30,15 @@ pub trait Controller: Sized + Send + Sync + 'static {
     type Done: Debug + Send + 'static;
 
     /// Returns the features and APIs that this object needs; by default none. While one is missing, the reconcile ends
-    /// as [`End::Held`] without a plan.
+    /// as [`End::Held`] without a plan. The clean-up behind a finalizer has no requirements.
     fn requirements(&self, _object: &Self::Object) -> Requirements {
         Requirements::default()
     }
 
     /// Computes the desired state. Reads caches and sends no request.
+    ///
+    /// With `request.deleting`, the plan must succeed even if the spec is invalid or a referenced object is gone: a failed or
+    /// held plan keeps the finalizer.
     fn plan(
         &self,
         request: &Request<Self::Object>,
@@ -79,7 +82,7 @@ pub enum End<'a, C: Controller> {
 /// [`OwnerPatch`] before a call that is not idempotent.
 pub trait Effects<C: Controller>: Send + Sync + 'static {
     /// Returns the finalizer that keeps a deleted object until [`undo`](Self::undo) releases it. With `None`, the effects
-    /// leave nothing behind, and `undo` never runs.
+    /// leave nothing behind, `undo` never runs, and `perform` also sees objects that are being deleted.
     fn finalizer(&self) -> Option<&str>;
 
     /// Whether the framework adds the finalizer to this object before the first effect; by default it does.
@@ -103,7 +106,7 @@ pub trait Effects<C: Controller>: Send + Sync + 'static {
         owner: &OwnerPatch,
     ) -> impl Future<Output = Result<Undone<C::Done>, ReconcileError>> + Send;
 
-    /// Learns that an object has left the cache. If a user removed the finalizer by hand, `undo` has not run.
+    /// Learns that an object is gone. If a user removed the finalizer by hand, `undo` has not run.
     fn on_gone(&self, _namespace: &str, _name: &str) {}
 }
 

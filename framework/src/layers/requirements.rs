@@ -86,7 +86,8 @@ where
     }
 
     fn call(&mut self, request: Request<C::Object>) -> Self::Future {
-        match self.1.find_missing(&request.object) {
+        // A removed CRD or a disabled feature must not keep a finalizer.
+        match self.1.find_missing(&request.object).filter(|_| !request.deleting) {
             Some(reason) => Either::Left(ready(Ok(Plan::hold(reason)))),
             None => Either::Right(self.0.call(request)),
         }

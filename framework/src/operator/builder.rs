@@ -239,10 +239,15 @@ impl<C: Controller<Done = ()>> ControllerBuilder<C> {
 impl<C: Controller, E: Effects<C>> ControllerBuilder<C, Arc<E>> {
     /// Declares the controller's part of the status, and completes the registration.
     pub fn status(self, contract: StatusContract) -> Operator {
-        let (effects, told) = (Arc::clone(&self.effects), Arc::clone(&self.effects));
+        // Weak, because the effects can hold the context.
+        let (effects, weak) = (Arc::clone(&self.effects), Arc::downgrade(&self.effects));
         self.operator
             .context
-            .on_gone::<C>(Arc::new(move |namespace, name| told.on_gone(namespace, name)));
+            .on_gone::<C>(Arc::new(move |namespace, name| {
+                if let Some(effects) = weak.upgrade() {
+                    effects.on_gone(namespace, name);
+                }
+            }));
         self.register(
             contract,
             Box::new(|parts, writer| parts.stack_with(effects, writer)),

@@ -34,7 +34,7 @@ pub(super) struct Settings {
 #[derive(Default)]
 pub(super) struct Reserved {
     queue: Option<Box<dyn Any + Send>>,
-    states: Vec<Forget>,
+    states: Arc<Mutex<Vec<Forget>>>,
 }
 
 /// The clients, caches and counters that controllers and effects are built from. Cheap to clone.
@@ -44,7 +44,7 @@ pub struct Context {
     pub client: Client,
     /// The shared watches, for a cache with its own scope or selector.
     pub hub: WatchHub,
-    /// The state of the kinds in [`Operator::presence`](super::Operator::presence).
+    /// The state of the kinds in [`Operator::presence`](super::Operator::presence). Other kinds are `Unknown` here.
     pub presence: Presence,
     /// Ask [`Leadership::may_act`] before each write to an external system.
     pub leadership: Leadership,
@@ -99,7 +99,7 @@ impl Context {
         })
     }
 
-    /// Creates a map for the objects of a controller. A value is dropped when its object leaves the cache.
+    /// Creates a map for the objects of a controller. A value is dropped when the watch reports its object deleted.
     pub fn per_object<C: Controller, T: Send + 'static>(&self) -> PerObject<T> {
         let state = PerObject::default();
         let shared = state.clone();
@@ -122,17 +122,17 @@ impl Context {
     }
 
     pub(super) fn on_gone<C: Controller>(&self, forget: Forget) {
-        self.reserved
-            .lock()
-            .entry(TypeId::of::<C>())
-            .or_default()
-            .states
-            .push(forget);
+        self.find_states::<C>().lock().push(forget);
     }
 
     /// Returns the function that drops all state about an object of a controller.
-    pub(super) fn take_forget<C: Controller>(&self) -> Forget {
-        let states = std::mem::take(&mut self.reserved.lock().entry(TypeId::of::<C>()).or_default().states);
-        Arc::new(move |namespace, name| states.iter().for_each(|forget| forget(namespace, name)))
+    pub(super) fn build_forget<C: Controller>(&self) -> Forget {
+        let states = self.find_states::<C>();
+        Arc::new(move |namespace, name| states.lock().iter().for_each(|forget| forget(namespace, name)))
+    }
+
+    fn find_states<C: Controller>(&self) -> Arc<Mutex<Vec<Forget>>> {
+        let mut reserved = self.reserved.lock();
+        Arc::clone(&reserved.entry(TypeId::of::<C>()).or_default().states)
     }
 }

@@ -1,9 +1,6 @@
 //! The reasons why an operator does not start. Errors of a reconcile live in `crate::error`.
 
-use crate::{
-    ApiKind,
-    run::{leadership::InvalidLease, probes::ServeError},
-};
+use crate::{ApiKind, run::leadership::InvalidLease};
 
 /// A mistake in the configuration or the wiring of an operator.
 #[derive(Debug, thiserror::Error)]
@@ -17,7 +14,8 @@ pub enum StartError {
     Lease(#[from] InvalidLease),
     /// The address for probes or metrics cannot be opened.
     #[error(transparent)]
-    Serve(#[from] ServeError),
+    #[cfg(feature = "server")]
+    Serve(#[from] crate::run::probes::ServeError),
     /// The name of the operator, the instance or a controller cannot be a label value.
     #[error("the name {0:?} is not a DNS label: use 1 to 63 lower-case letters, digits and inner hyphens")]
     InvalidName(String),

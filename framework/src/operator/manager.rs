@@ -2,13 +2,11 @@
 
 use std::{collections::HashMap, net::SocketAddr};
 
-use axum::Router;
 use futures::future::BoxFuture;
 use tokio::{
     signal::unix::{SignalKind, signal},
     task::JoinSet,
 };
-use tokio_util::sync::CancellationToken;
 
 use super::{context::Context, error::StartError};
 use crate::{
@@ -17,14 +15,12 @@ use crate::{
         Handle, Listener, Origin,
         hub::{Cached, ListenGuard},
     },
-    run::{
-        Probes, Supervisor, Unit,
-        probes::{Endpoint, metrics_router, probe_router},
-    },
+    run::{Supervisor, Unit},
     status::StatusMemory,
 };
 
 #[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(not(feature = "server"), allow(dead_code))]
 pub(super) struct Addresses {
     pub probes: Option<SocketAddr>,
     pub metrics: Option<SocketAddr>,
@@ -45,7 +41,8 @@ pub struct Operator {
     pub(super) tasks: Vec<BoxFuture<'static, ()>>,
     pub(super) followed: Vec<(ApiKind, Origin)>,
     statuses: HashMap<(&'static str, ApiKind), (StatusContract, StatusMemory)>,
-    addresses: Addresses,
+    #[cfg_attr(not(feature = "server"), allow(dead_code))]
+    pub(super) addresses: Addresses,
 }
 
 impl Operator {
@@ -90,7 +87,7 @@ impl Operator {
         self
     }
 
-    /// Runs a task on every replica, from the start to the shutdown.
+    /// Runs a task on every replica, from the start to the shutdown. A panic ends the task; see [`unit`](Self::unit).
     pub fn task(mut self, task: impl Future<Output = ()> + Send + 'static) -> Self {
         self.tasks.push(Box::pin(task));
         self
@@ -102,36 +99,27 @@ impl Operator {
         self
     }
 
-    /// Runs until `stop` completes, then drains the controllers and releases the Lease.
+    /// Runs until `stop` completes, then drains the controllers. Releases the Lease at the end, also after an error.
     ///
     /// # Errors
     /// An address cannot be opened, or [`start`](Self::start) fails.
-    pub async fn run<T>(self, stop: impl Future<Output = T>) -> Result<(), StartError> {
-        let Addresses { probes, metrics } = self.addresses;
-        let routes = match probes == metrics {
-            true => vec![(
-                "probes and metrics",
-                probes,
-                self.probe_router().merge(self.metrics_router()),
-            )],
-            false => vec![
-                ("probes", probes, self.probe_router()),
-                ("metrics", metrics, self.metrics_router()),
-            ],
-        };
-        let mut endpoints = Vec::new();
-        for (purpose, address, router) in routes {
-            if let Some(address) = address {
-                endpoints.push((Endpoint::open(purpose, address).await?, router));
-            }
+    pub async fn run(self, stop: impl Future) -> Result<(), StartError> {
+        let leadership = self.context.leadership.clone();
+        let result = self.run_until(stop).await;
+        if result.is_err() {
+            leadership.release().await;
         }
+        result
+    }
+
+    async fn run_until(self, stop: impl Future) -> Result<(), StartError> {
+        #[cfg(feature = "server")]
+        let serve = self.open_endpoints().await?;
         let running = self.start()?;
-        let stopped = CancellationToken::new();
-        let serve = |(endpoint, router): (Endpoint, _)| endpoint.serve(router, stopped.clone());
-        let _servers: Vec<_> = endpoints.into_iter().map(serve).collect();
+        #[cfg(feature = "server")]
+        let _servers = serve();
         stop.await;
         running.shutdown().await;
-        stopped.cancel();
         Ok(())
     }
 
@@ -161,20 +149,6 @@ impl Operator {
             _listeners: self.listeners,
             _tasks: self.tasks.into_iter().collect(),
         })
-    }
-
-    /// Returns the routes `/livez`, `/healthz` and `/readyz`.
-    pub fn probe_router(&self) -> Router {
-        probe_router(Probes {
-            supervisor: self.supervisor.clone(),
-            hub: self.context.hub.clone(),
-            leadership: self.context.leadership.clone(),
-        })
-    }
-
-    /// Returns the route `/metrics`.
-    pub fn metrics_router(&self) -> Router {
-        metrics_router(self.context.metrics.clone())
     }
 
     pub(super) fn is_followed(&self, kind: &ApiKind) -> bool {
@@ -215,7 +189,8 @@ fn is_dns_label(text: &str) -> bool {
     (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && text.trim_matches('-') == text
 }
 
-/// A started operator. Dropping it stops the controllers without a drain, as a crash does.
+/// A started operator. End it with [`shutdown`](Self::shutdown): a drop skips the drain, and a remaining clone of the
+/// context or of the probe router keeps the Lease.
 #[must_use = "the operator stops when this is dropped"]
 pub struct Running {
     /// The shared parts.

@@ -11,6 +11,8 @@
 
 mod builder;
 mod context;
+#[cfg(feature = "server")]
+mod endpoints;
 mod error;
 mod manager;
 mod registration;

@@ -1,6 +1,12 @@
 //! Wires the description of one controller into a supervised unit: listeners, layers, watches and waits.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::{FutureExt, future::BoxFuture};
 
@@ -8,17 +14,14 @@ use super::{context::Context, error::StartError, manager::Operator};
 use crate::{
     ApiKind, BoxReconcile, Child, Controller, Object, StatusContract,
     cache::{
-        ApiState, Handle, Presence,
+        ApiState, Change, Handle, Presence, PresenceSnapshot,
         hub::{Cached, ListenGuard, SourceStatus, WatchGuard},
     },
     children::{KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
     concurrency_limit::ConcurrencyLimit,
     layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
     owner::{KubeOwnerWriter, OwnerWriter},
-    run::{
-        ControllerSpec, Supervisor, Unit, WorkQueue, run_controller,
-        workqueue::{all_on_ready, on_change_of_self},
-    },
+    run::{ControllerSpec, Supervisor, Unit, WorkQueue, run_controller, workqueue::on_change_of_self},
     stack::{Parts, Timeouts},
     status::{StatusMemory, writer::KubeStatusWriter},
 };
@@ -28,6 +31,7 @@ pub(super) type BuildStack<C> =
 type Readiness = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 type StartWatch = Box<dyn Fn() -> WatchGuard + Send + Sync>;
 type SuperviseWatch = Box<dyn FnOnce(&Supervisor, Box<dyn Fn(ApiState) + Send + Sync>) + Send>;
+type OnReady = Box<dyn FnOnce(Box<dyn Fn() + Send + Sync>) -> WatchGuard + Send>;
 type Predicate<K> = fn(&K, &K) -> bool;
 
 /// A cache that a controller reads, without the type of its objects.
@@ -36,13 +40,21 @@ pub(super) struct Dependency {
     start: StartWatch,
     supervise: SuperviseWatch,
     synced: Readiness,
+    on_ready: OnReady,
 }
 
 impl Dependency {
     pub(super) fn new<K: Cached>(kind: ApiKind, cache: &Handle<K>) -> Self {
-        let (started, supervised, synced) = (cache.clone(), cache.clone(), cache.clone());
+        let [started, supervised, synced, heard] = std::array::from_fn(|_| cache.clone());
         Self {
             kind,
+            on_ready: Box::new(move |notify| {
+                heard.listen(Box::new(move |change| {
+                    if matches!(change, Change::Ready) {
+                        notify();
+                    }
+                }))
+            }),
             start: Box::new(move || started.start()),
             supervise: Box::new(move |supervisor, after| {
                 supervisor.supervise_watch(kind, &supervised, after)
@@ -116,7 +128,7 @@ impl<C: Controller> Registration<C> {
         if operator.is_followed(&kind) && !self.requires.contains(&kind) {
             self.requires.push(kind);
         }
-        let (forget, drain) = (context.take_forget::<C>(), context.settings.drain);
+        let (forget, drain) = (context.build_forget::<C>(), context.settings.drain);
         let unit = Unit::new(C::NAME, move |start| {
             let spec = ControllerSpec {
                 waits: self.waits.iter().map(|ready| ready()).collect(),
@@ -146,26 +158,26 @@ impl<C: Controller> Registration<C> {
             let trigger = written.without_echoes(on_change_of_self(&self.queue, matters));
             guards.push(self.objects.listen(trigger));
         }
-        for (_, cache) in &self.children {
-            guards.push(cache.listen(all_on_ready(&self.queue, &self.objects)));
-        }
         guards
     }
 
     /// Returns the watches that run as long as the controller's own. The watch of a followed kind runs while it is served.
-    fn resolve_dependencies(&mut self, operator: &Operator) -> Vec<StartWatch> {
+    fn resolve_dependencies(&mut self, operator: &mut Operator) -> Vec<StartWatch> {
         let objects = self.objects.clone();
         let mut watches: Vec<StartWatch> = vec![Box::new(move || objects.start())];
-        for dependency in self.dependencies.drain(..) {
+        for dependency in std::mem::take(&mut self.dependencies) {
+            // A cache that syncs late also proves objects absent, and no event reports that.
+            operator
+                .listeners
+                .push((dependency.on_ready)(self.build_enqueue_all()));
             let (kind, synced) = (dependency.kind, dependency.synced);
             if !operator.is_followed(&kind) {
                 watches.push(dependency.start);
                 self.waits.push(synced);
                 continue;
             }
-            let (queue, objects) = (self.queue.clone(), self.objects.clone());
-            let enqueue_all = Box::new(move |_| queue.push_all(&objects.store()));
-            (dependency.supervise)(&operator.supervisor, enqueue_all);
+            let enqueue_all = self.build_enqueue_all();
+            (dependency.supervise)(&operator.supervisor, Box::new(move |_| enqueue_all()));
             let presence = operator.context.presence.clone();
             self.waits.push(Arc::new(move || {
                 await_absent_or(presence.clone(), kind, Arc::clone(&synced)).boxed()
@@ -174,7 +186,44 @@ impl<C: Controller> Registration<C> {
         watches
     }
 
-    fn build_parts(&self, operator: &Operator, contract: StatusContract, written: &StatusMemory) -> Parts<C> {
+    fn build_enqueue_all(&self) -> Box<dyn Fn() + Send + Sync> {
+        let (queue, objects) = (self.queue.clone(), self.objects.clone());
+        Box::new(move || queue.push_all(&objects.store()))
+    }
+
+    /// Answers the requirements. Once they name a followed kind that has no watch here, each change of presence enqueues all.
+    fn follow_requirements(&self, operator: &mut Operator) -> Arc<dyn PresenceSnapshot> {
+        let followed: Vec<_> = operator.followed.iter().map(|(kind, _)| *kind).collect();
+        let watched: Vec<_> = self.dependencies.iter().map(|cache| cache.kind).collect();
+        let (presence, is_needed) = (
+            operator.context.presence.clone(),
+            Arc::new(AtomicBool::new(false)),
+        );
+        let (mut changed, enqueue_all, was_needed) =
+            (presence.changed(), self.build_enqueue_all(), is_needed.clone());
+        operator.tasks.push(Box::pin(async move {
+            while changed.changed().await.is_ok() {
+                if was_needed.load(Ordering::SeqCst) {
+                    enqueue_all();
+                }
+            }
+        }));
+        Arc::new(move |kind: &ApiKind| {
+            if !followed.contains(kind) {
+                return ApiState::Served;
+            }
+            is_needed.fetch_or(!watched.contains(kind), Ordering::SeqCst);
+            presence.get(kind)
+        })
+    }
+
+    fn build_parts(
+        &self,
+        operator: &mut Operator,
+        contract: StatusContract,
+        written: &StatusMemory,
+    ) -> Parts<C> {
+        let presence = self.follow_requirements(operator);
         let (context, settings) = (&operator.context, &operator.context.settings);
         let (manager, queue) = (context.manager::<C>(), self.queue.clone());
         let enqueue = Arc::new(move |namespace: &str, owner: &str| queue.push_name(Some(namespace), owner));
@@ -192,16 +241,11 @@ impl<C: Controller> Registration<C> {
         if let Some(interval) = self.status_interval {
             reporter = reporter.paced(interval);
         }
-        let followed: Vec<_> = operator.followed.iter().map(|(kind, _)| *kind).collect();
-        let presence = context.presence.clone();
         let enabled = self.features.iter().filter(|(_, is_enabled)| *is_enabled);
         Parts {
             controller: Arc::clone(&self.controller),
             features: enabled.map(|(name, _)| *name).collect(),
-            presence: Arc::new(move |kind: &ApiKind| match followed.contains(kind) {
-                true => presence.get(kind),
-                false => ApiState::Served,
-            }),
+            presence,
             metadata: Arc::new(OperatorMetadata::standard(
                 &settings.name,
                 &settings.instance,

@@ -2,7 +2,6 @@
 
 use std::{
     hash::{BuildHasher, RandomState},
-    net::SocketAddr,
     sync::Arc,
     time::Duration,
 };
@@ -114,13 +113,15 @@ impl OperatorBuilder {
     }
 
     /// Makes [`Operator::run`] serve `/livez`, `/healthz` and `/readyz`.
-    pub fn probes(mut self, address: impl Into<SocketAddr>) -> Self {
+    #[cfg(feature = "server")]
+    pub fn probes(mut self, address: impl Into<std::net::SocketAddr>) -> Self {
         self.addresses.probes = Some(address.into());
         self
     }
 
     /// Makes [`Operator::run`] serve `/metrics`. The address may be that of the probes.
-    pub fn metrics(mut self, address: impl Into<SocketAddr>) -> Self {
+    #[cfg(feature = "server")]
+    pub fn metrics(mut self, address: impl Into<std::net::SocketAddr>) -> Self {
         self.addresses.metrics = Some(address.into());
         self
     }

@@ -38,6 +38,7 @@ pub mod leadership;
 mod lease;
 mod lease_config;
 mod lifecycle;
+#[cfg(feature = "server")]
 pub mod probes;
 mod queue;
 #[cfg(test)]
@@ -53,6 +54,7 @@ pub mod write_guard;
 pub use client::Clients;
 pub use leadership::Leadership;
 pub use lease_config::{InvalidLease, LeaseConfig};
+#[cfg(feature = "server")]
 pub use probes::Probes;
 pub use supervisor::Supervisor;
 pub use unit::{StartContext, Unit, UnitState, UnitStatus};

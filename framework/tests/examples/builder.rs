@@ -136,3 +136,93 @@ async fn watches_and_predicates_decide_the_triggers_and_state_goes_with_its_obje
     settle(&server).await;
     assert_eq!(counts.count(), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watched_kind_that_syncs_late_and_empty_triggers_a_reconcile() {
+    let ((server, operator), counts) = (prepare(), PerObject::default());
+    let denial = server.deny("sites", "list", "secrets");
+    let builder = operator
+        .controller(Counting::<0>(counts.clone()))
+        .owns::<ConfigMap>();
+    let _running = builder.watches(|_: &Secret| Vec::new()).status(READY).start();
+    assert_eq!(settle(&server).await["reason"], "Fine");
+    counts.remove("default", "home");
+    server.undeny(denial);
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    assert_eq!(counts.count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_run_releases_the_lease() {
+    let (server, _) = prepare();
+    let builder = Operator::builder("sites", "example.org").leader_election("default");
+    let operator = builder.connect(server.client()).unwrap();
+    let holder = || server.get("Lease", "default", "sites-leader").unwrap()["spec"]["holderIdentity"].clone();
+    settle(&server).await;
+    assert!(holder().is_string());
+    let operator = operator.controller(Counting::<2>::default()).status(READY);
+    operator.run(std::future::pending::<()>()).await.unwrap_err();
+    assert_eq!(holder().as_str().unwrap_or_default(), "");
+}
+
+const TOYS: ApiKind = ApiKind::new("toys.example.org", "v1", "Toy", "toys");
+
+/// Requires a kind that it neither owns nor watches, and has a finalizer.
+struct Playing;
+
+impl Controller for Playing {
+    const NAME: &'static str = "playing";
+    type Object = Site;
+    type Plan = ();
+    type Done = ();
+
+    fn requirements(&self, _: &Site) -> Requirements {
+        Requirements {
+            features: &[],
+            apis: &[TOYS],
+        }
+    }
+
+    async fn plan(&self, _: &Request<Site>) -> Result<Plan<()>, ReconcileError> {
+        Ok(Plan::new(()))
+    }
+
+    fn report(&self, _: &Site, end: End<'_, Self>) -> Report {
+        let is_ready = matches!(end, End::Settled { .. });
+        Report::new(Outcome::Done).condition(Condition::new("Ready", is_ready, "Checked", ""))
+    }
+}
+
+impl Effects<Playing> for Playing {
+    fn finalizer(&self) -> Option<&str> {
+        Some("example.org/toy")
+    }
+
+    async fn perform(&self, _: &Request<Site>, (): &(), _: &OwnerPatch) -> Result<(), ReconcileError> {
+        Ok(())
+    }
+
+    async fn undo(&self, _: &Request<Site>, (): &(), _: &OwnerPatch) -> Result<Undone<()>, ReconcileError> {
+        Ok(Undone::Released)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_requirement_ends_when_its_kind_appears_and_keeps_no_finalizer() {
+    for is_installed in [true, false] {
+        let (server, operator) = prepare();
+        let builder = operator.presence(Origin::Builtin, &[TOYS]).controller(Playing);
+        let _running = builder.effects(Playing).status(READY).start();
+        assert_eq!(settle(&server).await["status"], "False");
+        if is_installed {
+            server.serve(fake_apiserver::ResourceDef::custom(
+                TOYS.group, "v1", "Toy", "toys",
+            ));
+            settle(&server).await;
+            assert_eq!(settle(&server).await["status"], "True");
+        }
+        server.delete("Site", "default", "home");
+        settle(&server).await;
+        assert_eq!(server.get("Site", "default", "home"), None);
+    }
+}

@@ -197,7 +197,9 @@ impl Wiring<'_> {
         let events = Arc::new(context.events::<RouteController>());
         let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
         let effects = Arc::new(effects);
-        self.follow_classes(Arc::clone(&effects), Arc::clone(&sync));
+        if self.options.enabled {
+            self.follow_classes(Arc::clone(&effects), Arc::clone(&sync));
+        }
         (effects, sync)
     }
 

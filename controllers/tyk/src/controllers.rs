@@ -107,9 +107,9 @@ pub fn reach(
     meter: TykMeter,
 ) -> Reach {
     let connector = KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), meter.clone());
-    let settings = sync::Settings {
+    let settings = sync::SyncSettings {
         meter,
-        ..sync::Settings::default()
+        ..sync::SyncSettings::default()
     };
     Reach {
         sync: Arc::new(Actors::new(Arc::new(connector), drifted, may_write, settings)),

@@ -18,7 +18,7 @@ use routewright_tyk::{
         http::{Access, Limits, MayWrite, Pools},
     },
     metrics::TykMeter,
-    sync::{Actors, Connector, Settings},
+    sync::{Actors, Connector, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Asked, Fault};
@@ -87,8 +87,8 @@ impl Http {
     /// Actors of a new process.
     pub(crate) fn actors(&self, client: Client) -> Actors {
         let real = matches!(self.0.kind, Kind::Tyk(_));
-        let defaults = Settings::default();
-        let settings = Settings {
+        let defaults = SyncSettings::default();
+        let settings = SyncSettings {
             // No look but those that a story asks for.
             check_every: Duration::from_secs(3_600),
             canary: Duration::from_secs(3_600),
@@ -100,7 +100,7 @@ impl Http {
             },
             hold: Duration::from_millis(300),
             checks_per_second: 1_000,
-            ..Settings::default()
+            ..SyncSettings::default()
         };
         let limits = Limits {
             wait: Duration::from_millis(10),

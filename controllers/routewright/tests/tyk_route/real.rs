@@ -21,7 +21,7 @@ use routewright_tyk::{
     controllers::{self, Reach},
     httproute::contexts::KubeContexts,
     metrics::TykMeter,
-    sync::{Actors, Settings},
+    sync::{Actors, SyncSettings},
     translate::{Owner, stamp::OWNER},
 };
 use routewright_tyk_double::{Fault, Side};
@@ -84,17 +84,17 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
         ..support::options()
     };
     // What stands is looked at within the time of a test.
-    let quick = Settings {
+    let quick = SyncSettings {
         check_every: Duration::from_millis(400),
         canary: Duration::from_millis(200),
         checks_per_second: 1_000,
         backoff: (Duration::from_millis(50), Duration::from_millis(400)),
         settle: match kind {
-            Kind::Tyk(_) => Settings::default().settle,
+            Kind::Tyk(_) => SyncSettings::default().settle,
             Kind::Gateway | Kind::Dashboard => vec![Duration::from_millis(20); 3],
         },
         sweep_after,
-        ..Settings::default()
+        ..SyncSettings::default()
     };
     let reach = move |context: &Context, drifted| {
         let may_write: MayWrite = Arc::new(|| true);
@@ -150,7 +150,7 @@ impl Real {
 
     /// For stories that count reloads: the search for orphans, which reloads once, comes minutes later, as in a cluster.
     async fn begin_counted(kind: &Kind, routes: impl IntoIterator<Item = Value>) -> Self {
-        Self::begin_with(kind, routes, Settings::default().sweep_after).await
+        Self::begin_with(kind, routes, SyncSettings::default().sweep_after).await
     }
 
     async fn begin_with(kind: &Kind, routes: impl IntoIterator<Item = Value>, sweep_after: Duration) -> Self {

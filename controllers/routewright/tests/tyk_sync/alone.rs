@@ -9,7 +9,7 @@ use routewright_tyk::{
         http::{Access, Limits, Pools},
     },
     metrics::TykMeter,
-    sync::{Done, Settings, Trouble},
+    sync::{Done, SyncSettings, Trouble},
     verdict::Mode,
 };
 use routewright_tyk_double::{Double, Fault};
@@ -93,7 +93,7 @@ async fn some_documents_that_are_answered_503_break_nobody_elses_changes() {
 
 #[tokio::test]
 async fn a_document_that_fails_again_is_left_alone_for_a_while_but_another_version_is_not() {
-    let settings = Settings {
+    let settings = SyncSettings {
         backoff: (Duration::from_secs(3600), Duration::from_secs(3600)),
         ..settings()
     };
@@ -122,7 +122,7 @@ async fn a_document_that_fails_again_is_left_alone_for_a_while_but_another_versi
 #[tokio::test]
 async fn a_look_at_one_document_that_fails_says_nothing_about_the_connection() {
     for mode in BOTH {
-        let watchful = Settings {
+        let watchful = SyncSettings {
             check_every: Duration::from_millis(50),
             ..settings()
         };

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, TykApi, TykError, TykErrorClass},
     objects::Fingerprint,
-    sync::{Actors, Connector, Settings, Syncing as _, Trouble},
+    sync::{Actors, Connector, SyncSettings, Syncing as _, Trouble},
     translate::stamp,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -94,7 +94,7 @@ async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
             Arc::<Rotating>::clone(&connector),
             Arc::new(|_| {}),
             Arc::new(|| true),
-            Settings {
+            SyncSettings {
                 backoff: (Duration::from_millis(20), Duration::from_millis(50)),
                 canary: Duration::from_millis(20),
                 check_every: Duration::from_millis(50),

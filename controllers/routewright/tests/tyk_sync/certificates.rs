@@ -158,7 +158,7 @@ fn again(stage: &Stage, pair: &Pair) -> Job {
 
 #[tokio::test]
 async fn one_that_is_lost_is_noticed_and_uploaded_though_the_route_trusts_it() {
-    let settings = routewright_tyk::sync::Settings {
+    let settings = routewright_tyk::sync::SyncSettings {
         check_every: std::time::Duration::from_millis(100),
         ..crate::stage::settings()
     };

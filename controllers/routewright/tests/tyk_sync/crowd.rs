@@ -15,7 +15,7 @@ use futures::future::join_all;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykApi, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Settings, Syncing as _},
+    sync::{Actors, Connector, SyncSettings, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -108,7 +108,7 @@ async fn crowd(routes: u32, apart: Duration) -> (Vec<Answered>, usize) {
         Arc::new(Reached(Arc::clone(&tyk))),
         Arc::new(|_| ()),
         Arc::new(|| true),
-        Settings::default(),
+        SyncSettings::default(),
     );
     let connection = connection();
     // given an actor that has been at work before: the first batch of a process reloads once more
@@ -186,7 +186,7 @@ async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
         connector,
         Arc::new(|_| ()),
         Arc::new(|| true),
-        Settings::default(),
+        SyncSettings::default(),
     );
     let route = Key::new("shop", "r");
     // given a route that wants a Tyk which never answers: it is asked for as long as the route comes back

@@ -5,7 +5,7 @@ use std::time::Duration;
 use routewright_tyk::{
     client::TykErrorClass,
     objects::Key,
-    sync::{Settings, Trouble},
+    sync::{SyncSettings, Trouble},
     translate::stamp,
 };
 use serde_json::{Value, json};
@@ -256,8 +256,8 @@ async fn what_was_edited_while_nobody_looked_is_found_and_mended() {
     }
 }
 
-fn watchful() -> Settings {
-    Settings {
+fn watchful() -> SyncSettings {
+    SyncSettings {
         check_every: Duration::from_millis(100),
         ..settings()
     }

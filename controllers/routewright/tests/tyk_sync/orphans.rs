@@ -9,7 +9,7 @@ use std::{
 use routewright_tyk::{
     metrics::TykMeter,
     objects::Key,
-    sync::{Routes, Settings, Syncing as _, Trouble},
+    sync::{Routes, SyncSettings, Syncing as _, Trouble},
     translate::{Owner, stamp},
     verdict::{Connection, Mode},
 };
@@ -45,8 +45,8 @@ fn key(route: &str) -> Key {
 }
 
 /// Looks soon after it begins.
-fn soon() -> Settings {
-    Settings {
+fn soon() -> SyncSettings {
+    SyncSettings {
         sweep_after: Duration::from_millis(20),
         meter: TykMeter::default(),
         ..settings()
@@ -402,7 +402,7 @@ async fn a_sweep_that_fails_is_made_again() {
 async fn each_one_is_counted_and_logged_once() {
     use reconcile_kit::metrics::Metrics;
     let metrics = Metrics::new("op");
-    let settings = Settings {
+    let settings = SyncSettings {
         meter: TykMeter::new(&metrics),
         ..soon()
     };

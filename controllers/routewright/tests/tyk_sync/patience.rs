@@ -19,7 +19,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Settings, Syncing as _},
+    sync::{Actors, Connector, SyncSettings, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use tokio::{
@@ -164,7 +164,7 @@ async fn a_credential_that_may_not_be_read_is_asked_for_ever_more_rarely() {
     for mode in BOTH {
         // Given a process that starts and trusts what an earlier one has written
         let connector = Arc::new(Unreadable::default());
-        let settings = Settings::default();
+        let settings = SyncSettings::default();
         let actors = Actors::new(
             connector.clone(),
             Arc::new(|_: &Key| ()),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use routewright_tyk::{
     client::TykApi,
-    sync::{Connector as _, Settings, Trouble},
+    sync::{Connector as _, SyncSettings, Trouble},
     translate::stamp,
     verdict::Mode,
 };
@@ -28,7 +28,7 @@ async fn a_life_in_a_real_gateway() {
     };
     let tyk = TykGateway::start(&given, Switches::On, SECRET);
     let (url, secret) = (tyk.url(), tyk.secret.clone());
-    let stage = Stage::before(&url, &secret, Settings::default()).await;
+    let stage = Stage::before(&url, &secret, SyncSettings::default()).await;
     let client = stage.given.connect(&stage.connection).await.unwrap();
     // created, updated
     stage.clean(job("a", vec![api(1, "/a"), api(2, "/b")])).await;
@@ -37,7 +37,7 @@ async fn a_life_in_a_real_gateway() {
         .clean(job("a", vec![version(1, "/a", 2), api(2, "/b")]))
         .await;
     // the next process trusts and checks the documents: they are equal, so no route is notified
-    let next = Stage::before(&url, &secret, Settings::default()).await;
+    let next = Stage::before(&url, &secret, SyncSettings::default()).await;
     next.clean(trusted("a", vec![version(1, "/a", 2), api(2, "/b")]))
         .await;
     // a path that moves between ids
@@ -78,12 +78,12 @@ async fn a_life_in_a_real_gateway() {
         "{done:?}"
     );
     client.delete("theirs").await.unwrap();
-    let third = Stage::before(&url, &secret, Settings::default()).await;
+    let third = Stage::before(&url, &secret, SyncSettings::default()).await;
     third.clean(job("d", vec![api(5, "/p")])).await;
     assert_eq!(served(&client, 5).await.as_deref(), Some("/p"));
     // deleted and not reloaded by an earlier process
     client.delete(&id(5)).await.unwrap();
-    let fourth = Stage::before(&url, &secret, Settings::default()).await;
+    let fourth = Stage::before(&url, &secret, SyncSettings::default()).await;
     fourth.clean(job("d", vec![api(5, "/p")])).await;
     // a certificate without its key is replaced
     crate::certificates::bare_then_whole(&fourth, &client).await;

@@ -19,7 +19,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Done, Job, Settings, Syncing as _},
+    sync::{Actors, Connector, Done, Job, SyncSettings, Syncing as _},
     translate::{Owner, TykApi as Api},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -84,8 +84,8 @@ impl Connector for Given {
 }
 
 /// Fast enough for a test; no look but those that a story asks for.
-pub(crate) fn settings() -> Settings {
-    Settings {
+pub(crate) fn settings() -> SyncSettings {
+    SyncSettings {
         check_every: Duration::from_secs(3600),
         canary: Duration::from_secs(3600),
         backoff: (Duration::from_millis(50), Duration::from_millis(400)),
@@ -93,13 +93,13 @@ pub(crate) fn settings() -> Settings {
         settle: vec![Duration::from_millis(20); 2],
         hold: Duration::from_millis(300),
         checks_per_second: 1000,
-        ..Settings::default()
+        ..SyncSettings::default()
     }
 }
 
 /// Holds on as long as a slow machine may take for what comes a little later.
-pub(crate) fn patient() -> Settings {
-    Settings {
+pub(crate) fn patient() -> SyncSettings {
+    SyncSettings {
         hold: Duration::from_secs(30),
         ..settings()
     }
@@ -140,7 +140,7 @@ impl Stage {
         Self::with(mode, settings()).await
     }
 
-    pub(crate) async fn with(mode: Mode, settings: Settings) -> Self {
+    pub(crate) async fn with(mode: Mode, settings: SyncSettings) -> Self {
         Self::process(Self::tyk_of(mode).await, mode, settings)
     }
 
@@ -162,11 +162,11 @@ impl Stage {
         Self::process(Arc::clone(&self.tyk), self.mode, settings())
     }
 
-    pub(crate) fn process(tyk: Arc<Running>, mode: Mode, settings: Settings) -> Self {
+    pub(crate) fn process(tyk: Arc<Running>, mode: Mode, settings: SyncSettings) -> Self {
         Self::process_within(tyk, mode, settings, limits())
     }
 
-    fn process_within(tyk: Arc<Running>, mode: Mode, settings: Settings, limits: Limits) -> Self {
+    fn process_within(tyk: Arc<Running>, mode: Mode, settings: SyncSettings, limits: Limits) -> Self {
         let leads = Arc::new(AtomicBool::new(true));
         let lease = Arc::clone(&leads);
         let may_write: MayWrite = Arc::new(move || lease.load(Ordering::SeqCst));
@@ -208,7 +208,7 @@ impl Stage {
     }
 
     /// A process before the gateway at `url`; the stand-in beside it is not asked.
-    pub(crate) async fn before(url: &str, secret: &str, settings: Settings) -> Self {
+    pub(crate) async fn before(url: &str, secret: &str, settings: SyncSettings) -> Self {
         let mut stage = Self::with(Mode::OpenSource, settings).await;
         *stage.given.credential.lock().unwrap() = secret.to_owned();
         stage.connection = Arc::new(Connection {

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykApi, TykError},
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Job, Settings, Syncing as _, Trouble},
+    sync::{Actors, Connector, Job, SyncSettings, Syncing as _, Trouble},
     translate::{TykApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -118,7 +118,7 @@ async fn what_tyk_makes_of_a_document_is_no_edit() {
 async fn a_document_of_somebody_else_is_not_overwritten_while_a_gateway_starts() {
     for neighbour in [true, false] {
         // given a process that has reloaded the gateway before, long ago
-        let settings = Settings {
+        let settings = SyncSettings {
             proof: Duration::ZERO,
             ..settings()
         };
@@ -190,7 +190,7 @@ async fn an_edit_between_a_write_and_its_check_does_not_stay() {
 
 #[tokio::test]
 async fn a_creation_reloads_once_where_another_document_shows_that_all_is_loaded() {
-    let settings = Settings {
+    let settings = SyncSettings {
         proof: Duration::ZERO,
         ..settings()
     };
@@ -209,7 +209,7 @@ async fn a_creation_reloads_once_where_another_document_shows_that_all_is_loaded
 #[tokio::test]
 async fn what_is_not_shown_for_a_moment_is_neither_told_nor_written() {
     // given APIs that stand, and a gateway that starts anew with its files kept
-    let settings = Settings {
+    let settings = SyncSettings {
         check_every: Duration::from_millis(50),
         recheck: Duration::from_millis(400),
         ..settings()
@@ -230,7 +230,7 @@ async fn what_is_not_shown_for_a_moment_is_neither_told_nor_written() {
 
 #[tokio::test]
 async fn an_update_of_a_document_that_was_missed_and_is_back_is_no_drift() {
-    let settings = Settings {
+    let settings = SyncSettings {
         check_every: Duration::from_millis(50),
         recheck: Duration::ZERO,
         ..settings()
@@ -250,7 +250,7 @@ async fn an_update_of_a_document_that_was_missed_and_is_back_is_no_drift() {
 
 #[tokio::test]
 async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_mended() {
-    let settings = Settings {
+    let settings = SyncSettings {
         check_every: Duration::from_millis(50),
         recheck: Duration::ZERO,
         ..settings()
@@ -355,7 +355,7 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
             heard.lock().unwrap().insert(route.clone());
         }),
         Arc::new(|| true),
-        Settings::default(),
+        SyncSettings::default(),
     );
     let connection = Arc::new(Connection {
         url: "http://tyk".to_owned(),

@@ -1,8 +1,11 @@
 //! Keeps Tyk in step: one actor per connection owns batching, order and reloads. A reconcile submits the desired state and
 //! awaits the result.
 //!
-//! Here: what is handed in and what comes back. It knows ids, documents and owners; what a route, a rule or a parent is,
-//! it does not know. Nothing here writes to Kubernetes.
+//! A job travels `pool` → `queue` → `actor` → `batch` → `session`. In the background, `checker` looks for `drift` and runs the
+//! `sweep`. All of them record their results in `state`.
+//!
+//! This file holds the job, its result and the seams. Sync knows ids, documents and owners, but no rules or parents, and
+//! never writes to Kubernetes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,36 +22,49 @@ use crate::{
 };
 
 mod actor;
-mod actors;
 mod batch;
-mod book;
-mod marks;
-mod orphans;
+mod checker;
+mod clients;
+mod compare;
+mod document;
+mod drift;
+mod pool;
+mod queue;
 mod session;
-mod shown;
+mod settings;
+mod shared;
+mod state;
 mod sweep;
 
-pub use actors::{Actors, Settings};
-pub use marks::PackedApi;
+pub use document::PackedApi;
+pub use pool::Actors;
+pub use settings::SyncSettings;
 
-/// What one route wants of one connection.
+/// The desired state of one route in one Tyk.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
     /// The route, its uid and the cluster: stamped on every document, asked of every document that is touched.
     pub owner: Owner,
-    /// These should stand like this (not stamped yet).
+    /// The APIs to serve, not stamped yet.
     pub apis: Vec<Arc<PackedApi>>,
-    /// These should not stand. Ids that are in `apis` too are not removed.
+    /// The ids to remove. Ids that are in `apis` too are not removed.
     pub remove: Vec<String>,
     /// Tyk ([`Connection::digest`]) and id of those of `remove` that the route wants in another Tyk. They stay where both names
     /// lead to one Tyk.
     pub wanted_elsewhere: Vec<(String, String)>,
     /// To be in the certificate store before the APIs that name them.
     pub certificates: Vec<CertificateUse>,
-    /// The route's memory names all of `apis`, and its status says that they stand as the present generation wants them:
-    /// what this process has not seen yet is taken for written and looked at later, at a bounded rate. A restart is not
-    /// N writes.
+    /// The route's annotation lists all of `apis`, and its status reports them as served for the current generation. The
+    /// actor then assumes that unknown documents are written and checks them later, so a restart causes no writes.
     pub trusted: bool,
+}
+
+impl Job {
+    /// Returns the ids to write and to remove.
+    fn ids(&self) -> impl Iterator<Item = &str> {
+        let written = self.apis.iter().map(|api| &api.id);
+        written.chain(&self.remove).map(String::as_str)
+    }
 }
 
 /// Why one document is not as it should be.
@@ -82,29 +98,28 @@ impl Trouble {
     }
 }
 
-/// What came of a [`Job`].
+/// The result of a [`Job`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
-    /// Of `apis`: those that do not stand as wanted, by id. What is not named stands.
+    /// The APIs that Tyk does not serve as wanted, by id. Tyk serves all other APIs of the job.
     pub troubled: BTreeMap<String, Trouble>,
-    /// Of `remove`: those that may still stand, by id. What is not named is gone.
+    /// The ids to remove that may still exist. All other ids to remove are gone.
     pub remaining: BTreeMap<String, Trouble>,
     /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same.
     pub certificates: BTreeMap<String, TykError>,
-    /// Of `apis`: those that Tyk had lost or held otherwise than they were written last, and that stand again. Named once,
-    /// to the first job that finds them mended.
+    /// The APIs whose drift this job repaired. Each repair is reported once.
     pub mended: BTreeSet<String>,
 }
 
 impl Done {
-    /// The first thing that is the matter, by name.
+    /// Returns the label of the first problem.
     pub fn trouble(&self) -> Option<&'static str> {
         let apis = self.troubled.values().chain(self.remaining.values());
         let certificates = self.certificates.values().map(|error| error.class.label());
         apis.map(Trouble::label).chain(certificates).next()
     }
 
-    /// Everything stands, and nothing else does.
+    /// Whether the whole job succeeded.
     pub fn is_clean(&self) -> bool {
         self.troubled.is_empty() && self.remaining.is_empty() && self.certificates.is_empty()
     }
@@ -150,7 +165,7 @@ pub trait Routes: Send + Sync + 'static {
     /// The cluster and the controllerName whose documents are ours; `None` while it is not known.
     fn installation(&self) -> Option<(String, String)>;
 
-    /// Whether there is an HTTPRoute of this name, whosever it is; `None` while not all of them are known.
+    /// Whether an HTTPRoute of this name exists, for any controller; `None` while the cache is not synced.
     fn exists(&self, route: &Key) -> Option<bool>;
 
     /// Whether a GatewayClass of this installation leads to this Tyk now. Another Tyk is not swept, and no route learns of
@@ -158,7 +173,7 @@ pub trait Routes: Send + Sync + 'static {
     fn leads_to(&self, connection: &Connection) -> bool;
 }
 
-/// What a reconcile sees of the actors. A seam, so that the controller can be tested alone.
+/// The interface between a reconcile and the actors. A seam, so that the controller can be tested alone.
 #[async_trait]
 pub trait Syncing: Send + Sync + 'static {
     /// Makes one connection agree with a job. Dropping the future cancels nothing that was sent already; handing in the
@@ -192,13 +207,13 @@ pub trait Syncing: Send + Sync + 'static {
         false
     }
 
-    /// Has a Tyk looked through for documents of routes that are gone, even if no route hands in a job: once per time that
-    /// this process leads, by one list; again only where it came to nothing. Nothing is done before [`Syncing::ask`].
+    /// Searches a Tyk for documents of deleted routes, even if no route submits a job. The sweep lists once per term as
+    /// leader, and again only after a failure. Does nothing before [`Syncing::ask`].
     fn sweep(&self, connection: &Arc<Connection>) {
         let _ = connection;
     }
 
-    /// Says whom to ask which routes there are. Before that, nothing is swept.
+    /// Sets the source that knows which routes exist. No sweep runs without it.
     fn ask(&self, routes: Arc<dyn Routes>) {
         let _ = routes;
     }

@@ -1,78 +1,78 @@
-//! One client as a batch uses it: the fence before everything, one more connection when the credential is refused, and
-//! nothing more is asked once it is clear that Tyk does not answer. A call about one document that fails is that document's
-//! failure as long as Tyk answers a question about another id.
+//! The client of one batch. The session checks the lease before every call, connects once more if Tyk refuses the credential,
+//! and stops calling once Tyk is clearly down. A failed call about one document counts against that document as long as Tyk
+//! answers a probe.
 
 use std::{
-    future::Future,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
 
-use super::{Connector, book::breaks};
+use parking_lot::Mutex;
+
+use super::shared::{PROBE, Seams};
 use crate::{
-    client::{TykApi, TykError, TykErrorClass, http::MayWrite},
+    client::{TykApi, TykError, TykErrorClass},
     verdict::Connection,
 };
 
 /// After this many consecutive documents fail with 5xx, assume that the fault is in Tyk, not in the documents.
-const FAILING: u32 = 3;
-
-/// No API has this id: identities are digests of something.
-pub(super) const PROBE: &str = "gwapi-00000000000000000000";
+const MAX_FAILURES: u32 = 3;
 
 /// The longest wait for the answer that tells a failure of one document from one of the connection.
-const ANSWERED: Duration = Duration::from_secs(5);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether a failure may be that of one document alone. A request for patience never is.
-fn suspect(error: &TykError) -> bool {
-    breaks(error) && error.class != TykErrorClass::Busy
+pub(super) fn fenced_error() -> TykError {
+    let message = "Tyk was not asked: this process does not hold the lease";
+    TykError::new(TykErrorClass::Fenced, message)
 }
 
-/// Whether Tyk answers a question about an id that no document has.
-pub(super) async fn answers(api: &Arc<dyn TykApi>) -> bool {
-    matches!(tokio::time::timeout(ANSWERED, api.get(PROBE)).await, Ok(Ok(_)))
+/// Whether an error is about the connection and not about one document.
+pub(super) fn is_link_error(error: &TykError) -> bool {
+    use TykErrorClass::{Busy, Denied, NoConnection, Unreachable};
+    matches!(error.class, Unreachable | Busy | Denied | NoConnection)
 }
 
-/// The error of a look at one document: it is not about the connection when Tyk answers another question.
-pub(super) async fn blame(api: &Arc<dyn TykApi>, error: TykError) -> TykError {
-    match suspect(&error) && answers(api).await {
+/// Whether one document alone may have caused a link error. That is never so when Tyk is busy.
+fn needs_probe(error: &TykError) -> bool {
+    is_link_error(error) && error.class != TykErrorClass::Busy
+}
+
+async fn answers_probe(api: &Arc<dyn TykApi>) -> bool {
+    matches!(
+        tokio::time::timeout(PROBE_TIMEOUT, api.get(PROBE)).await,
+        Ok(Ok(_))
+    )
+}
+
+/// Turns a link error into an error of one document if Tyk answers a probe.
+pub(super) async fn classify_error(api: &Arc<dyn TykApi>, error: TykError) -> TykError {
+    match needs_probe(&error) && answers_probe(api).await {
         true => TykError::new(TykErrorClass::Failing, error.message),
         false => error,
     }
 }
 
-pub(super) struct Line {
-    connector: Arc<dyn Connector>,
-    may_write: MayWrite,
-    pub(super) connection: Arc<Connection>,
+pub(super) struct Session<'a> {
+    seams: &'a Seams,
+    pub(super) connection: &'a Connection,
     api: Mutex<Arc<dyn TykApi>>,
-    again: tokio::sync::Mutex<bool>,
+    has_reconnected: tokio::sync::Mutex<bool>,
     broken: Mutex<Option<TykError>>,
     failing: AtomicU32,
     worked: AtomicBool,
     probing: tokio::sync::Mutex<()>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl Line {
-    pub(super) fn new(
-        connector: Arc<dyn Connector>,
-        may_write: MayWrite,
-        connection: Arc<Connection>,
-        api: Arc<dyn TykApi>,
-    ) -> Self {
+impl<'a> Session<'a> {
+    pub(super) fn new(seams: &'a Seams, connection: &'a Connection, api: Arc<dyn TykApi>) -> Self {
         Self {
-            connector,
-            may_write,
+            seams,
             connection,
             api: Mutex::new(api),
-            again: tokio::sync::Mutex::new(false),
+            has_reconnected: tokio::sync::Mutex::new(false),
             broken: Mutex::new(None),
             failing: AtomicU32::new(0),
             worked: AtomicBool::new(false),
@@ -80,48 +80,48 @@ impl Line {
         }
     }
 
-    /// The client, which may be another one than in the beginning.
+    /// Returns the current client, which a reconnect replaces.
     pub(super) fn api(&self) -> Arc<dyn TykApi> {
-        Arc::clone(&lock(&self.api))
+        Arc::clone(&self.api.lock())
     }
 
     /// Returns the error that stopped further calls, if any.
     pub(super) fn broken(&self) -> Option<TykError> {
-        lock(&self.broken).clone()
+        self.broken.lock().clone()
     }
 
-    /// Whether anything was answered.
-    pub(super) fn worked(&self) -> bool {
+    pub(super) fn was_answered(&self) -> bool {
         self.worked.load(Ordering::Relaxed)
     }
 
-    /// Makes a call about one document or certificate, if it makes sense to.
+    /// Makes a call about one document or certificate.
     pub(super) async fn call<R, F>(&self, ask: impl Fn(Arc<dyn TykApi>) -> F) -> Result<R, TykError>
     where
         F: Future<Output = Result<R, TykError>>,
     {
-        self.make(ask, false).await
+        self.call_guarded(ask, false).await
     }
 
-    /// Makes a call that is about everything.
-    pub(super) async fn call_for_all<R, F>(&self, ask: impl Fn(Arc<dyn TykApi>) -> F) -> Result<R, TykError>
-    where
-        F: Future<Output = Result<R, TykError>>,
-    {
-        self.make(ask, true).await
+    pub(super) async fn reload(&self) -> Result<(), TykError> {
+        let reload = |api: Arc<dyn TykApi>| async move { api.reload().await };
+        self.call_guarded(reload, true).await
     }
 
-    async fn make<R, F>(&self, ask: impl Fn(Arc<dyn TykApi>) -> F, for_all: bool) -> Result<R, TykError>
+    /// Makes a call unless the session is broken. `for_all`: no single document can be the cause of a failure.
+    async fn call_guarded<R, F>(
+        &self,
+        ask: impl Fn(Arc<dyn TykApi>) -> F,
+        for_all: bool,
+    ) -> Result<R, TykError>
     where
         F: Future<Output = Result<R, TykError>>,
     {
         if let Some(error) = self.broken() {
             return Err(error);
         }
-        if !(self.may_write)() {
-            let message = "Tyk was not asked: this process does not hold the lease";
-            let error = TykError::new(TykErrorClass::Fenced, message);
-            *lock(&self.broken) = Some(error.clone());
+        if !(self.seams.may_write)() {
+            let error = fenced_error();
+            *self.broken.lock() = Some(error.clone());
             return Err(error);
         }
         let used = self.api();
@@ -134,13 +134,15 @@ impl Line {
             };
         }
         match &answer {
-            Err(error) if !for_all && suspect(error) => self.suspect(error).await,
-            Err(error) if breaks(error) || error.class == TykErrorClass::Fenced => self.break_off(error),
+            Err(error) if !for_all && needs_probe(error) => self.probe_link(error).await,
+            Err(error) if is_link_error(error) || error.class == TykErrorClass::Fenced => {
+                self.break_off(error)
+            }
             Err(error) if error.class == TykErrorClass::Failing => {
-                if self.failing.fetch_add(1, Ordering::Relaxed) + 1 >= FAILING {
+                if self.failing.fetch_add(1, Ordering::Relaxed) + 1 >= MAX_FAILURES {
                     match for_all {
                         true => self.break_off(error),
-                        false => self.suspect(error).await,
+                        false => self.probe_link(error).await,
                     }
                 }
             }
@@ -153,17 +155,17 @@ impl Line {
     }
 
     /// Stops all further calls.
-    pub(super) fn break_off(&self, error: &TykError) {
-        lock(&self.broken).get_or_insert_with(|| error.clone());
+    fn break_off(&self, error: &TykError) {
+        self.broken.lock().get_or_insert_with(|| error.clone());
     }
 
     /// A call about one document failed: finds out whether the connection fails.
-    async fn suspect(&self, error: &TykError) {
+    async fn probe_link(&self, error: &TykError) {
         let _one = self.probing.lock().await;
         if self.broken().is_some() {
             return;
         }
-        if answers(&self.api()).await {
+        if answers_probe(&self.api()).await {
             self.failing.store(0, Ordering::Relaxed);
             self.worked.store(true, Ordering::Relaxed);
         } else {
@@ -171,19 +173,19 @@ impl Line {
         }
     }
 
-    /// The credential may have been changed: one more client, once. `None`: that was done before.
+    /// Connects again, because the credential may have changed. Returns `None` if the session has done so before.
     async fn connect_again(&self, used: &Arc<dyn TykApi>) -> Result<Option<Arc<dyn TykApi>>, TykError> {
-        let mut again = self.again.lock().await;
+        let mut has_reconnected = self.has_reconnected.lock().await;
         let now = self.api();
         if !Arc::ptr_eq(used, &now) {
             return Ok(Some(now));
         }
-        if *again {
+        if *has_reconnected {
             return Ok(None);
         }
-        *again = true;
-        let api = self.connector.connect(&self.connection).await?;
-        *lock(&self.api) = Arc::clone(&api);
+        *has_reconnected = true;
+        let api = self.seams.connector.connect(self.connection).await?;
+        *self.api.lock() = Arc::clone(&api);
         Ok(Some(api))
     }
 }

@@ -1,23 +1,25 @@
-//! The sweep: lists a Tyk once and finds the owner of each document that no job has named. `orphans` decides what to do with
-//! these documents.
+//! The sweep: lists a Tyk once and finds the owner of each document that no job has named. Only a batch removes documents.
 
 use std::{sync::Arc, time::Duration};
 
+use tokio::time::Instant;
+
+use super::shared::Shared;
 use crate::{
     client::{Signed, TykApi, TykError},
     translate::{ID, Owner},
 };
 
-/// Returns every document of this installation (cluster and controllerName) for which `unknown` is true, with its owner. If
-/// the list shows no owners, reads each document, at most `per_second` a second.
-pub(super) async fn sweep(
+/// Returns every document of this installation (cluster and controllerName) that has no record, with its owner. If the list
+/// shows no owners, reads each document at the rate of the drift checks.
+pub(super) async fn find_unknown(
+    shared: &Shared,
     api: &Arc<dyn TykApi>,
     (cluster, controller): (&str, &str),
-    unknown: impl Fn(&str) -> bool,
-    per_second: u32,
 ) -> Result<Vec<(String, Owner)>, TykError> {
+    let unknown = |id: &str| shared.state().documents.get(id).is_none();
     let mut found = Vec::new();
-    let pause = Duration::from_secs(1) / per_second.max(1);
+    let pause = Duration::from_secs(1) / shared.settings().checks_per_second.max(1);
     // A gateway lists only what it has loaded: it may be starting, or an earlier process may have crashed between a write
     // and its reload.
     api.reload().await?;
@@ -41,4 +43,20 @@ pub(super) async fn sweep(
         }
     }
     Ok(found)
+}
+
+/// Records the result of a sweep. A document becomes an orphan only if its route is known not to exist.
+pub(super) fn record_found(shared: &Shared, found: Vec<(String, Owner)>) {
+    let Some(routes) = shared.seams.routes.get() else {
+        return;
+    };
+    let now = Instant::now();
+    let mut is_complete = true;
+    for (id, owner) in found {
+        match routes.exists(&owner.route) {
+            Some(exists) => shared.state().record_swept(&id.into(), owner, exists, now),
+            None => is_complete = false,
+        }
+    }
+    shared.state().sweep.finish(is_complete, now);
 }

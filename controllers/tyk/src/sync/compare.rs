@@ -20,8 +20,8 @@ const SECURITY: &str = "security";
 const SERVERS: &str = "servers";
 
 /// Digest of what a document asks for, equal for a document as it is sent and as a gateway shows it. A difference proves
-/// nothing: a Tyk may add what is not known here. [`holds`] decides then, with both at hand.
-pub(super) fn normal(document: &Value) -> u64 {
+/// nothing: a Tyk may add what is not known here. [`contains_sent`] decides then, with both at hand.
+pub(super) fn normal_digest(document: &Value) -> u64 {
     let mut document = tidy("", document).unwrap_or_default();
     if let Some(root) = document.as_object_mut() {
         root.remove(SERVERS);
@@ -32,8 +32,8 @@ pub(super) fn normal(document: &Value) -> u64 {
     hasher.finish()
 }
 
-/// Whether everything that was sent is there. What is there besides is not looked at.
-pub(super) fn holds(shown: &Value, sent: &Value) -> bool {
+/// Whether everything that was sent is there. Additions are ignored.
+pub(super) fn contains_sent(shown: &Value, sent: &Value) -> bool {
     let (shown, sent) = (tidy("", shown), tidy("", sent));
     sent.is_none_or(|sent| within("", shown.as_ref(), &sent))
 }
@@ -178,8 +178,8 @@ mod tests {
 
     #[test]
     fn a_document_is_the_same_after_tyk_has_tidied_it() {
-        assert_eq!(normal(&sent()), normal(&shown()));
-        assert!(holds(&shown(), &sent()));
+        assert_eq!(normal_digest(&sent()), normal_digest(&shown()));
+        assert!(contains_sent(&shown(), &sent()));
     }
 
     #[test]
@@ -210,8 +210,8 @@ mod tests {
         for (pointer, value) in edits {
             let mut edited = shown();
             *edited.pointer_mut(pointer).unwrap() = value;
-            assert!(!holds(&edited, &sent()), "{pointer}");
-            assert_ne!(normal(&edited), normal(&sent()), "{pointer}");
+            assert!(!contains_sent(&edited, &sent()), "{pointer}");
+            assert_ne!(normal_digest(&edited), normal_digest(&sent()), "{pointer}");
         }
     }
 
@@ -219,7 +219,7 @@ mod tests {
     fn an_addition_is_a_difference_and_takes_nothing_away() {
         let mut more = shown();
         more[EXTENSION]["server"]["port"] = json!(9000);
-        assert_ne!(normal(&more), normal(&sent()));
-        assert!(holds(&more, &sent()));
+        assert_ne!(normal_digest(&more), normal_digest(&sent()));
+        assert!(contains_sent(&more, &sent()));
     }
 }

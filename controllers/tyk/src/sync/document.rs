@@ -1,4 +1,5 @@
-//! What is read of a document: its mark, its path, what holds its place in the gateway, and digests to compare. Pure.
+//! Builds the document that is sent to Tyk, and reads the facts that sync compares: mark, owner, path, placement and digests.
+//! The mark is the hash that `translate::stamp` writes into a document. Pure.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
@@ -14,21 +15,20 @@ use crate::translate::{
 pub(super) const NONCE: &str = "x-routewright-nonce";
 
 /// Root key that says which Tyk a document was written to, as the annotation of its route does. Two names may lead to one
-/// Tyk, and what was written by one of them is not to be removed by the other.
+/// Tyk, and a removal by one name must not delete a document that was written by the other.
 pub(super) const HERE: &str = "x-routewright-tyk";
 
 /// Where an API is served.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(crate) struct Placement {
     /// Host and listen path: no two APIs of a gateway can have the same.
     pub(super) slot: u64,
-    /// Digests of the tags of the gateways that load it; none: those without tags.
+    /// Digests of the tags of the gateways that load the API; empty for the gateways without tags.
     pub(super) planes: Box<[u64]>,
 }
 
-impl Place {
-    /// Of a document, stamped or not.
-    pub(super) fn of(document: &Value) -> Self {
+impl Placement {
+    fn of(document: &Value) -> Self {
         Self {
             slot: slot(document),
             planes: planes(document),
@@ -43,7 +43,7 @@ pub struct PackedApi {
     pub id: String,
     /// See [`digest`].
     pub digest: String,
-    pub(super) place: Place,
+    pub(super) place: Placement,
     text: Box<str>,
 }
 
@@ -67,7 +67,7 @@ impl From<TykApi> for PackedApi {
         Self {
             id,
             digest: digest(&document),
-            place: Place::of(&document),
+            place: Placement::of(&document),
             text: document.to_string().into(),
         }
     }
@@ -84,7 +84,7 @@ impl std::fmt::Debug for PackedApi {
 pub(super) struct Summary {
     owner: Option<Owner>,
     pub(super) mark: Option<u128>,
-    /// See [`loaded`].
+    /// See [`shown_digest`].
     pub(super) digest: u128,
     pub(super) nonce: u32,
     /// The listen path; empty if the document has no path.
@@ -100,7 +100,7 @@ impl Summary {
         Self {
             owner: Owner::of(document),
             mark: mark(document),
-            digest: loaded(document),
+            digest: shown_digest(document),
             nonce: nonce(document),
             path: path(document).unwrap_or_default().to_owned(),
             written_to: document.get(HERE).and_then(Value::as_str).map(str::to_owned),
@@ -128,30 +128,27 @@ impl Summary {
     }
 }
 
-/// What is known of an API that is to be sent. The document itself is made when it is needed ([`sent`]): a batch would hold
+/// The facts about a document that is to be sent. [`render`] builds the document only when needed, or a batch would hold
 /// those of all its routes until the reload.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
-    /// Of the mark.
+pub(crate) struct WantedVersion {
+    /// See [`mark`].
     pub(super) hash: u128,
-    pub(super) place: Place,
-    /// Its listen path.
+    pub(super) place: Placement,
     pub(super) path: String,
     /// See [`NONCE`].
     pub(super) nonce: u32,
 }
 
-impl Wanted {
-    /// Of what is sent for `api` to the Tyk `here`.
+impl WantedVersion {
     pub(super) fn of(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Self {
-        Self::read(&sent(api, owner, here, nonce), nonce)
+        Self::read(&render(api, owner, here, nonce), nonce)
     }
 
-    /// Of a document as it is sent.
     pub(super) fn read(document: &Value, nonce: u32) -> Self {
         Self {
             hash: mark(document).unwrap_or_default(),
-            place: Place::of(document),
+            place: Placement::of(document),
             path: path(document).unwrap_or_default().to_owned(),
             nonce,
         }
@@ -159,7 +156,7 @@ impl Wanted {
 }
 
 /// The document that is sent for `api` to the Tyk `here`.
-pub(super) fn sent(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Value {
+pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Value {
     let mut api = api.unpack();
     if let Some(root) = api.document.as_object_mut() {
         root.insert(HERE.to_owned(), Value::from(here));
@@ -184,12 +181,11 @@ fn short(hex: &str) -> Option<u128> {
 }
 
 /// Digest of all of a document as Tyk shows it.
-pub(super) fn loaded(document: &Value) -> u128 {
+pub(super) fn shown_digest(document: &Value) -> u128 {
     short(&digest(document)).unwrap_or_default()
 }
 
-/// The listen path.
-pub(super) fn path(document: &Value) -> Option<&str> {
+fn path(document: &Value) -> Option<&str> {
     part(document, "/server/listenPath/value")?.as_str()
 }
 
@@ -230,8 +226,7 @@ fn planes(document: &Value) -> Box<[u64]> {
     tags.into_iter().flatten().map(tag).collect()
 }
 
-/// Whether a document belongs to this owner.
-pub(super) fn owned(document: &Value, owner: &Owner) -> bool {
+pub(super) fn is_owned_by(document: &Value, owner: &Owner) -> bool {
     Owner::of(document).is_some_and(|found| is_same_owner(&found, owner))
 }
 
@@ -240,7 +235,7 @@ fn is_same_owner(a: &Owner, b: &Owner) -> bool {
     (&a.cluster, &a.controller, &a.route) == (&b.cluster, &b.controller, &b.route)
 }
 
-/// An owner for people.
+/// Describes an owner in messages.
 pub(super) fn owner_name(owner: &Owner) -> String {
     format!(
         "HTTPRoute {} of cluster {} (controllerName {})",
@@ -273,29 +268,29 @@ mod tests {
     #[test]
     fn a_nonce_changes_the_mark_and_nothing_that_is_served() {
         let (plain, again) = (
-            Wanted::of(&api(), &owner("1"), "here", 0),
-            Wanted::of(&api(), &owner("1"), "here", 1),
+            WantedVersion::of(&api(), &owner("1"), "here", 0),
+            WantedVersion::of(&api(), &owner("1"), "here", 1),
         );
         assert_ne!(plain.hash, again.hash);
         assert_eq!((&plain.place, &plain.path), (&again.place, &again.path));
-        let document = sent(&api(), &owner("1"), "here", 1);
+        let document = render(&api(), &owner("1"), "here", 1);
         assert_eq!((nonce(&document), mark(&document)), (1, Some(again.hash)));
     }
 
     #[test]
     fn the_owner_is_the_route_of_the_cluster_whatever_its_uid() {
-        let sent = sent(&api(), &owner("1"), "here", 0);
-        assert!(owned(&sent, &owner("2")));
+        let sent = render(&api(), &owner("1"), "here", 0);
+        assert!(is_owned_by(&sent, &owner("2")));
         let other = Owner {
             cluster: "d".to_owned(),
             ..owner("1")
         };
-        assert!(!owned(&sent, &other));
+        assert!(!is_owned_by(&sent, &other));
         let beside = Owner {
             controller: "example.org/beside".to_owned(),
             ..owner("1")
         };
-        assert!(!owned(&sent, &beside));
-        assert!(!owned(&json!({}), &owner("1")));
+        assert!(!is_owned_by(&sent, &beside));
+        assert!(!is_owned_by(&json!({}), &owner("1")));
     }
 }

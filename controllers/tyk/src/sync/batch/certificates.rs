@@ -1,0 +1,77 @@
+//! Uploads certificates. This step comes first, because an API whose certificate is missing serves another certificate.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use tracing::info;
+
+use super::Batch;
+use crate::{
+    client::{TykError, TykErrorClass},
+    sync::state::DueCertificate,
+    verdict::CertificateUse,
+};
+
+impl Batch<'_> {
+    /// Returns whether any certificate was uploaded.
+    pub(super) async fn store_certificates(&mut self, certificates: Vec<(usize, DueCertificate)>) -> bool {
+        let mut uploaded = false;
+        let mut tried: BTreeMap<Arc<str>, Result<(), TykError>> = BTreeMap::new();
+        for (job, (id, used)) in certificates {
+            let outcome = match tried.get(&id) {
+                Some(outcome) => outcome.clone(),
+                None => {
+                    let outcome = self.upload_if_needed(&id, &used).await.map(|new| {
+                        uploaded |= new;
+                        let mut state = self.shared.state();
+                        state.certificates.record_chain(&id, &used, new);
+                        state.record_certificate_stored(&id, self.settings.next_check_at());
+                    });
+                    tried.insert(Arc::clone(&id), outcome.clone());
+                    outcome
+                }
+            };
+            if let Err(error) = outcome {
+                self.shared.state().record_certificate_missing(&id);
+                if let Some(done) = self.done.get_mut(job) {
+                    done.certificates.insert(id.to_string(), error);
+                }
+            }
+        }
+        uploaded
+    }
+
+    async fn upload_if_needed(&self, id: &str, used: &CertificateUse) -> Result<bool, TykError> {
+        // Tyk's answer about a certificate does not show whether the chain has changed.
+        let outdated = self.shared.state().certificates.is_outdated(id, used);
+        if !outdated {
+            let known = self
+                .session
+                .call(|api| async move { api.certificate(id).await })
+                .await?;
+            if known.is_some_and(|stored| stored.has_private) {
+                return Ok(false);
+            }
+        }
+        let bundle = self.shared.seams.connector.bundle(used).await?;
+        let bundle = &bundle;
+        let got = self
+            .session
+            .call(|api| async move {
+                match outdated {
+                    true => api.replace(id, bundle).await,
+                    false => api.upload(id, bundle).await,
+                }
+            })
+            .await?;
+        if got != id {
+            let message = format!(
+                "certificate of Secret {}: Tyk gave it the id {got} instead of {id}",
+                used.secret
+            );
+            return Err(TykError::new(TykErrorClass::Refused, message));
+        }
+        self.settings.meter.changed(self.mode, "uploaded");
+        info!(certificate = id, secret = %used.secret, tyk = %self.session.connection.url, "Tyk certificate uploaded");
+        Ok(true)
+    }
+}

@@ -1,0 +1,137 @@
+//! One batch: certificates, all deletions, all writes, one reload, then a read of each document. The order keeps it safe: the
+//! batch reads an id before it changes the id, deletes the old API of a path before it writes the new one, and counts nothing
+//! as done before Tyk shows it.
+//!
+//! `run` holds that order, and each step has its file. This file holds the data that the steps share.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use tracing::info;
+
+use super::{
+    Done, Job, SyncSettings, Trouble,
+    document::Summary,
+    session::{Session, is_link_error},
+    shared::Shared,
+    state::{DocumentState, OrphanOrigin, Removal, Write},
+};
+use crate::{
+    client::{TykError, TykErrorClass},
+    objects::Key,
+    verdict::Mode,
+};
+
+mod certificates;
+mod inspect;
+mod read;
+mod remove;
+mod run;
+mod write;
+
+pub(super) use run::{BatchOutcome, fail_jobs, run_batch};
+
+struct Batch<'a> {
+    shared: &'a Shared,
+    session: &'a Session<'a>,
+    settings: &'a SyncSettings,
+    mode: Mode,
+    jobs: &'a [Job],
+    /// The jobs that no reconcile waits for. Their indexes follow those of `jobs`.
+    orphans: &'a [(Job, OrphanOrigin)],
+    done: Vec<Done>,
+    /// The batch has changed a document since its last reload.
+    wrote: bool,
+    /// The batch has reloaded the gateway, so a document that Tyk does not show does not exist.
+    loaded: bool,
+    changes: usize,
+    /// Writes whose documents came back without a part of what was sent. `None` during their second try.
+    altered: Option<Vec<Write>>,
+}
+
+impl Batch<'_> {
+    /// Returns the origin of an orphan job; `None` for the job of a reconcile.
+    fn orphan_origin(&self, job: usize) -> Option<OrphanOrigin> {
+        Some(self.orphans.get(job.checked_sub(self.jobs.len())?)?.1)
+    }
+
+    fn log_change(&self, change: &'static str, job: usize, id: &str, route: &Key) {
+        self.settings.meter.changed(self.mode, change);
+        let tyk = &self.session.connection.url;
+        match self.orphan_origin(job) {
+            Some(origin) => {
+                self.settings.meter.orphan(self.mode, origin.label());
+                info!(api = id, %route, %tyk, "Tyk API removed: its HTTPRoute is gone");
+            }
+            None => info!(api = id, %route, %tyk, "Tyk API {change}"),
+        }
+    }
+
+    fn report_trouble(&mut self, write: &Write, trouble: Trouble) {
+        if let Some(done) = self.done.get_mut(write.job) {
+            done.troubled.insert(write.id.to_string(), trouble);
+        }
+        let unsure = DocumentState::Unsure { lost: write.lost };
+        self.shared.state().documents.set_state(&write.id, unsure);
+    }
+
+    fn report_remaining(&mut self, removal: &Removal, trouble: Trouble) {
+        let foreign = matches!(trouble, Trouble::Foreign { .. });
+        if let Some(done) = self.done.get_mut(removal.job) {
+            done.remaining.insert(removal.id.to_string(), trouble);
+        }
+        let mut state = self.shared.state();
+        if foreign {
+            state.record_foreign(&removal.id, &removal.owner.route);
+        } else if state.documents.belongs_to(&removal.id, &removal.owner.route) {
+            state.documents.set_state(&removal.id, DocumentState::NotRemoved);
+        }
+    }
+
+    fn fail_write(&mut self, write: &Write, error: TykError) {
+        self.blame_document(&write.id, Some(write.wanted.hash), &error);
+        self.report_trouble(write, Trouble::Failed(error));
+    }
+
+    fn fail_removal(&mut self, removal: &Removal, error: TykError) {
+        // Orphans have a back-off of their own.
+        if self.orphan_origin(removal.job).is_none() {
+            self.blame_document(&removal.id, None, &error);
+        }
+        self.report_remaining(removal, Trouble::Failed(error));
+    }
+
+    /// Records a failure as one of the document, unless the connection fails.
+    fn blame_document(&self, id: &Arc<str>, hash: Option<u128>, error: &TykError) {
+        let grave = error.class == TykErrorClass::Failing || is_link_error(error);
+        if grave && self.session.broken().is_none() {
+            let mut state = self.shared.state();
+            state.documents.record_failure(id, hash, error, self.settings);
+        }
+    }
+
+    /// Notes that a failed write or deletion may have reached the gateway's files all the same.
+    fn record_possible_write(&self, error: &TykError) {
+        if error.passes() {
+            self.shared.state().loading.record_write();
+        }
+    }
+
+    fn record_served(&self, write: &Write, document: &Summary) {
+        let next = self.settings.next_check_at();
+        let mut state = self.shared.state();
+        state.record_served(&write.id, &write.wanted, document.digest, next);
+    }
+
+    async fn reload(&mut self) -> Result<(), TykError> {
+        if self.mode == Mode::Dashboard {
+            self.wrote = false;
+            return Ok(());
+        }
+        let began = Instant::now();
+        self.session.reload().await?;
+        self.shared.record_reload(began.elapsed());
+        (self.wrote, self.loaded) = (false, true);
+        Ok(())
+    }
+}

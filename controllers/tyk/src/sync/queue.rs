@@ -1,0 +1,121 @@
+//! The jobs that wait for a batch: when the next batch may start, and which jobs join it. The queue only reads the state.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use tokio::{sync::oneshot, time::Instant};
+
+use super::{Done, Job, shared::Shared};
+use crate::verdict::Connection;
+
+pub(super) struct Queued {
+    pub(super) connection: Arc<Connection>,
+    pub(super) job: Job,
+    pub(super) reply: oneshot::Sender<Done>,
+    pub(super) since: Instant,
+}
+
+pub(super) struct JobQueue {
+    shared: Arc<Shared>,
+    queue: VecDeque<Queued>,
+}
+
+impl JobQueue {
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        let queue = VecDeque::new();
+        Self { shared, queue }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.queue.is_empty()
+    }
+
+    /// Queues a job in place of an earlier job of its route.
+    pub(super) fn push(&mut self, job: Queued) {
+        let route = &job.job.owner.route;
+        // The reconcile that waited for the earlier job has ended: a route has one reconcile at a time.
+        self.queue
+            .retain(|other| other.job.owner.route != *route || !other.reply.is_closed());
+        self.queue.push_back(job);
+    }
+
+    /// Drops the jobs whose caller has stopped waiting.
+    pub(super) fn drop_abandoned(&mut self) {
+        self.queue.retain(|queued| !queued.reply.is_closed());
+    }
+
+    /// Returns when the next batch may start. `rested` is the end of the pause after the last batch.
+    pub(super) fn ready_at(&self, now: Instant, rested: Instant) -> Instant {
+        let since = self.queue.iter().map(|queued| queued.since).min().unwrap_or(now);
+        let settings = self.shared.settings();
+        let latest = self.queue.iter().map(|queued| queued.since).max();
+        let gathered =
+            (latest.unwrap_or(now) + settings.gather).min(since + settings.crowd.max(settings.gather));
+        let mut ready = gathered.max(rested);
+        if self.queue.iter().all(|queued| self.is_held(queued)) {
+            ready = ready
+                .max(now + settings.gather)
+                .min((since + settings.hold).max(gathered));
+        }
+        ready
+    }
+
+    /// Whether a job writes to a place that another API holds, and no job removes that API yet.
+    fn is_held(&self, queued: &Queued) -> bool {
+        if queued.since.elapsed() >= self.shared.settings().hold {
+            return false;
+        }
+        let state = self.shared.state();
+        let now = Instant::now();
+        queued.job.apis.iter().any(|api| {
+            let going = |other: &str| {
+                let mut removals = self.queue.iter().flat_map(|queued| &queued.job.remove);
+                removals.any(|id| id == other) || state.orphans.is_due(other, now)
+            };
+            let holder = state
+                .documents
+                .find_holder(self.shared.mode, &api.id, &api.place, going);
+            holder.is_some()
+        })
+    }
+
+    /// A job with a document about which calls fail has batches of its own: such a call may take as long as an operation may.
+    /// Such a job waits for the others, up to the time that a write waits for its place.
+    fn separate_failing(&self, held: &mut [bool]) {
+        let state = self.shared.state();
+        let failing: Vec<bool> = self
+            .queue
+            .iter()
+            .map(|queued| state.documents.has_failures(&queued.job))
+            .collect();
+        let free = |failing: &bool, held: &bool| !*failing && !*held;
+        let others = failing
+            .iter()
+            .zip(&*held)
+            .any(|(failing, held)| free(failing, held));
+        let hold = self.shared.settings().hold;
+        let mut waiting = self.queue.iter().zip(&failing);
+        let turn = !others || waiting.any(|(queued, failing)| *failing && queued.since.elapsed() >= hold);
+        for (held, failing) in held.iter_mut().zip(failing) {
+            *held |= failing != turn;
+        }
+    }
+
+    /// Takes the jobs for one batch: those that are not held and use the same link as the first of them.
+    pub(super) fn take_batch(&mut self) -> Vec<Queued> {
+        let mut held: Vec<bool> = self.queue.iter().map(|queued| self.is_held(queued)).collect();
+        self.separate_failing(&mut held);
+        let free = self.queue.iter().zip(&held).find(|(_, held)| !**held);
+        let Some(link) = free.map(|(queued, _)| queued.connection.fingerprint.clone()) else {
+            return Vec::new();
+        };
+        let mut batch = Vec::new();
+        for (queued, held) in std::mem::take(&mut self.queue).into_iter().zip(held) {
+            if !held && queued.connection.fingerprint == link {
+                batch.push(queued);
+            } else {
+                self.queue.push_back(queued);
+            }
+        }
+        batch
+    }
+}

@@ -1,0 +1,432 @@
+//! The documents of one Tyk: their state, their route and their host and path. Only digests are kept, never a document.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use crate::{
+    client::TykError,
+    objects::Key,
+    sync::{
+        Job, SyncSettings,
+        document::{Placement, WantedVersion},
+    },
+    translate::Owner,
+    verdict::{Mode, share_data_plane},
+};
+
+/// After this many edits in Tyk, checks compare only the mark of a document.
+const MAX_EDITS: u8 = 3;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum DocumentState {
+    /// Served as written; holds the digest of Tyk's answer.
+    Served(u128),
+    /// Assumed to be written, not read yet.
+    Trusted,
+    /// Must be read before anything else. `lost`: Tyk served the document once, and then it drifted.
+    Unsure { lost: bool },
+    /// Part of the running batch.
+    Touched { lost: bool },
+    /// Accepted and not served.
+    NotLoaded,
+    /// Served under another path.
+    Renamed {
+        path: String,
+        attempts: u32,
+        again: Instant,
+    },
+    /// Its removal failed, so it may still hold its host and path.
+    NotRemoved,
+    /// Known to be gone.
+    Gone,
+    /// A list showed the document as its route's, but no job has named it.
+    Found,
+    /// Its route is gone, and its removal is pending.
+    Leaving,
+}
+
+/// The version of a document that Tyk served before a check missed it or found it changed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastServed {
+    /// The mark of that version.
+    pub(crate) hash: u128,
+    /// The digest of Tyk's answer; `None` if this process never read the document.
+    pub(crate) digest: Option<u128>,
+}
+
+/// The record of one id. Only [`Documents`] changes a record.
+#[derive(Clone, Debug)]
+pub(crate) struct DocumentRecord {
+    pub(crate) owner: Arc<Owner>,
+    pub(crate) hash: u128,
+    pub(crate) place: Placement,
+    /// For a trusted document: the normalised digest of the version that was sent.
+    pub(crate) normal: u64,
+    /// Set while drift is suspected.
+    pub(crate) last_served: Option<LastServed>,
+    /// The first of the consecutive checks that did not find the document.
+    missed: Option<Instant>,
+    pub(crate) nonce: u32,
+    /// How often this version has drifted.
+    edits: u8,
+    pub(crate) state: DocumentState,
+    /// Changes with the state, so that the answer to an older check is ignored.
+    pub(crate) version: u64,
+}
+
+impl DocumentRecord {
+    fn unread(owner: Arc<Owner>, state: DocumentState) -> Self {
+        Self {
+            owner,
+            hash: 0,
+            place: Placement::default(),
+            normal: 0,
+            last_served: None,
+            missed: None,
+            nonce: 0,
+            edits: 0,
+            state,
+            version: 0,
+        }
+    }
+
+    fn holds_place(&self) -> bool {
+        use DocumentState::{Leaving, NotLoaded, NotRemoved, Touched};
+        self.is_served() || matches!(self.state, Touched { .. } | NotLoaded | NotRemoved | Leaving)
+    }
+
+    /// Whether the document is known or trusted to be served.
+    pub(crate) fn is_served(&self) -> bool {
+        matches!(self.state, DocumentState::Served(_) | DocumentState::Trusted)
+    }
+
+    pub(crate) fn should_revert_edits(&self) -> bool {
+        self.edits < MAX_EDITS
+    }
+}
+
+/// The back-off of a document about which a call failed while Tyk answered other calls.
+#[derive(Debug)]
+struct DocumentFailure {
+    /// The mark of the version that was to be written; `None` for a removal.
+    hash: Option<u128>,
+    error: TykError,
+    attempts: u32,
+    retry_at: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Documents {
+    records: HashMap<Arc<str>, DocumentRecord>,
+    by_route: HashMap<Key, BTreeSet<Arc<str>>>,
+    by_slot: HashMap<u64, BTreeSet<Arc<str>>>,
+    failures: BTreeMap<Arc<str>, DocumentFailure>,
+    version: u64,
+}
+
+impl Documents {
+    pub(super) fn is_empty(&self) -> bool {
+        self.records.is_empty()
+    }
+
+    pub(crate) fn get(&self, id: &str) -> Option<&DocumentRecord> {
+        self.records.get(id)
+    }
+
+    pub(super) fn state(&self, id: &str) -> Option<&DocumentState> {
+        self.get(id).map(|record| &record.state)
+    }
+
+    pub(super) fn states(&self) -> impl Iterator<Item = &DocumentState> {
+        self.records.values().map(|record| &record.state)
+    }
+
+    pub(crate) fn served_ids(&self) -> impl Iterator<Item = &Arc<str>> {
+        let served = self.records.iter().filter(|(_, record)| record.is_served());
+        served.map(|(id, _)| id)
+    }
+
+    pub(crate) fn belongs_to(&self, id: &str, route: &Key) -> bool {
+        self.get(id).is_some_and(|record| record.owner.route == *route)
+    }
+
+    pub(crate) fn set_state(&mut self, id: &str, state: DocumentState) {
+        self.version += 1;
+        if let Some(record) = self.records.get_mut(id) {
+            record.state = state;
+            record.version = self.version;
+        }
+    }
+
+    /// Records the version that a job wants under an id. `normal` counts for a trusted document only.
+    pub(super) fn record_wanted(
+        &mut self,
+        id: &Arc<str>,
+        owner: &Arc<Owner>,
+        wanted: &WantedVersion,
+        state: DocumentState,
+        normal: u64,
+    ) {
+        self.version += 1;
+        let old = self.records.get(id);
+        let record = DocumentRecord {
+            hash: wanted.hash,
+            place: wanted.place.clone(),
+            normal,
+            last_served: old.and_then(|old| old.last_served),
+            nonce: wanted.nonce,
+            edits: old
+                .filter(|old| old.hash == wanted.hash)
+                .map_or(0, |old| old.edits),
+            version: self.version,
+            ..DocumentRecord::unread(Arc::clone(owner), state)
+        };
+        let (old_slot, slot) = (old.map(|old| old.place.slot), wanted.place.slot);
+        if old_slot != Some(slot) {
+            if let Some(old_slot) = old_slot {
+                self.leave_slot(old_slot, id);
+            }
+            self.by_slot.entry(slot).or_default().insert(Arc::clone(id));
+        }
+        self.records.insert(Arc::clone(id), record);
+    }
+
+    /// Records an id of which only the owner is known. Returns `false` and changes nothing if the id has a record.
+    pub(super) fn record_unread(&mut self, id: &Arc<str>, owner: &Owner, state: DocumentState) -> bool {
+        let is_new = !self.records.contains_key(id);
+        if is_new {
+            let record = DocumentRecord::unread(Arc::new(owner.clone()), state);
+            self.records.insert(Arc::clone(id), record);
+        }
+        is_new
+    }
+
+    /// Records that a document which a job wants removed carries the owner key of the job's route. An id that is known
+    /// already stays as it is.
+    pub(crate) fn record_own(&mut self, id: &Arc<str>, owner: &Owner, state: DocumentState) {
+        if self.record_unread(id, owner, state) {
+            self.attach(id, &owner.route);
+        }
+    }
+
+    /// Records the version that a batch found in Tyk.
+    pub(crate) fn record_version(&mut self, id: &str, wanted: &WantedVersion, state: DocumentState) {
+        if let Some(record) = self.records.get_mut(id) {
+            (record.hash, record.nonce) = (wanted.hash, wanted.nonce);
+            if matches!(state, DocumentState::Served(_)) {
+                record.last_served = None;
+            }
+        }
+        self.set_state(id, state);
+    }
+
+    pub(super) fn record_checked(&mut self, id: &str, digest: u128) {
+        if let Some(record) = self.records.get_mut(id) {
+            record.missed = None;
+        }
+        self.set_state(id, DocumentState::Served(digest));
+    }
+
+    /// Returns since when checks have missed the document.
+    pub(super) fn record_miss(&mut self, id: &str, now: Instant) -> Option<Instant> {
+        Some(*self.records.get_mut(id)?.missed.get_or_insert(now))
+    }
+
+    /// Counts a drift and remembers the version that Tyk served before.
+    pub(super) fn record_drift(&mut self, id: &str) {
+        let Some(record) = self.records.get_mut(id) else {
+            return;
+        };
+        record.edits = record.edits.saturating_add(1);
+        record.missed = None;
+        let hash = record.hash;
+        record.last_served = match record.state {
+            DocumentState::Served(digest) => Some(LastServed {
+                hash,
+                digest: Some(digest),
+            }),
+            DocumentState::Trusted => Some(LastServed { hash, digest: None }),
+            _ => record.last_served,
+        };
+    }
+
+    /// Marks the documents that an interrupted batch touched as unsure. Returns whether there were any.
+    pub(super) fn unsettle(&mut self) -> bool {
+        let before = self.version;
+        for record in self.records.values_mut() {
+            if let DocumentState::Touched { lost } = record.state {
+                self.version += 1;
+                (record.state, record.version) = (DocumentState::Unsure { lost }, self.version);
+            }
+        }
+        self.version != before
+    }
+
+    pub(super) fn remove(&mut self, id: &str) {
+        self.clear_failure(id);
+        if let Some(record) = self.records.remove(id) {
+            self.leave_slot(record.place.slot, id);
+            self.detach(id, &record.owner.route);
+        }
+    }
+
+    fn leave_slot(&mut self, slot: u64, id: &str) {
+        if let Some(ids) = self.by_slot.get_mut(&slot) {
+            ids.remove(id);
+            if ids.is_empty() {
+                self.by_slot.remove(&slot);
+            }
+        }
+    }
+
+    /// Returns the id and the route of another API that holds the place and is not being removed.
+    pub(crate) fn find_holder(
+        &self,
+        mode: Mode,
+        id: &str,
+        place: &Placement,
+        is_leaving: impl Fn(&str) -> bool,
+    ) -> Option<(Arc<str>, Key)> {
+        self.by_slot.get(&place.slot)?.iter().find_map(|other| {
+            let record = self.get(other)?;
+            // A gateway renames the second API of a place, and the Dashboard does not show that. But behind a Dashboard, tags
+            // may send the two APIs to different gateways.
+            let collides = mode == Mode::OpenSource || share_data_plane(&record.place.planes, &place.planes);
+            (&**other != id && collides && record.holds_place() && !is_leaving(other))
+                .then(|| (Arc::clone(other), record.owner.route.clone()))
+        })
+    }
+
+    /// Ends the back-off of the renamed documents of a slot, and returns their routes.
+    pub(super) fn retry_renamed(&mut self, slot: u64, now: Instant) -> BTreeSet<Key> {
+        let mut waiting = BTreeSet::new();
+        for other in self.by_slot.get(&slot).into_iter().flatten() {
+            if let Some(record) = self.records.get_mut(other)
+                && let DocumentState::Renamed { again, .. } = &mut record.state
+            {
+                *again = now;
+                waiting.insert(record.owner.route.clone());
+            }
+        }
+        waiting
+    }
+
+    pub(super) fn attach(&mut self, id: &Arc<str>, route: &Key) {
+        let ids = self.by_route.entry(route.clone()).or_default();
+        ids.insert(Arc::clone(id));
+    }
+
+    pub(super) fn detach(&mut self, id: &str, route: &Key) {
+        if let Some(ids) = self.by_route.get_mut(route) {
+            ids.remove(id);
+        }
+    }
+
+    /// Whether the id has a record that its route does not list.
+    pub(super) fn is_detached(&self, id: &str) -> bool {
+        let lists = |route: &Key| self.by_route.get(route).is_some_and(|ids| ids.contains(id));
+        self.get(id).is_some_and(|record| !lists(&record.owner.route))
+    }
+
+    /// Replaces the ids of a route, and returns those of its own documents that `ids` leaves out.
+    pub(super) fn replace_ids(&mut self, route: &Key, ids: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
+        let mut left_out = self.remove_route(route).unwrap_or_default();
+        left_out.retain(|id| !ids.contains(id) && self.belongs_to(id, route));
+        self.by_route.insert(route.clone(), ids);
+        left_out
+    }
+
+    pub(super) fn remove_route(&mut self, route: &Key) -> Option<BTreeSet<Arc<str>>> {
+        self.by_route.remove(route)
+    }
+
+    /// Returns the ids under which the route may have a document in Tyk.
+    pub(crate) fn known_ids(&self, route: &Key) -> BTreeSet<String> {
+        let ids = self.by_route.get(route).into_iter().flatten();
+        ids.filter(|id| {
+            let record = self
+                .records
+                .get(*id)
+                .filter(|record| record.owner.route == *route);
+            record.is_some_and(|record| !matches!(record.state, DocumentState::Gone | DocumentState::Leaving))
+        })
+        .map(ToString::to_string)
+        .collect()
+    }
+
+    /// Records that a call about one document failed while Tyk answers other calls. The document then gets batches of its
+    /// own, and backs off from the second failure on.
+    pub(crate) fn record_failure(
+        &mut self,
+        id: &Arc<str>,
+        hash: Option<u128>,
+        error: &TykError,
+        settings: &SyncSettings,
+    ) {
+        let attempts = self.failures.get(id).map_or(0, |failure| failure.attempts);
+        let wait = match attempts {
+            0 => Duration::ZERO,
+            more => settings.retry_wait(settings.backoff, more - 1),
+        };
+        let failure = DocumentFailure {
+            hash,
+            error: error.clone(),
+            attempts: attempts.saturating_add(1),
+            retry_at: Instant::now() + wait,
+        };
+        self.failures.insert(Arc::clone(id), failure);
+    }
+
+    pub(super) fn clear_failure(&mut self, id: &str) {
+        self.failures.remove(id);
+    }
+
+    /// Returns the last error while this version of the document backs off.
+    pub(super) fn backoff_error(&self, id: &str, hash: Option<u128>, now: Instant) -> Option<TykError> {
+        let failure = self.failures.get(id)?;
+        (now < failure.retry_at && failure.hash == hash).then(|| failure.error.clone())
+    }
+
+    /// Whether a job names a document about which calls fail.
+    pub(crate) fn has_failures(&self, job: &Job) -> bool {
+        !self.failures.is_empty() && job.ids().any(|id| self.failures.contains_key(id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn owner(route: &str) -> Owner {
+        Owner {
+            cluster: "c".into(),
+            controller: "example.org/tyk".into(),
+            route: Key::new("n", route),
+            uid: "1".into(),
+        }
+    }
+
+    #[test]
+    fn a_second_route_cannot_take_a_known_id() {
+        let (mut documents, first, second) = (Documents::default(), owner("first"), owner("second"));
+        documents.record_own(&"a".into(), &first, DocumentState::Found);
+        documents.record_own(&"a".into(), &second, DocumentState::Gone);
+        documents.attach(&"a".into(), &second.route);
+        assert_eq!(documents.known_ids(&first.route).len(), 1);
+        assert!(documents.known_ids(&second.route).is_empty());
+    }
+
+    #[test]
+    fn an_interrupted_batch_leaves_its_documents_unsure() {
+        let mut documents = Documents::default();
+        documents.record_own(&"a".into(), &owner("r"), DocumentState::Touched { lost: true });
+        assert!(documents.unsettle());
+        assert_eq!(documents.state("a"), Some(&DocumentState::Unsure { lost: true }));
+        assert!(!documents.unsettle());
+    }
+}

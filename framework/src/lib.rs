@@ -31,6 +31,8 @@ pub mod controller;
 pub mod error;
 pub mod events;
 pub mod hex;
+#[cfg(feature = "http")]
+pub mod http;
 pub mod kind;
 pub mod layers;
 pub mod metrics;

@@ -17,7 +17,7 @@ use routewright_garage::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
         Fenced, GarageAdmin, Token,
     },
-    admin_access::{Connect, NoAccess},
+    admin_access::Connect,
     testing::FakeGarage,
 };
 use routewright_tyk::client::http::Wire;
@@ -236,7 +236,7 @@ impl Sites {
                 listener: Arc::clone(&listener),
             };
             let admin: Arc<dyn GarageAdmin> = Arc::new(Fenced::new(client, Arc::clone(&may_write)));
-            Ok::<_, NoAccess>(admin)
+            Ok(admin)
         })
     }
 

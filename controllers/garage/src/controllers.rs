@@ -8,15 +8,16 @@ use tokio::sync::Notify;
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket_controller::{self, BucketController, Drive},
-    claims::Claims,
-    cluster_controller::{self, ClusterController, Probe, on_target},
+    bucket::{
+        self, BucketController, BucketEffects,
+        ownership::{Claims, Rivals},
+    },
+    connect_only::{self, ClusterController, Probe, on_target},
     exposure::{
         self,
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS, on_cluster, on_grant, on_namespace},
         guards::Guards,
     },
-    rivals::Rivals,
 };
 
 /// The feature that enables the controllers of buckets and clusters.
@@ -84,8 +85,8 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
         .listens(&caches.buckets, claims.listener(&queue))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .listens(&caches.namespaces, on_namespace(caches, &queue))
-        .effects(Drive::new(options.access.clone(), rivals, events))
-        .status(bucket_controller::CONTRACT)
+        .effects(BucketEffects::new(options.access.clone(), rivals, events))
+        .status(bucket::CONTRACT)
 }
 
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
@@ -99,7 +100,7 @@ fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> 
             access: options.access.clone(),
             cluster_domain: options.cluster_domain.clone(),
         })
-        .status(cluster_controller::CONTRACT)
+        .status(connect_only::CONTRACT)
 }
 
 /// Watches the labels of namespaces only while a grant selects by them.

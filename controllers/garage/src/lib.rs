@@ -1,18 +1,10 @@
-//! Buckets and handles in Garage: what the controllers `garage-bucket` and `garage-cluster` decide, and the
-//! one client through which they act.
+//! The Garage half of Routewright. Knows nothing of Tyk.
 //!
-//! * [`admin`] speaks Garage's Admin API v2 and nothing else.
-//! * [`bucket`] decides, one step at a time, what has to happen to a bucket, and drives those steps.
-//! * [`connect_only`] decides the phase of a connect-only GarageCluster.
-//! * [`testing`] is a Garage in memory, with faults and kill points.
-//!
-//! * [`cluster_ref`] finds the cluster whose spec says where the Admin API is; [`admin_access`] finds endpoint and token of a cluster's Admin API.
-//! * [`claims`] says which object has a bucket that several record, and [`rivals`] asks it; [`pending_creates`] remembers what was
-//!   not answered.
-//! * [`bucket_controller`], [`cluster_controller`] and [`controllers`] join them with the framework.
-//!
-//! What has to be written on the owner goes through
-//! [`bucket::OwnerPatch`].
+//! * [`exposure`] publishes the website of a bucket through an Ingress or an HTTPRoute.
+//! * [`bucket`] creates, updates and deletes buckets in Garage.
+//! * [`connect_only`] finds the Admin API of a GarageCluster, and probes it for connect-only clusters.
+//! * [`admin`] is the client of Garage's Admin API v2; `testing` is a Garage in memory.
+//! * [`controllers`] registers the controllers with the framework.
 #![cfg_attr(
     test,
     allow(
@@ -24,16 +16,11 @@
 )]
 
 pub mod admin;
-pub mod admin_access;
 pub mod bucket;
-pub mod bucket_controller;
-pub mod claims;
-pub mod cluster_controller;
-pub mod cluster_ref;
 pub mod connect_only;
 pub mod controllers;
 pub mod exposure;
-pub mod pending_creates;
-pub mod rivals;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+
+pub use connect_only::admin_access;

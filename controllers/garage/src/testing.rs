@@ -20,8 +20,9 @@ use crate::{
         GarageAdmin, WebsiteDocuments, WebsiteUpdate,
     },
     bucket::{
-        ALIASES_ANNOTATION, Deletion, DriveError, End, Known, OwnerPatch, RESERVATION_ANNOTATION,
-        RefusalReason, Size, Wanted, check_alias, drive, is_reservation, parse_aliases, reservation_alias,
+        ALIASES_ANNOTATION, Deletion, DriveError, End, Known, RESERVATION_ANNOTATION, Recorder,
+        RefusalReason, Size, WantedBucket, check_alias, drive, is_reservation, parse_aliases,
+        reservation_alias,
     },
 };
 
@@ -434,7 +435,7 @@ impl FakeOwner {
 }
 
 #[async_trait]
-impl OwnerPatch for FakeOwner {
+impl Recorder for FakeOwner {
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
         self.write(key, |state| {
             match value {
@@ -538,13 +539,13 @@ impl GarageAdmin for KillableAdmin<'_> {
 /// An owner whose every write has a point before and one after it.
 pub struct KillableOwner<'a> {
     /// The owner.
-    pub inner: &'a dyn OwnerPatch,
+    pub inner: &'a dyn Recorder,
     /// The points.
     pub points: &'a Points,
 }
 
 #[async_trait]
-impl OwnerPatch for KillableOwner<'_> {
+impl Recorder for KillableOwner<'_> {
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
         self.points
             .around(self.inner.persist_annotation(key, value))
@@ -849,19 +850,19 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
 struct Story {
     name: &'static str,
     /// What the object asks for until the kill.
-    before: Wanted,
+    before: WantedBucket,
     /// What it asks for afterwards.
-    after: Wanted,
+    after: WantedBucket,
     /// Aliases of buckets of others.
     foreign: Vec<String>,
     /// The one among them that `after` adopts.
     adopts: Option<String>,
     /// Runs before the killed one.
-    first: Option<Wanted>,
+    first: Option<WantedBucket>,
 }
 
 fn stories(tag: &str) -> Vec<Story> {
-    let base = |story: &str| Wanted {
+    let base = |story: &str| WantedBucket {
         namespace: "team".into(),
         name: format!("{tag}-{story}"),
         uid: format!("uid-{tag}-{story}"),
@@ -871,17 +872,17 @@ fn stories(tag: &str) -> Vec<Story> {
         }),
         max_size: Some(Size::Bytes(10 << 30)),
         web_root: Some(".web.example.com".into()),
-        ..Wanted::default()
+        ..WantedBucket::default()
     };
-    let alias = |wanted: &Wanted, alias: &str| Wanted {
+    let alias = |wanted: &WantedBucket, alias: &str| WantedBucket {
         global_alias: Some(format!("{}-{alias}", wanted.name)),
         ..wanted.clone()
     };
-    let deleted = |wanted: &Wanted| Wanted {
+    let deleted = |wanted: &WantedBucket| WantedBucket {
         deletion: Some(Deletion::Delete),
         ..wanted.clone()
     };
-    let plain = |name: &'static str, before: Wanted, after: Wanted| Story {
+    let plain = |name: &'static str, before: WantedBucket, after: WantedBucket| Story {
         name,
         before,
         after,
@@ -1060,7 +1061,7 @@ async fn accounted(
 async fn settled(
     world: &dyn GarageWorld,
     story: &Story,
-    after: &Wanted,
+    after: &WantedBucket,
     owner: &FakeOwner,
     foreign: &BTreeMap<BucketId, BTreeSet<String>>,
     end: &End,
@@ -1118,7 +1119,7 @@ async fn settled(
 pub async fn drive_until(
     admin: &dyn GarageAdmin,
     owner: &FakeOwner,
-    wanted: &Wanted,
+    wanted: &WantedBucket,
     attempts: usize,
 ) -> Result<End, DriveError> {
     let mut last = Err(DriveError::Restless);

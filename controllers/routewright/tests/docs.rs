@@ -66,8 +66,7 @@ fn every_reason_is_explained_and_no_other() {
 #[test]
 fn every_reason_of_buckets_and_handles_is_explained_and_no_other() {
     use routewright_garage::{
-        bucket::RefusalReason,
-        bucket_controller::{BlockReason, FAILED_REASON, READY_REASON, UNAVAILABLE_REASON},
+        bucket::{BlockReason, FAILED_REASON, READY_REASON, RefusalReason, UNAVAILABLE_REASON},
         connect_only::HandleReason,
     };
     let text = page("docs/src/reference/garage-conditions.md");

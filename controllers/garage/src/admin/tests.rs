@@ -1,17 +1,20 @@
 //! The client against loopback servers that behave, misbehave, and lie.
 
 use std::net::SocketAddr;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::Response;
+use axum::http::header::{AUTHORIZATION, LOCATION};
+use reconcile_kit::{ErrorClass, ReconcileError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::*;
+use super::{error::ERROR_TEXT_CAP, *};
 
 // That of the integration tests: a line of path costs less than a third copy.
 #[path = "../../../routewright/tests/support/tls.rs"]
@@ -477,7 +480,7 @@ async fn nothing_shows_the_token_even_if_the_server_echoes_it() {
     for shown in [
         format!("{client:?}"),
         format!("{:?}", client.token),
-        format!("{:?}", client.authorization),
+        format!("{:?}", client.authorization.header()),
     ] {
         assert!(!shown.contains("s3cr"), "{shown}");
     }
@@ -563,20 +566,12 @@ fn tokens_are_checked_and_hidden() {
         Token::new("prefix.secret").is_ok(),
         "made with `garage admin-token create`"
     );
-    let fault = Token::new_static("prefix.secret").unwrap_err();
-    assert!(
-        fault.to_string().contains("'.'") && !fault.to_string().contains("prefix"),
-        "{fault}"
-    );
-    assert_eq!(
-        format!("{:?}", Token::new_static("s3cret").unwrap()),
-        "Token(hidden)"
-    );
+    assert_eq!(format!("{:?}", Token::new("s3cret").unwrap()), "Token(hidden)");
 }
 
 #[test]
 fn endpoints_may_have_a_path_but_nothing_else() {
-    let url = |text: &str| Endpoint::parse(text).map(|e| e.call(Call::GetClusterHealth, &[]).to_string());
+    let url = |text: &str| Endpoint::parse(text).map(|e| e.url_of(Call::GetClusterHealth, &[]).to_string());
     assert_eq!(
         url("http://garage:3903").unwrap(),
         "http://garage:3903/v2/GetClusterHealth"
@@ -686,7 +681,7 @@ async fn https_is_trusted_through_the_extra_ca_and_not_without_it() {
 
 #[test]
 fn two_spellings_of_one_address_are_one_place() {
-    let place = |text: &str| Endpoint::parse(text).unwrap().place("cluster.local");
+    let place = |text: &str| Endpoint::parse(text).unwrap().canonicalize("cluster.local");
     let one = place("http://garage.storage.svc:3903");
     for same in [
         "http://garage.storage.svc:3903/",

@@ -1,17 +1,14 @@
-//! The decision: what has to happen next. Pure.
+//! Picks the next step of the state machine. Pure: no client and no clock.
 
-use super::super::admin::{BucketId, BucketQuotas};
-use super::values::{
-    difference, is_reservation, reservation_alias, wanted_alias, wanted_quotas, website_url,
-};
 use super::{
-    Creation, Deletion, End, Known, Lookup, Observed, Phase, Question, Refusal, RefusalReason,
-    StatusProjection, Step, Unsupported, Usage, Wanted,
+    Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage,
+    WantedBucket,
+    step::{Lookup, Observed, Question, Step},
+    values::{difference, is_reservation, reservation_alias, wanted_alias, wanted_quotas, website_url},
 };
+use crate::admin::{BucketId, BucketQuotas};
 
-/// What has to happen next, given what is wanted, what was written down, and what Garage was seen to hold.
-#[must_use]
-pub fn next(wanted: &Wanted, known: &Known, observed: &Observed) -> Step {
+pub(super) fn next_step(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Step {
     let step = match wanted.deletion {
         Some(deletion) => next_deleting(wanted, known, observed, deletion),
         None => next_living(wanted, known, observed),
@@ -19,44 +16,32 @@ pub fn next(wanted: &Wanted, known: &Known, observed: &Observed) -> Step {
     step.unwrap_or_else(|refusal| Step::End(End::Refuse(refusal)))
 }
 
-fn next_living(wanted: &Wanted, known: &Known, observed: &Observed) -> Result<Step, Refusal> {
+fn next_living(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Result<Step, Refusal> {
     if let Some(Unsupported { field, why }) = &wanted.unsupported {
-        return Err(Refusal {
-            reason: RefusalReason::Unsupported,
-            field,
-            message: format!("{field}: {why}"),
-        });
+        return Err(Refusal::new(RefusalReason::Unsupported, field, why));
     }
     let alias = wanted_alias(wanted)?;
     let quotas = wanted_quotas(wanted)?;
     let recorded = recorded_id(known)?;
-    let asked_for = match wanted.bucket_id.as_deref().filter(|id| !id.is_empty()) {
-        None => None,
-        Some(text) => Some(BucketId::parse(text).ok_or_else(|| Refusal {
-            reason: RefusalReason::InvalidBucketId,
-            field: "spec.bucketId",
-            message:
-                "spec.bucketId: must be the bucket's whole id, 64 lower-case hexadecimal digits".to_owned(),
-        })?),
-    };
+    let detail = "must be the bucket's whole id, 64 lower-case hexadecimal digits";
+    let asked_for = parse_id(wanted.bucket_id.as_deref(), "spec.bucketId", detail)?;
     match (recorded, asked_for) {
-        (Some(recorded), Some(asked_for)) if recorded != asked_for => Err(Refusal {
-            reason: RefusalReason::BucketIdChanged,
-            field: "spec.bucketId",
-            message: "spec.bucketId: differs from status.bucketId; this object keeps the bucket it has, \
-                      create another GarageBucket to adopt another one"
-                .to_owned(),
-        }),
+        (Some(recorded), Some(asked_for)) if recorded != asked_for => Err(Refusal::new(
+            RefusalReason::BucketIdChanged,
+            "spec.bucketId",
+            "differs from status.bucketId; this object keeps the bucket it has, \
+             create another GarageBucket to adopt another one",
+        )),
         (Some(id), _) => {
             if let Some(other) = &known.claimed_by {
-                return Err(Refusal {
-                    reason: RefusalReason::BucketClaimed,
-                    field: "status.bucketId",
-                    message: format!(
-                        "status.bucketId: the older GarageBucket {other} has this bucket too and keeps it; this object \
+                return Err(Refusal::new(
+                    RefusalReason::BucketClaimed,
+                    "status.bucketId",
+                    &format!(
+                        "the older GarageBucket {other} has this bucket too and keeps it; this object \
                          changes nothing in Garage. Delete it, which leaves the bucket alone, or delete the other one"
                     ),
-                });
+                ));
             }
             next_recorded(wanted, known, observed, &id, alias, quotas)
         }
@@ -66,49 +51,59 @@ fn next_living(wanted: &Wanted, known: &Known, observed: &Observed) -> Result<St
 }
 
 fn recorded_id(known: &Known) -> Result<Option<BucketId>, Refusal> {
-    match known.bucket_id.as_deref().filter(|id| !id.is_empty()) {
-        None => Ok(None),
-        Some(text) => BucketId::parse(text).map(Some).ok_or_else(|| Refusal {
-            reason: RefusalReason::InvalidBucketId,
-            field: "status.bucketId",
-            message: "status.bucketId: is not a bucket id; only this operator may write the status"
-                .to_owned(),
-        }),
-    }
+    let detail = "is not a bucket id; only this operator may write the status";
+    parse_id(known.bucket_id.as_deref(), "status.bucketId", detail)
 }
 
-/// This object's own reservation alias, and whether it was written down. An annotation with another alias counts for
-/// nothing: it would be a way to reach for the bucket of another object.
-fn own_reservation(wanted: &Wanted, known: &Known) -> (String, bool) {
+fn parse_id(text: Option<&str>, field: &'static str, detail: &str) -> Result<Option<BucketId>, Refusal> {
+    let invalid = || Refusal::new(RefusalReason::InvalidBucketId, field, detail);
+    let text = text.filter(|text| !text.is_empty());
+    text.map(|text| BucketId::parse(text).ok_or_else(invalid))
+        .transpose()
+}
+
+/// Returns this object's reservation alias, and whether it is recorded. An annotation with another alias is ignored:
+/// a user could take the bucket of another object with it.
+fn own_reservation(wanted: &WantedBucket, known: &Known) -> (String, bool) {
     let own = reservation_alias(&wanted.namespace, &wanted.name, &wanted.uid);
     let written = known.reservation.as_deref() == Some(own.as_str());
     (own, written)
 }
 
-fn next_creating(wanted: &Wanted, known: &Known, observed: &Observed, alias: &str) -> Result<Step, Refusal> {
+fn next_creating(
+    wanted: &WantedBucket,
+    known: &Known,
+    observed: &Observed,
+    alias: &str,
+) -> Result<Step, Refusal> {
     let (own, written) = own_reservation(wanted, known);
     if written {
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
-            Lookup::Found(info) => return Ok(Step::PersistBucketId { id: info.id.clone() }),
+            Lookup::Found(info) => return Ok(Step::PersistBucketId(info.id.clone())),
             Lookup::Absent => {}
         }
     }
     match &observed.by_alias {
         Lookup::Unknown => Ok(Step::Look(Question::ByAlias(alias.to_owned()))),
         Lookup::Found(_) => Err(alias_taken(wanted, alias)),
-        Lookup::Absent if written => Ok(Step::Create { alias: own }),
-        Lookup::Absent => Ok(Step::PersistReservation { alias: own }),
+        Lookup::Absent if written => Ok(Step::Create(own)),
+        Lookup::Absent => Ok(Step::PersistReservation(own)),
     }
 }
 
-fn next_adopting(wanted: &Wanted, known: &Known, observed: &Observed, id: BucketId) -> Result<Step, Refusal> {
+fn next_adopting(
+    wanted: &WantedBucket,
+    known: &Known,
+    observed: &Observed,
+    id: BucketId,
+) -> Result<Step, Refusal> {
     if let Some(other) = &known.claimed_by {
-        return Err(Refusal {
-            reason: RefusalReason::BucketClaimed,
-            field: "spec.bucketId",
-            message: format!("spec.bucketId: GarageBucket {other} already has this bucket"),
-        });
+        return Err(Refusal::new(
+            RefusalReason::BucketClaimed,
+            "spec.bucketId",
+            &format!("GarageBucket {other} already has this bucket"),
+        ));
     }
     // An earlier run may have created a bucket before the object asked for another one.
     let (own, written) = own_reservation(wanted, known);
@@ -116,42 +111,40 @@ fn next_adopting(wanted: &Wanted, known: &Known, observed: &Observed, id: Bucket
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
             Lookup::Found(_) if observed.not_empty => {
-                return Err(Refusal {
-                    reason: RefusalReason::BucketNotEmpty,
-                    field: "spec.bucketId",
-                    message: format!(
-                        "spec.bucketId: the bucket that was created for this object before (alias {own}) \
+                return Err(Refusal::new(
+                    RefusalReason::BucketNotEmpty,
+                    "spec.bucketId",
+                    &format!(
+                        "the bucket that was created for this object before (alias {own}) \
                          holds objects; empty it, or remove spec.bucketId to keep it"
                     ),
-                });
+                ));
             }
-            Lookup::Found(info) if info.id != id => return Ok(Step::DiscardReserved { id: info.id.clone() }),
+            Lookup::Found(info) if info.id != id => return Ok(Step::DiscardReserved(info.id.clone())),
             Lookup::Found(_) | Lookup::Absent => {}
         }
     }
     match &observed.by_id {
         Lookup::Unknown => Ok(Step::Look(Question::ById(id))),
         Lookup::Found(info) if info.global_aliases.iter().any(|a| is_reservation(a) && *a != own) => {
-            Err(Refusal {
-                reason: RefusalReason::BucketClaimed,
-                field: "spec.bucketId",
-                message:
-                    "spec.bucketId: this bucket is being created for another object (it has a reservation \
-                          alias); if that object is gone, remove the reservation alias in Garage"
-                        .to_owned(),
-            })
+            Err(Refusal::new(
+                RefusalReason::BucketClaimed,
+                "spec.bucketId",
+                "this bucket is being created for another object (it has a reservation \
+                 alias); if that object is gone, remove the reservation alias in Garage",
+            ))
         }
-        Lookup::Found(_) => Ok(Step::PersistBucketId { id }),
-        Lookup::Absent => Err(Refusal {
-            reason: RefusalReason::BucketNotFound,
-            field: "spec.bucketId",
-            message: "spec.bucketId: Garage has no bucket with this id".to_owned(),
-        }),
+        Lookup::Found(_) => Ok(Step::PersistBucketId(id)),
+        Lookup::Absent => Err(Refusal::new(
+            RefusalReason::BucketNotFound,
+            "spec.bucketId",
+            "Garage has no bucket with this id",
+        )),
     }
 }
 
 fn next_recorded(
-    wanted: &Wanted,
+    wanted: &WantedBucket,
     known: &Known,
     observed: &Observed,
     id: &BucketId,
@@ -162,62 +155,47 @@ fn next_recorded(
         Lookup::Unknown => return Ok(Step::Look(Question::ById(id.clone()))),
         Lookup::Found(info) => info,
         Lookup::Absent => {
-            return Err(Refusal {
-                reason: RefusalReason::BucketLost,
-                field: "status.bucketId",
-                message:
-                    "status.bucketId: the bucket no longer exists in Garage; nothing is created in its place \
-                          unasked: delete this GarageBucket and create it again for a new, empty bucket"
-                        .to_owned(),
-            });
+            return Err(Refusal::new(
+                RefusalReason::BucketLost,
+                "status.bucketId",
+                "the bucket no longer exists in Garage; nothing is created in its place \
+                 unasked: delete this GarageBucket and create it again for a new, empty bucket",
+            ));
         }
     };
     let id = id.clone();
     if !known.aliases.iter().any(|a| a == alias) {
-        // Written down before it is bound, so that a later change of the spec finds it. What is not on the bucket
-        // need not be remembered.
-        let mut aliases: Vec<String> = known
-            .aliases
-            .iter()
-            .filter(|a| info.has_alias(a))
-            .cloned()
-            .collect();
+        // Record the alias before binding it, so that a later change of the spec finds it.
+        let mut aliases = known.aliases.clone();
+        aliases.retain(|a| info.has_alias(a));
         aliases.push(alias.to_owned());
-        return Ok(Step::PersistAliases { aliases });
+        return Ok(Step::PersistAliases(aliases));
     }
     if !info.has_alias(alias) {
         if observed.alias_taken {
             return Err(alias_taken(wanted, alias));
         }
-        return Ok(Step::AddAlias {
-            id,
-            alias: alias.to_owned(),
-        });
+        return Ok(Step::AddAlias(id, alias.to_owned()));
     }
     let (own, _) = own_reservation(wanted, known);
     if info.has_alias(&own) {
-        return Ok(Step::DropReservation { id, alias: own });
+        return Ok(Step::DropReservation(id, own));
     }
     if let Some(old) = known.aliases.iter().find(|a| *a != alias && info.has_alias(a)) {
-        return Ok(Step::RemoveOldAlias {
-            id,
-            alias: old.clone(),
-        });
+        return Ok(Step::RemoveOldAlias(id, old.clone()));
     }
     if known.aliases.len() != 1 {
-        return Ok(Step::PersistAliases {
-            aliases: vec![alias.to_owned()],
-        });
+        return Ok(Step::PersistAliases(vec![alias.to_owned()]));
     }
     if let Some(update) = difference(info, wanted.website.as_ref(), quotas) {
-        return Ok(Step::Update { id, update });
+        return Ok(Step::Update(id, update));
     }
     if known.creation == Creation::Late {
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
             // The object has a second bucket, from a create that finished after the controller stopped waiting.
             Lookup::Found(stray) if stray.id != id && !observed.not_empty => {
-                return Ok(Step::DiscardReserved { id: stray.id.clone() });
+                return Ok(Step::DiscardReserved(stray.id.clone()));
             }
             Lookup::Found(_) | Lookup::Absent => {}
         }
@@ -235,7 +213,7 @@ fn next_recorded(
 }
 
 fn next_deleting(
-    wanted: &Wanted,
+    wanted: &WantedBucket,
     known: &Known,
     observed: &Observed,
     deletion: Deletion,
@@ -244,18 +222,17 @@ fn next_deleting(
         return Ok(Step::End(End::Gone));
     }
     if observed.not_empty {
-        return Ok(Step::End(End::Stay(Refusal {
-            reason: RefusalReason::BucketNotEmpty,
-            field: "spec.deletionPolicy",
-            message: "spec.deletionPolicy: the bucket still holds objects and is kept; empty \
-                      it, or set deletionPolicy: Retain"
-                .to_owned(),
-        })));
+        return Ok(Step::End(End::Stay(Refusal::new(
+            RefusalReason::BucketNotEmpty,
+            "spec.deletionPolicy",
+            "the bucket still holds objects and is kept; empty \
+             it, or set deletionPolicy: Retain",
+        ))));
     }
     if let Some(id) = recorded_id(known)?
         && observed.by_id != Lookup::Absent
     {
-        return Ok(Step::Delete { id });
+        return Ok(Step::Delete(id));
     }
     // A run may have been killed after creating a bucket and before recording it, and a creation that was given up
     // may have happened late.
@@ -263,25 +240,24 @@ fn next_deleting(
     Ok(match &observed.by_reservation {
         _ if !written => Step::End(End::Gone),
         Lookup::Unknown => Step::Look(Question::ByReservation(own)),
-        Lookup::Absent if known.creation == Creation::Open => Step::End(End::Stay(Refusal {
-            reason: RefusalReason::CreationUnanswered,
-            field: "status.bucketId",
-            message: "status.bucketId: the creation of a bucket was not answered, so one may still appear in Garage; it \
-                      is looked for once more before this object goes"
-                .to_owned(),
-        })),
+        Lookup::Absent if known.creation == Creation::Open => Step::End(End::Stay(Refusal::new(
+            RefusalReason::CreationUnanswered,
+            "status.bucketId",
+            "the creation of a bucket was not answered, so one may still appear in Garage; it \
+             is looked for once more before this object goes",
+        ))),
         Lookup::Absent => Step::End(End::Gone),
-        Lookup::Found(info) => Step::Delete { id: info.id.clone() },
+        Lookup::Found(info) => Step::Delete(info.id.clone()),
     })
 }
 
-fn alias_taken(wanted: &Wanted, alias: &str) -> Refusal {
+fn alias_taken(wanted: &WantedBucket, alias: &str) -> Refusal {
     let field = if wanted.global_alias.as_deref().is_some_and(|a| !a.is_empty()) {
         "spec.globalAlias"
     } else {
         "metadata.name"
     };
-    // The other bucket's id is not told: who knows it could adopt that bucket.
+    // The message omits the other bucket's id: a user who knows the id can adopt that bucket.
     Refusal {
         reason: RefusalReason::AliasTaken,
         field,

@@ -1,23 +1,23 @@
-//! The driver: answers the questions of the decision, performs its steps one by one, and may be killed between any two.
+//! Performs the steps that `decide` picks, and feeds the answers back. Decides nothing.
 
 use async_trait::async_trait;
 use reconcile_kit::ReconcileError;
 
-use super::super::admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin};
-use super::decide::next;
 use super::{
-    ALIASES_ANNOTATION, End, Known, Lookup, Observed, Question, RESERVATION_ANNOTATION, Step, Wanted,
+    ALIASES_ANNOTATION, End, Known, RESERVATION_ANNOTATION, WantedBucket,
+    decide::next_step,
+    step::{Lookup, Observed, Question, Step},
 };
+use crate::admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin};
 
 /// More steps than any way through [`next`] has.
 const STEP_LIMIT: usize = 32;
 
-/// Writes on the owner that must stand before the next call to Garage. Each is guarded by the resourceVersion of the
-/// object that the run was planned from, and by its uid.
+/// Records the progress of a run before the next call to Garage. Each write has the uid and the resourceVersion of the
+/// planned object as preconditions.
 #[async_trait]
-pub trait OwnerPatch: Send + Sync {
-    /// Asked right before an id is recorded: another object (`namespace/name`) that has this bucket, or records it at this
-    /// moment. It keeps it.
+pub trait Recorder: Send + Sync {
+    /// Claims an id right before it is recorded. Returns another object (`namespace/name`) that owns or is recording it.
     fn claim(&self, _: &BucketId) -> Option<String> {
         None
     }
@@ -25,19 +25,13 @@ pub trait OwnerPatch: Send + Sync {
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError>;
     /// Sets status.bucketId.
     async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError>;
-}
-
-#[async_trait]
-impl OwnerPatch for reconcile_kit::owner::OwnerPatch {
-    async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
-        self.annotate(key, value).await
-    }
-    async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
-        self.status(serde_json::json!({ "bucketId": id.as_str() })).await
+    /// Creates a bucket. An implementation can remember a call that gets no answer.
+    async fn create_bucket(&self, admin: &dyn GarageAdmin, alias: &str) -> Result<BucketInfo, AdminError> {
+        admin.create_bucket(alias).await
     }
 }
 
-/// Why a run broke off. The next run goes on where this one stood.
+/// The cause of an interrupted run. The next run resumes at the same step.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DriveError {
     /// A call to Garage failed.
@@ -63,98 +57,111 @@ impl From<DriveError> for ReconcileError {
     }
 }
 
-/// Performs steps until the end. `known` is what stands on the object; what is written down there is noted here too, so
-/// that a run that broke off can be followed by another one without a new look at the object.
+/// Performs steps until the end. Each record also goes into `known`, so that an interrupted run can resume without
+/// reading the object again.
 ///
 /// # Errors
-/// The first call or write that failed in a way that [`next`] has no answer to.
+/// The first call or write whose failure the state machine cannot handle.
 pub async fn drive(
     admin: &dyn GarageAdmin,
-    owner: &dyn OwnerPatch,
-    wanted: &Wanted,
+    owner: &dyn Recorder,
+    wanted: &WantedBucket,
     known: &mut Known,
 ) -> Result<End, DriveError> {
     let mut observed = Observed::default();
     let mut done: Vec<Step> = Vec::new();
     for _ in 0..STEP_LIMIT {
-        let step = next(wanted, known, &observed);
-        // A write that is wanted again did not do what it was made for.
+        let step = next_step(wanted, known, &observed);
+        // A write that is needed twice had no effect.
         if !matches!(step, Step::Look(_)) {
             if done.contains(&step) {
                 return Err(DriveError::Restless);
             }
             done.push(step.clone());
         }
-        tracing::debug!(?step, "bucket step");
-        match step {
-            Step::End(end) => return Ok(end),
-            Step::Look(Question::ById(id)) => observed.by_id = lookup(admin.bucket_by_id(&id).await)?,
-            Step::Look(Question::ByReservation(alias)) => {
-                observed.by_reservation = lookup(admin.bucket_by_alias(&alias).await)?;
-            }
-            Step::Look(Question::ByAlias(alias)) => {
-                observed.by_alias = lookup(admin.bucket_by_alias(&alias).await)?;
-            }
-            Step::PersistReservation { alias } => {
-                owner
-                    .persist_annotation(RESERVATION_ANNOTATION, Some(&alias))
-                    .await?;
-                known.reservation = Some(alias);
-            }
-            Step::PersistAliases { aliases } => {
-                owner
-                    .persist_annotation(ALIASES_ANNOTATION, Some(&aliases.join(",")))
-                    .await?;
-                known.aliases = aliases;
-            }
-            Step::PersistBucketId { id } => {
-                if let Some(other) = owner.claim(&id) {
-                    known.claimed_by = Some(other);
-                    continue;
-                }
-                owner.persist_status_bucket_id(&id).await?;
-                known.bucket_id = Some(id.to_string());
-                // What was found under the reservation alias is what is recorded now.
-                if let Lookup::Found(info) = &observed.by_reservation
-                    && info.id == id
-                {
-                    observed.by_id = observed.by_reservation.clone();
-                }
-            }
-            Step::Create { alias } => match admin.create_bucket(&alias).await {
-                Ok(info) => observed.by_reservation = Lookup::Found(info),
-                // Created by a call whose answer was lost: look again.
-                Err(e) if e.class() == AdminErrorClass::Conflict => observed.by_reservation = Lookup::Unknown,
-                Err(e) => return Err(e.into()),
-            },
-            Step::AddAlias { id, alias } => match admin.add_alias(&id, &alias).await {
-                Err(e) if e.class() == AdminErrorClass::AliasTaken => observed.alias_taken = true,
-                answer => observed.by_id = lookup(answer)?,
-            },
-            Step::DropReservation { id, alias } | Step::RemoveOldAlias { id, alias } => {
-                observed.by_id = lookup(admin.remove_alias(&id, &alias).await)?;
-            }
-            Step::Update { id, update } => {
-                observed.by_id = lookup(admin.update_bucket(&id, &update).await)?;
-            }
-            Step::DiscardReserved { id } => match admin.delete_bucket(&id).await {
-                Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
-                answer => observed.by_reservation = gone(answer)?,
-            },
-            Step::Delete { id } => match admin.delete_bucket(&id).await {
-                Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
-                answer => {
-                    let absent = gone(answer)?;
-                    if known.bucket_id.as_deref() == Some(id.as_str()) {
-                        observed.by_id = absent;
-                    } else {
-                        observed.by_reservation = absent;
-                    }
-                }
-            },
+        tracing::debug!(?step, "Performing a step on the bucket");
+        if let Some(end) = perform_step(step, admin, owner, known, &mut observed).await? {
+            return Ok(end);
         }
     }
     Err(DriveError::Restless)
+}
+
+async fn perform_step(
+    step: Step,
+    admin: &dyn GarageAdmin,
+    owner: &dyn Recorder,
+    known: &mut Known,
+    observed: &mut Observed,
+) -> Result<Option<End>, DriveError> {
+    match step {
+        Step::End(end) => return Ok(Some(end)),
+        Step::Look(Question::ById(id)) => observed.by_id = lookup(admin.bucket_by_id(&id).await)?,
+        Step::Look(Question::ByReservation(alias)) => {
+            observed.by_reservation = lookup(admin.bucket_by_alias(&alias).await)?;
+        }
+        Step::Look(Question::ByAlias(alias)) => {
+            observed.by_alias = lookup(admin.bucket_by_alias(&alias).await)?;
+        }
+        Step::PersistReservation(alias) => {
+            owner
+                .persist_annotation(RESERVATION_ANNOTATION, Some(&alias))
+                .await?;
+            known.reservation = Some(alias);
+        }
+        Step::PersistAliases(aliases) => {
+            owner
+                .persist_annotation(ALIASES_ANNOTATION, Some(&aliases.join(",")))
+                .await?;
+            known.aliases = aliases;
+        }
+        Step::PersistBucketId(id) => {
+            if let Some(other) = owner.claim(&id) {
+                known.claimed_by = Some(other);
+                return Ok(None);
+            }
+            owner.persist_status_bucket_id(&id).await?;
+            known.bucket_id = Some(id.to_string());
+            // The reserved bucket is now the recorded one.
+            if let Lookup::Found(info) = &observed.by_reservation
+                && info.id == id
+            {
+                observed.by_id = observed.by_reservation.clone();
+            }
+        }
+        Step::Create(alias) => match owner.create_bucket(admin, &alias).await {
+            Ok(info) => observed.by_reservation = Lookup::Found(info),
+            // Created by a call whose answer was lost: look again.
+            Err(e) if e.class() == AdminErrorClass::Conflict => observed.by_reservation = Lookup::Unknown,
+            Err(e) => return Err(e.into()),
+        },
+        Step::AddAlias(id, alias) => match admin.add_alias(&id, &alias).await {
+            Err(e) if e.class() == AdminErrorClass::AliasTaken => observed.alias_taken = true,
+            answer => observed.by_id = lookup(answer)?,
+        },
+        Step::DropReservation(id, alias) | Step::RemoveOldAlias(id, alias) => {
+            observed.by_id = lookup(admin.remove_alias(&id, &alias).await)?;
+        }
+        Step::Update(id, update) => {
+            observed.by_id = lookup(admin.update_bucket(&id, &update).await)?;
+        }
+        Step::DiscardReserved(id) => match admin.delete_bucket(&id).await {
+            Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
+            answer => observed.by_reservation = gone(answer)?,
+        },
+        Step::Delete(id) => match admin.delete_bucket(&id).await {
+            Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
+            answer => {
+                let absent = gone(answer)?;
+                if known.bucket_id.as_deref() == Some(id.as_str()) {
+                    observed.by_id = absent;
+                } else {
+                    observed.by_reservation = absent;
+                }
+            }
+        },
+    }
+    Ok(None)
 }
 
 fn lookup(answer: Result<BucketInfo, AdminError>) -> Result<Lookup, AdminError> {

@@ -1,8 +1,13 @@
 //! Every row of the decision, and the small rules beside it.
 
-use super::super::admin::{BucketQuotas, WebsiteUpdate};
-use super::values::website_url;
-use super::*;
+use std::time::Duration;
+
+use reconcile_kit::StatusField;
+use routewright_crds::GarageBucket;
+use serde_json::Value;
+
+use super::{decide::next_step, status::*, step::*, values::*, *};
+use crate::admin::*;
 
 const ID: &str = "52aeafb07876d25151168a49e34186f554365aead88fe16d4fa0e57e3898cc45";
 const OTHER: &str = "34d9e4533285f2d1136ec9ef28238ab8eeb5104013a15327dad7456a8bffcdbf";
@@ -11,12 +16,12 @@ fn id(text: &str) -> BucketId {
     BucketId::parse(text).unwrap()
 }
 
-fn wanted() -> Wanted {
-    Wanted {
+fn wanted() -> WantedBucket {
+    WantedBucket {
         namespace: "team".into(),
         name: "site".into(),
         uid: "7f3c".into(),
-        ..Wanted::default()
+        ..WantedBucket::default()
     }
 }
 
@@ -100,7 +105,7 @@ fn creating_goes_step_by_step() {
         (
             Known::default(),
             by_alias(absent.clone()),
-            Step::PersistReservation { alias: own() },
+            Step::PersistReservation(own()),
         ),
         // written down: was it created already?
         (
@@ -116,13 +121,13 @@ fn creating_goes_step_by_step() {
         (
             reserved(),
             reservation(absent.clone(), absent),
-            Step::Create { alias: own() },
+            Step::Create(own()),
         ),
         // created: record it
         (
             reserved(),
             reservation(found(&[&own()]), Lookup::Unknown),
-            Step::PersistBucketId { id: id(ID) },
+            Step::PersistBucketId(id(ID)),
         ),
         // recorded: look at it, remember the alias, bind it, drop the reservation
         (
@@ -133,31 +138,32 @@ fn creating_goes_step_by_step() {
         (
             recorded(&[]),
             seen(found(&[&own()])),
-            Step::PersistAliases {
-                aliases: vec!["site".into()],
-            },
+            Step::PersistAliases(vec!["site".into()]),
         ),
         (
             recorded(&["site"]),
             seen(found(&[&own()])),
-            Step::AddAlias {
-                id: id(ID),
-                alias: "site".into(),
-            },
+            Step::AddAlias(id(ID), "site".into()),
         ),
         (
             recorded(&["site"]),
             seen(found(&[&own(), "site"])),
-            Step::DropReservation {
-                id: id(ID),
-                alias: own(),
-            },
+            Step::DropReservation(id(ID), own()),
         ),
     ] {
-        assert_eq!(next(&wanted(), &known, &observed), step, "{known:?} {observed:?}");
+        assert_eq!(
+            next_step(&wanted(), &known, &observed),
+            step,
+            "{known:?} {observed:?}"
+        );
     }
     assert_eq!(
-        done(next(&wanted(), &recorded(&["site"]), &seen(found(&["site"])))).phase,
+        done(next_step(
+            &wanted(),
+            &recorded(&["site"]),
+            &seen(found(&["site"]))
+        ))
+        .phase,
         Phase::Ready
     );
 }
@@ -175,8 +181,8 @@ fn a_reservation_alias_of_somebody_else_on_the_object_is_worth_nothing() {
     };
     // then it is not looked for, and written over.
     assert_eq!(
-        next(&wanted(), &stolen, &observed),
-        Step::PersistReservation { alias: own() }
+        next_step(&wanted(), &stolen, &observed),
+        Step::PersistReservation(own())
     );
 }
 
@@ -186,7 +192,7 @@ fn an_alias_of_another_bucket_is_refused_before_anything_is_written() {
         by_alias: found(&["site"]),
         ..Observed::default()
     };
-    let (reason, field, message) = refused(next(&wanted(), &Known::default(), &observed));
+    let (reason, field, message) = refused(next_step(&wanted(), &Known::default(), &observed));
     assert_eq!((reason, field), (RefusalReason::AliasTaken, "metadata.name"));
     assert!(
         message.contains("\"site\" belongs to another bucket") && message.contains("spec.bucketId"),
@@ -197,12 +203,12 @@ fn an_alias_of_another_bucket_is_refused_before_anything_is_written() {
         "the message shows the id of another bucket: {message}"
     );
 
-    let named = Wanted {
+    let named = WantedBucket {
         global_alias: Some("www".into()),
         ..wanted()
     };
     assert_eq!(
-        refused(next(&named, &Known::default(), &observed)).1,
+        refused(next_step(&named, &Known::default(), &observed)).1,
         "spec.globalAlias"
     );
 }
@@ -214,14 +220,14 @@ fn an_alias_that_is_taken_in_between_is_refused_too() {
         ..seen(found(&[&own()]))
     };
     assert_eq!(
-        refused(next(&wanted(), &recorded(&["site"]), &observed)).0,
+        refused(next_step(&wanted(), &recorded(&["site"]), &observed)).0,
         RefusalReason::AliasTaken
     );
 }
 
 #[test]
 fn a_new_alias_is_bound_before_the_old_one_goes() {
-    let www = Wanted {
+    let www = WantedBucket {
         global_alias: Some("www".into()),
         ..wanted()
     };
@@ -229,44 +235,28 @@ fn a_new_alias_is_bound_before_the_old_one_goes() {
         (
             &["site"][..],
             &["site"][..],
-            Step::PersistAliases {
-                aliases: vec!["site".into(), "www".into()],
-            },
+            Step::PersistAliases(vec!["site".into(), "www".into()]),
         ),
-        (
-            &["site", "www"],
-            &["site"],
-            Step::AddAlias {
-                id: id(ID),
-                alias: "www".into(),
-            },
-        ),
+        (&["site", "www"], &["site"], Step::AddAlias(id(ID), "www".into())),
         (
             &["site", "www"],
             &["site", "www"],
-            Step::RemoveOldAlias {
-                id: id(ID),
-                alias: "site".into(),
-            },
+            Step::RemoveOldAlias(id(ID), "site".into()),
         ),
         (
             &["site", "www"],
             &["www"],
-            Step::PersistAliases {
-                aliases: vec!["www".into()],
-            },
+            Step::PersistAliases(vec!["www".into()]),
         ),
         // what is remembered and not there need not be remembered
         (
             &["gone", "site"],
             &["site"],
-            Step::PersistAliases {
-                aliases: vec!["site".into(), "www".into()],
-            },
+            Step::PersistAliases(vec!["site".into(), "www".into()]),
         ),
     ] {
         assert_eq!(
-            next(&www, &recorded(known), &seen(found(aliases))),
+            next_step(&www, &recorded(known), &seen(found(aliases))),
             step,
             "{known:?} {aliases:?}"
         );
@@ -275,7 +265,7 @@ fn a_new_alias_is_bound_before_the_old_one_goes() {
 
 #[test]
 fn aliases_that_others_gave_the_bucket_stay() {
-    let status = done(next(
+    let status = done(next_step(
         &wanted(),
         &recorded(&["site"]),
         &seen(found(&["aaa", "site", "zzz"])),
@@ -285,23 +275,23 @@ fn aliases_that_others_gave_the_bucket_stay() {
 
 #[test]
 fn adopting_needs_the_id_and_nothing_else() {
-    let adopt = Wanted {
+    let adopt = WantedBucket {
         bucket_id: Some(ID.into()),
         ..wanted()
     };
     let look = Step::Look(Question::ById(id(ID)));
-    assert_eq!(next(&adopt, &Known::default(), &Observed::default()), look);
+    assert_eq!(next_step(&adopt, &Known::default(), &Observed::default()), look);
     assert_eq!(
-        next(&adopt, &Known::default(), &seen(found(&["theirs"]))),
-        Step::PersistBucketId { id: id(ID) }
+        next_step(&adopt, &Known::default(), &seen(found(&["theirs"]))),
+        Step::PersistBucketId(id(ID))
     );
-    let (reason, field, _) = refused(next(&adopt, &Known::default(), &seen(Lookup::Absent)));
+    let (reason, field, _) = refused(next_step(&adopt, &Known::default(), &seen(Lookup::Absent)));
     assert_eq!((reason, field), (RefusalReason::BucketNotFound, "spec.bucketId"));
 }
 
 #[test]
 fn a_bucket_that_somebody_has_or_makes_is_not_adopted() {
-    let adopt = Wanted {
+    let adopt = WantedBucket {
         bucket_id: Some(ID.into()),
         ..wanted()
     };
@@ -309,12 +299,12 @@ fn a_bucket_that_somebody_has_or_makes_is_not_adopted() {
         claimed_by: Some("other/shop".into()),
         ..Known::default()
     };
-    let (reason, _, message) = refused(next(&adopt, &claimed, &seen(found(&["theirs"]))));
+    let (reason, _, message) = refused(next_step(&adopt, &claimed, &seen(found(&["theirs"]))));
     assert_eq!(reason, RefusalReason::BucketClaimed);
     assert!(message.contains("other/shop"), "{message}");
 
     let being_made = reservation_alias("other", "shop", "1");
-    let (reason, ..) = refused(next(&adopt, &Known::default(), &seen(found(&[&being_made]))));
+    let (reason, ..) = refused(next_step(&adopt, &Known::default(), &seen(found(&[&being_made]))));
     assert_eq!(reason, RefusalReason::BucketClaimed);
     // its own does not stand in the way
     let observed = Observed {
@@ -322,19 +312,19 @@ fn a_bucket_that_somebody_has_or_makes_is_not_adopted() {
         ..seen(found(&[&own()]))
     };
     assert_eq!(
-        next(&adopt, &reserved(), &observed),
-        Step::PersistBucketId { id: id(ID) }
+        next_step(&adopt, &reserved(), &observed),
+        Step::PersistBucketId(id(ID))
     );
 }
 
 #[test]
 fn adopting_after_a_bucket_was_made_removes_the_made_one() {
-    let adopt = Wanted {
+    let adopt = WantedBucket {
         bucket_id: Some(OTHER.into()),
         ..wanted()
     };
     assert_eq!(
-        next(&adopt, &reserved(), &Observed::default()),
+        next_step(&adopt, &reserved(), &Observed::default()),
         Step::Look(Question::ByReservation(own()))
     );
     let made = Observed {
@@ -342,15 +332,15 @@ fn adopting_after_a_bucket_was_made_removes_the_made_one() {
         ..Observed::default()
     };
     assert_eq!(
-        next(&adopt, &reserved(), &made),
-        Step::DiscardReserved { id: id(ID) }
+        next_step(&adopt, &reserved(), &made),
+        Step::DiscardReserved(id(ID))
     );
     // unless a client has stored objects in it
     let full = Observed {
         not_empty: true,
         ..made
     };
-    let (reason, field, message) = refused(next(&adopt, &reserved(), &full));
+    let (reason, field, message) = refused(next_step(&adopt, &reserved(), &full));
     assert_eq!((reason, field), (RefusalReason::BucketNotEmpty, "spec.bucketId"));
     assert!(message.contains(&own()), "{message}");
 }
@@ -360,7 +350,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
     let text = |t: &str| Some(t.to_owned());
     for (spec, known, reason, field) in [
         (
-            Wanted {
+            WantedBucket {
                 global_alias: text("Not_An_Alias"),
                 ..wanted()
             },
@@ -369,7 +359,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "spec.globalAlias",
         ),
         (
-            Wanted {
+            WantedBucket {
                 name: "ab".into(),
                 ..wanted()
             },
@@ -378,7 +368,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "metadata.name",
         ),
         (
-            Wanted {
+            WantedBucket {
                 global_alias: text("garage-rsv-1"),
                 ..wanted()
             },
@@ -387,7 +377,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "spec.globalAlias",
         ),
         (
-            Wanted {
+            WantedBucket {
                 bucket_id: text("52ae"),
                 ..wanted()
             },
@@ -396,7 +386,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "spec.bucketId",
         ),
         (
-            Wanted {
+            WantedBucket {
                 bucket_id: text(OTHER),
                 ..wanted()
             },
@@ -414,7 +404,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "status.bucketId",
         ),
         (
-            Wanted {
+            WantedBucket {
                 max_size: Some(Size::Bad("10GB".into())),
                 ..wanted()
             },
@@ -423,7 +413,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "spec.quotas.maxSize",
         ),
         (
-            Wanted {
+            WantedBucket {
                 max_objects: Some(-1),
                 ..wanted()
             },
@@ -432,7 +422,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
             "spec.quotas.maxObjects",
         ),
     ] {
-        let (found_reason, found_field, message) = refused(next(&spec, &known, &Observed::default()));
+        let (found_reason, found_field, message) = refused(next_step(&spec, &known, &Observed::default()));
         assert_eq!((found_reason, found_field), (reason, field), "{message}");
         assert!(message.starts_with(field), "{message}");
     }
@@ -440,7 +430,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
 
 #[test]
 fn a_lost_bucket_is_not_made_again_behind_ones_back() {
-    let (reason, field, message) = refused(next(&wanted(), &recorded(&["site"]), &seen(Lookup::Absent)));
+    let (reason, field, message) = refused(next_step(&wanted(), &recorded(&["site"]), &seen(Lookup::Absent)));
     assert_eq!((reason, field), (RefusalReason::BucketLost, "status.bucketId"));
     assert!(message.contains("no longer exists"), "{message}");
 }
@@ -460,11 +450,11 @@ fn website_and_quotas_travel_in_one_update_and_only_when_they_differ() {
         },
         ..i
     };
-    let site = Wanted {
+    let site = WantedBucket {
         website: Some(documents("index.html", None)),
         ..wanted()
     };
-    let both = Wanted {
+    let both = WantedBucket {
         max_size: Some(Size::Bytes(100)),
         ..site.clone()
     };
@@ -511,11 +501,11 @@ fn website_and_quotas_travel_in_one_update_and_only_when_they_differ() {
         (&wanted(), info(&["site"]), None),
     ];
     for (wanted, info, expected) in cases {
-        let step = next(wanted, &recorded(&["site"]), &seen(Lookup::Found(info.clone())));
+        let step = next_step(wanted, &recorded(&["site"]), &seen(Lookup::Found(info.clone())));
         match expected {
             Some((website, quotas)) => {
                 let update = BucketUpdate { website, quotas };
-                assert_eq!(step, Step::Update { id: id(ID), update }, "{info:?}");
+                assert_eq!(step, Step::Update(id(ID), update), "{info:?}");
             }
             None => drop(done(step)),
         }
@@ -524,7 +514,7 @@ fn website_and_quotas_travel_in_one_update_and_only_when_they_differ() {
 
 #[test]
 fn deleting_removes_what_is_ours_and_nothing_else() {
-    let delete = Wanted {
+    let delete = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..wanted()
     };
@@ -534,11 +524,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
         ..Observed::default()
     };
     for (known, observed, step) in [
-        (
-            recorded(&["site"]),
-            Observed::default(),
-            Step::Delete { id: id(ID) },
-        ),
+        (recorded(&["site"]), Observed::default(), Step::Delete(id(ID))),
         // gone; did a creation that was given up happen late?
         (
             recorded(&["site"]),
@@ -559,7 +545,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
                 by_reservation: found(&[&own()]),
                 ..seen(Lookup::Absent)
             },
-            Step::Delete { id: id(ID) },
+            Step::Delete(id(ID)),
         ),
         // never created
         (Known::default(), Observed::default(), gone.clone()),
@@ -570,11 +556,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
             Step::Look(Question::ByReservation(own())),
         ),
         (reserved(), reservation(Lookup::Absent), gone.clone()),
-        (
-            reserved(),
-            reservation(found(&[&own()])),
-            Step::Delete { id: id(ID) },
-        ),
+        (reserved(), reservation(found(&[&own()])), Step::Delete(id(ID))),
         // another object's reservation
         (
             Known {
@@ -594,23 +576,27 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
             gone.clone(),
         ),
     ] {
-        assert_eq!(next(&delete, &known, &observed), step, "{known:?} {observed:?}");
+        assert_eq!(
+            next_step(&delete, &known, &observed),
+            step,
+            "{known:?} {observed:?}"
+        );
     }
     // a wrong spec does not stand in the way of going
-    let wrong = Wanted {
+    let wrong = WantedBucket {
         global_alias: Some("Not_An_Alias".into()),
         ..delete.clone()
     };
     assert_eq!(
-        next(&wrong, &recorded(&[]), &Observed::default()),
-        Step::Delete { id: id(ID) }
+        next_step(&wrong, &recorded(&[]), &Observed::default()),
+        Step::Delete(id(ID))
     );
 
     let full = Observed {
         not_empty: true,
         ..Observed::default()
     };
-    let step = next(&delete, &recorded(&["site"]), &full);
+    let step = next_step(&delete, &recorded(&["site"]), &full);
     assert!(matches!(step, Step::End(End::Stay(_))), "{step:?}");
     let (reason, _, message) = refused(step);
     assert_eq!(reason, RefusalReason::BucketNotEmpty);
@@ -619,12 +605,15 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
 
 #[test]
 fn retaining_asks_garage_nothing() {
-    let retain = Wanted {
+    let retain = WantedBucket {
         deletion: Some(Deletion::Retain),
         ..wanted()
     };
     for known in [Known::default(), reserved(), recorded(&["site"])] {
-        assert_eq!(next(&retain, &known, &Observed::default()), Step::End(End::Gone));
+        assert_eq!(
+            next_step(&retain, &known, &Observed::default()),
+            Step::End(End::Gone)
+        );
     }
 }
 
@@ -641,15 +630,19 @@ fn the_status_shows_what_garage_has() {
         },
         ..info(&["site"])
     };
-    let wanted = Wanted {
+    let wanted = WantedBucket {
         website: Some(website_documents(None, Some("404.html"))),
         max_size: Some(Size::Bytes(4096)),
         web_root: Some(".web.example.com".into()),
         ..wanted()
     };
-    let status = done(next(&wanted, &recorded(&["site"]), &seen(Lookup::Found(bucket))));
+    let status = done(next_step(
+        &wanted,
+        &recorded(&["site"]),
+        &seen(Lookup::Found(bucket)),
+    ));
     let set: serde_json::Map<String, Value> = status
-        .fields(&status.usage)
+        .fields()
         .into_iter()
         .filter_map(|(name, field)| match field {
             StatusField::Set(value) => Some((name.to_owned(), value)),
@@ -700,46 +693,6 @@ fn the_url_needs_a_website_and_a_root_domain() {
         (&info(&["site"]), Some(".web.example.com"), ""),
     ] {
         assert_eq!(website_url(bucket, "site", root), url, "{root:?}");
-    }
-}
-
-#[test]
-fn phases_follow_the_end_of_a_run() {
-    let refusal = Refusal {
-        reason: RefusalReason::AliasTaken,
-        field: "spec.globalAlias",
-        message: String::new(),
-    };
-    let status = done(next(&wanted(), &recorded(&["site"]), &seen(found(&["site"]))));
-    let deleting = Wanted {
-        deletion: Some(Deletion::Delete),
-        ..wanted()
-    };
-    let broken = || Err(DriveError::Restless);
-    for (run, wanted, known, phase) in [
-        (
-            Ok(End::Done(Box::new(status))),
-            wanted(),
-            recorded(&[]),
-            Some(Phase::Ready),
-        ),
-        (
-            Ok(End::Refuse(refusal.clone())),
-            wanted(),
-            Known::default(),
-            Some(Phase::Failed),
-        ),
-        (broken(), wanted(), Known::default(), Some(Phase::Creating)),
-        (broken(), wanted(), recorded(&[]), None),
-        (
-            Ok(End::Stay(refusal)),
-            deleting.clone(),
-            recorded(&[]),
-            Some(Phase::Deleting),
-        ),
-        (broken(), deleting, recorded(&[]), Some(Phase::Deleting)),
-    ] {
-        assert_eq!(Phase::after(&run, &wanted, &known), phase, "{run:?}");
     }
 }
 
@@ -897,8 +850,8 @@ fn the_object_is_read_as_it_is_meant() {
         } }),
     );
     assert_eq!(
-        Wanted::of(&full, Some(".web.example.com")),
-        Wanted {
+        WantedBucket::of(&full, Some(".web.example.com")),
+        WantedBucket {
             global_alias: Some("www".into()),
             website: Some(website_documents(None, None)),
             max_size: Some(Size::Bytes(1024)),
@@ -913,7 +866,7 @@ fn the_object_is_read_as_it_is_meant() {
         serde_json::json!({ "clusterRef": { "name": "garage" } }),
         serde_json::json!({}),
     );
-    assert_eq!(Wanted::of(&bare, None), wanted());
+    assert_eq!(WantedBucket::of(&bare, None), wanted());
     let off = bucket(
         serde_json::json!({
             "clusterRef": { "name": "garage" }, "website": { "enabled": false, "indexDocument": "index.html" },
@@ -922,8 +875,8 @@ fn the_object_is_read_as_it_is_meant() {
         serde_json::json!({}),
     );
     assert_eq!(
-        Wanted::of(&off, None),
-        Wanted {
+        WantedBucket::of(&off, None),
+        WantedBucket {
             max_size: Some(Size::Bad("ten".into())),
             ..wanted()
         },
@@ -939,7 +892,7 @@ fn the_object_is_read_as_it_is_meant() {
     ] {
         let spec = serde_json::json!({ "clusterRef": { "name": "garage" }, "deletionPolicy": policy });
         assert_eq!(
-            Wanted::of(&bucket(spec, deleted.clone()), None).deletion,
+            WantedBucket::of(&bucket(spec, deleted.clone()), None).deletion,
             Some(deletion),
             "{policy:?}"
         );
@@ -952,7 +905,7 @@ fn a_recorded_bucket_that_another_object_has_is_left_alone() {
         claimed_by: Some("team/older".into()),
         ..recorded(&["site"])
     };
-    let (reason, field, message) = refused(next(&wanted(), &claimed, &Observed::default()));
+    let (reason, field, message) = refused(next_step(&wanted(), &claimed, &Observed::default()));
     assert_eq!((reason, field), (RefusalReason::BucketClaimed, "status.bucketId"));
     assert!(message.contains("team/older"), "{message}");
 }
@@ -976,25 +929,25 @@ fn what_is_not_supported_is_refused_while_it_lives_and_no_reason_to_stay() {
         "an empty list asks for nothing"
     );
     let keys = serde_json::json!({ "clusterRef": { "name": "g" }, "keyPermissions": [{ "keyRef": { "name": "k" } }] });
-    let asks = Wanted::of(&with(keys), None);
-    let (reason, field, _) = refused(next(&asks, &recorded(&["site"]), &Observed::default()));
+    let asks = WantedBucket::of(&with(keys), None);
+    let (reason, field, _) = refused(next_step(&asks, &recorded(&["site"]), &Observed::default()));
     assert_eq!(
         (reason, field),
         (RefusalReason::Unsupported, "spec.keyPermissions")
     );
-    let going = Wanted {
+    let going = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..asks
     };
     assert_eq!(
-        next(&going, &recorded(&["site"]), &Observed::default()),
-        Step::Delete { id: id(ID) }
+        next_step(&going, &recorded(&["site"]), &Observed::default()),
+        Step::Delete(id(ID))
     );
 }
 
 #[test]
 fn an_unanswered_creation_is_looked_for_before_the_object_goes() {
-    let going = Wanted {
+    let going = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..wanted()
     };
@@ -1006,14 +959,14 @@ fn an_unanswered_creation_is_looked_for_before_the_object_goes() {
         creation,
         ..reserved()
     };
-    let stays = next(&going, &with(Creation::Open), &looked(Lookup::Absent));
+    let stays = next_step(&going, &with(Creation::Open), &looked(Lookup::Absent));
     assert_eq!(refused(stays).0, RefusalReason::CreationUnanswered);
     for settled in [Creation::Settled, Creation::Late] {
-        let step = next(&going, &with(settled), &looked(Lookup::Absent));
+        let step = next_step(&going, &with(settled), &looked(Lookup::Absent));
         assert_eq!(step, Step::End(End::Gone));
     }
-    let step = next(&going, &with(Creation::Open), &looked(found(&[&own()])));
-    assert_eq!(step, Step::Delete { id: id(ID) });
+    let step = next_step(&going, &with(Creation::Open), &looked(found(&[&own()])));
+    assert_eq!(step, Step::Delete(id(ID)));
 }
 
 #[test]
@@ -1028,22 +981,22 @@ fn a_late_creation_is_looked_for_once_and_its_bucket_discarded() {
         ..seen(found(&["site"]))
     };
     assert_eq!(
-        next(&wanted(), &late, &seen(Lookup::Unknown, false)),
+        next_step(&wanted(), &late, &seen(Lookup::Unknown, false)),
         Step::Look(Question::ByReservation(own()))
     );
     let mut stray = info(&[&own()]);
     stray.id = id(OTHER);
     let stray = Lookup::Found(stray);
     assert_eq!(
-        next(&wanted(), &late, &seen(stray.clone(), false)),
-        Step::DiscardReserved { id: id(OTHER) }
+        next_step(&wanted(), &late, &seen(stray.clone(), false)),
+        Step::DiscardReserved(id(OTHER))
     );
     for observed in [seen(Lookup::Absent, false), seen(stray, true)] {
-        done(next(&wanted(), &late, &observed));
+        done(next_step(&wanted(), &late, &observed));
     }
     let open = Known {
         creation: Creation::Open,
         ..late
     };
-    done(next(&wanted(), &open, &seen(Lookup::Unknown, false)));
+    done(next_step(&wanted(), &open, &seen(Lookup::Unknown, false)));
 }

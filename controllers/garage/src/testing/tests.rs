@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::*;
 use crate::admin::Fenced;
 
-fn wanted() -> Wanted {
-    Wanted {
+fn wanted() -> WantedBucket {
+    WantedBucket {
         namespace: "team".into(),
         name: "site".into(),
         uid: "7f3c".into(),
@@ -15,7 +15,7 @@ fn wanted() -> Wanted {
             error_document: None,
         }),
         web_root: Some(".web.example.com".into()),
-        ..Wanted::default()
+        ..WantedBucket::default()
     }
 }
 
@@ -40,7 +40,7 @@ async fn the_sweep_notices_a_run_that_records_nothing() {
     // Given an owner that discards its patches,
     struct Forgetful;
     #[async_trait]
-    impl OwnerPatch for Forgetful {
+    impl Recorder for Forgetful {
         async fn persist_annotation(&self, _: &str, _: Option<&str>) -> Result<(), ReconcileError> {
             Ok(())
         }
@@ -134,7 +134,7 @@ async fn a_lost_answer_to_delete_is_survived() {
         .unwrap();
     garage.fail(Call::DeleteBucket, Fault::AfterEffect(AdminErrorClass::Timeout));
 
-    let deleted = Wanted {
+    let deleted = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..wanted()
     };
@@ -264,7 +264,7 @@ async fn a_creation_that_happens_late_is_cleaned_up_with_the_bucket() {
     let late = owner.known().reservation.unwrap();
     garage.create_bucket(&late).await.unwrap();
     // when the object is deleted,
-    let deleted = Wanted {
+    let deleted = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..wanted()
     };

@@ -18,7 +18,7 @@ use routewright_crds::GarageBucket;
 use serde_json::json;
 
 use super::{Failure, connect, namespaces::WatchNamespaces};
-use routewright_garage::bucket_controller::FINALIZER;
+use routewright_garage::bucket::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,
     client::http::{Limits, Pools},

@@ -12,8 +12,8 @@ use routewright_garage::admin::{
     AdminClient, AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, CALL_TIMEOUT,
     ClusterHealth, Endpoint, GarageAdmin,
 };
-use routewright_garage::bucket::{Deletion, DriveError, End, Wanted, drive, website_documents};
-use routewright_garage::connect_only::{HandlePhase, HandleReason, probed};
+use routewright_garage::bucket::{Deletion, DriveError, End, WantedBucket, drive, website_documents};
+use routewright_garage::connect_only::{HandlePhase, HandleReason, judge_probe};
 use routewright_garage::testing::{FakeOwner, GarageWorld, crash_sweep, drive_until, garage_contract};
 use serde_json::{Value, json};
 
@@ -102,12 +102,12 @@ async fn a_garage_that_stalls_under_any_call_ends_with_one_bucket_and_then_none(
     };
     let mut stalled = 0;
     for at in 0.. {
-        let wanted = Wanted {
+        let wanted = WantedBucket {
             namespace: "team".into(),
             name: format!("stall-{at}"),
             uid: format!("uid-{at}"),
             website: Some(website_documents(None, None)),
-            ..Wanted::default()
+            ..WantedBucket::default()
         };
         let owner = FakeOwner::new();
         let stalling = Stalling {
@@ -130,7 +130,7 @@ async fn a_garage_that_stalls_under_any_call_ends_with_one_bucket_and_then_none(
         };
         assert!(matches!(end, End::Done(_)), "stalled under call {at}: {end:?}");
         // and deleting leaves nothing.
-        let deleted = Wanted {
+        let deleted = WantedBucket {
             deletion: Some(Deletion::Delete),
             ..wanted
         };
@@ -153,15 +153,15 @@ async fn a_bucket_goes_through_its_life() {
         return;
     };
     let owner = FakeOwner::new();
-    let wanted = Wanted {
+    let wanted = WantedBucket {
         namespace: "team".into(),
         name: "site".into(),
         uid: "1".into(),
         website: Some(website_documents(None, None)),
         web_root: Some(".web.example.com".into()),
-        ..Wanted::default()
+        ..WantedBucket::default()
     };
-    let run = |wanted: Wanted| {
+    let run = |wanted: WantedBucket| {
         let (owner, garage) = (owner.clone(), &garage);
         async move {
             drive(&garage.admin, &owner, &wanted, &mut owner.known())
@@ -181,7 +181,7 @@ async fn a_bucket_goes_through_its_life() {
     assert_eq!(garage.check("site.web.example.com").await, 200);
 
     // Renamed: served under the new name only.
-    let renamed = Wanted {
+    let renamed = WantedBucket {
         global_alias: Some("www".into()),
         ..wanted
     };
@@ -193,7 +193,7 @@ async fn a_bucket_goes_through_its_life() {
     assert_eq!(garage.check("site.web.example.com").await, 404);
 
     // Switched off: served no more.
-    let off = Wanted {
+    let off = WantedBucket {
         website: None,
         ..renamed
     };
@@ -209,7 +209,7 @@ async fn a_bucket_goes_through_its_life() {
     assert_eq!(garage.check("www.web.example.com").await, 404);
 
     // Deleted: not while it holds something.
-    let deleted = Wanted {
+    let deleted = WantedBucket {
         deletion: Some(Deletion::Delete),
         ..off
     };
@@ -239,7 +239,7 @@ async fn the_phase_of_a_handle_follows_its_garage() {
     };
     let phase = async |token: &str, address: SocketAddr| {
         let endpoint = Endpoint::parse(&format!("http://{address}")).unwrap();
-        let verdict = probed(&endpoint, &client(address, token, CALL_TIMEOUT).health().await);
+        let verdict = judge_probe(&endpoint, &client(address, token, CALL_TIMEOUT).health().await);
         (verdict.phase, verdict.reason, verdict.message)
     };
     let address = garage.admin_address;

@@ -10,10 +10,14 @@ use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
 use routewright_garage::{
     admin::BucketId,
     admin_access::admin_spec,
-    bucket::{End, Phase, Refusal, RefusalReason, StatusProjection, Usage},
-    bucket_controller::{self as bucket, BlockReason, DRIFT, plan, report},
-    cluster_controller::{self as cluster, ClusterController},
-    connect_only::{HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec, HandleVerdict, TokenRef},
+    bucket::{
+        self, BlockReason, BucketPlan, BucketState, DRIFT, Phase, Refusal, RefusalReason, StatusProjection,
+        Usage, plan, report,
+    },
+    connect_only::{
+        ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
+        HandleVerdict, TokenRef,
+    },
     exposure::{
         ExposureKind,
         guards::Guards,
@@ -122,19 +126,11 @@ fn recorded() -> Value {
 fn found(bucket: &GarageBucket, world: &World, claimed: Option<&str>) -> String {
     match plan(bucket, world, claimed.map(str::to_owned)) {
         Err(NotReady(kind)) => format!("wait for {kind}"),
-        Ok(bucket::Finding::NotOurs) => "not ours".into(),
-        Ok(bucket::Finding::Work(_)) => "work".into(),
-        Ok(bucket::Finding::Ended { end, usage: None }) if *end == End::Gone => "gone".into(),
-        Ok(bucket::Finding::Blocked {
-            reason,
-            message,
-            released,
-        }) => format!(
-            "{}{}: {message}",
-            if released { "released " } else { "" },
-            reason.as_str()
-        ),
-        Ok(other) => panic!("{other:?}"),
+        Ok(BucketPlan::NotOurs) => "not ours".into(),
+        Ok(BucketPlan::Work(_)) => "work".into(),
+        Ok(BucketPlan::Release) => "gone".into(),
+        Ok(BucketPlan::Abandon(message)) => format!("released ClusterNotReady: {message}"),
+        Ok(BucketPlan::Blocked(reason, message)) => format!("{}: {message}", reason.as_str()),
     }
 }
 
@@ -429,7 +425,7 @@ fn the_web_root_is_the_clusters_and_only_while_it_serves_websites() {
         cluster["status"] = json!({"phase": "Running"});
         cluster["spec"]["webApi"] = change;
         match plan(&blog(json!({}), json!({})), &World::with(cluster), None) {
-            Ok(bucket::Finding::Work(work)) => work.wanted.web_root,
+            Ok(BucketPlan::Work(work)) => work.wanted.web_root,
             other => panic!("{other:?}"),
         }
     };
@@ -484,15 +480,7 @@ fn refusal(reason: RefusalReason) -> Refusal {
 fn every_finding_has_its_words_and_its_next_look() {
     let living = blog(json!({}), json!({}));
     let going = deleted(living.clone());
-    let blocked = |reason| bucket::Finding::Blocked {
-        reason,
-        message: "why".into(),
-        released: false,
-    };
-    let ended = |end: End| bucket::Finding::Ended {
-        end: Box::new(end),
-        usage: None,
-    };
+    let blocked = |reason| BucketState::Blocked(reason, "why".into());
     let waits = |report: &Report| match report.outcome {
         Outcome::Waiting { retry, .. } => (true, retry),
         Outcome::RequeueAfter(retry) => (false, retry),
@@ -537,35 +525,35 @@ fn every_finding_has_its_words_and_its_next_look() {
             (true, minute),
         ),
         (
-            ended(End::Refuse(refusal(RefusalReason::AliasTaken))),
+            BucketState::Refused(refusal(RefusalReason::AliasTaken)),
             &living,
             "Failed",
             "AliasTaken",
             (false, DRIFT),
         ),
         (
-            ended(End::Refuse(refusal(RefusalReason::InvalidBucketId))),
+            BucketState::Refused(refusal(RefusalReason::InvalidBucketId)),
             &going,
             "Deleting",
             "InvalidBucketId",
             (false, DRIFT),
         ),
         (
-            ended(End::Stay(refusal(RefusalReason::BucketNotEmpty))),
+            BucketState::Kept(refusal(RefusalReason::BucketNotEmpty)),
             &going,
             "Deleting",
             "BucketNotEmpty",
             (true, minute),
         ),
         (
-            ended(End::Stay(refusal(RefusalReason::BucketClaimed))),
+            BucketState::Kept(refusal(RefusalReason::BucketClaimed)),
             &going,
             "Deleting",
             "BucketClaimed",
             (true, DRIFT),
         ),
         (
-            ended(End::Stay(refusal(RefusalReason::CreationUnanswered))),
+            BucketState::Kept(refusal(RefusalReason::CreationUnanswered)),
             &going,
             "Deleting",
             "CreationUnanswered",
@@ -586,9 +574,10 @@ fn every_finding_has_its_words_and_its_next_look() {
     );
     assert_eq!(only(&known), ("Ready", false, "ClusterNotReady"));
     assert!(known.fields.is_empty() && !known.untouched, "{known:?}");
-    for finding in [bucket::Finding::NotOurs, ended(End::Gone)] {
-        assert_eq!(report(&living, &finding), Report::untouched(Outcome::Done));
-    }
+    assert_eq!(
+        report(&living, &BucketState::Unmanaged),
+        Report::untouched(Outcome::Done)
+    );
 }
 
 #[test]
@@ -598,25 +587,24 @@ fn a_bucket_that_is_done_shows_everything_that_is_ours_and_the_chosen_figures() 
         object_count: 2,
         ..Usage::default()
     };
-    let done = |usage| bucket::Finding::Ended {
-        end: Box::new(End::Done(Box::new(StatusProjection {
+    let done = |usage| {
+        BucketState::Ready(Box::new(StatusProjection {
             bucket_id: BucketId::parse(ID).unwrap(),
             global_alias: "blog".into(),
             phase: Phase::Ready,
             website_enabled: false,
             website_url: String::new(),
             website_config: None,
-            usage: fresh,
+            usage,
             created_at: Some("2026-01-01T00:00:00.123Z".into()),
-        }))),
-        usage,
+        }))
     };
     let shown = Usage {
         size_bytes: 1024,
         ..fresh
     };
     let bucket = blog(json!({}), json!({}));
-    for (usage, size) in [(Some(shown), "1.0 KiB"), (None, "2.0 KiB")] {
+    for (usage, size) in [(shown, "1.0 KiB"), (fresh, "2.0 KiB")] {
         let report = report(&bucket, &done(usage));
         assert_eq!(only(&report), ("Ready", true, "BucketReady"));
         assert_eq!(report.outcome, Outcome::RequeueAfter(DRIFT));
@@ -689,9 +677,9 @@ fn an_error_keeps_the_phase_of_what_is_recorded_and_says_whose_fault_it_is() {
         }
         let foreign = blog(json!({}), json!({"finalizers": [bucket::FOREIGN_FINALIZER]}));
         assert!(bucket::report_error(&foreign, &error).untouched);
-        assert!(!bucket::Drive::wants_finalizer(&foreign));
+        assert!(!bucket::BucketEffects::wants_finalizer(&foreign));
     }
-    assert!(bucket::Drive::wants_finalizer(&living));
+    assert!(bucket::BucketEffects::wants_finalizer(&living));
 }
 
 // ---- handles --------------------------------------------------------------------------------------------------------
@@ -717,7 +705,7 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
         controller.report(
             &handle,
             reconcile_kit::End::Settled {
-                plan: &cluster::Finding::NotOurs,
+                plan: &ClusterPlan::NotOurs,
                 children: &none,
                 done: &probed,
             },

@@ -290,7 +290,9 @@ async fn tls_is_trusted_by_the_extra_ca_or_when_it_need_not_be() {
             .edit("Secret", "tyk", "credential", json!({"data": data}));
         assert!(cluster.ask(None).await.is_err());
     }
-    let broken = Pools::new(Some(b"no certificate"), Limits::default()).unwrap_err();
+    let broken = Pools::new(Some(b"no certificate"), Limits::default())
+        .err()
+        .unwrap();
     assert!(broken.message.contains("extra CA"), "{broken}");
 }
 

@@ -1,5 +1,5 @@
-//! The API of Tyk Dashboard. POST creates, PUT updates, and it tells its gateways by itself. Written to its published
-//! description and to what other clients of it do; no real Dashboard was ever asked.
+//! The API of Tyk Dashboard. POST creates, PUT updates, and the Dashboard notifies its gateways. The code follows the
+//! published description and other clients; it has never run against a real Dashboard.
 
 use std::io::Read;
 
@@ -12,8 +12,9 @@ use super::{
     super::{translate::EXTENSION, translate::stamp::HASH, verdict::Mode},
     Bundle, Listed, Signed, StoredCertificate, TykApi, TykError,
     TykErrorClass::{Failing, Refused},
-    gateway::{bad_certificate, document, missing, stored, uploaded},
-    http::{Access, Answer, Call, Deadline, Http, LIST, MayWrite, Pools},
+    call::{Call, HttpReply},
+    certificates::CertificateStore,
+    http::{Access, Deadline, Http, MayWrite, Pools},
 };
 use crate::metrics::TykMeter;
 
@@ -28,8 +29,8 @@ pub struct Dashboard {
     owners: (Vec<String>, Vec<String>),
 }
 
-/// How often a creation is tried whose answer did not come.
-const CREATIONS: u32 = 3;
+/// The attempts of a create whose response is lost.
+const CREATE_ATTEMPTS: u32 = 3;
 
 impl Dashboard {
     /// Connects when a call is made.
@@ -48,26 +49,26 @@ impl Dashboard {
         })
     }
 
-    /// What it creates or updates belongs to these users and groups, by their ids; without any, to everybody.
+    /// Gives each written API to the users and groups with these ids. Without any, all users own it.
     #[must_use]
     pub fn owned_by(mut self, users: Vec<String>, groups: Vec<String>) -> Self {
         self.owners = (users, groups);
         self
     }
 
-    async fn unstore(&self, id: &str, until: Deadline) -> Result<(), TykError> {
-        let path = format!("{CERTIFICATES}/{id}");
-        let remove = Call::new("delete_certificate", Method::DELETE, path);
-        let answer = self.http.call(&remove, until).await?;
-        // A certificate is missed with 404 and words of its own.
-        if answer.ok() || unknown(&answer) {
-            return Ok(());
+    fn store(&self) -> CertificateStore<'_> {
+        CertificateStore {
+            http: &self.http,
+            path: CERTIFICATES,
+            query: None,
+            is_absent: HttpReply::is_unknown_id,
+            // The Dashboard answers a duplicate with 404.
+            is_duplicate: |answer| answer.contains("already exists"),
         }
-        Err(self.http.refused(&remove, &answer))
     }
 
     /// Gives an API to the users and groups of the context. A document has no place for them.
-    async fn hand_over(&self, id: &str, until: Deadline) -> Result<(), TykError> {
+    async fn set_owners(&self, id: &str, until: Deadline) -> Result<(), TykError> {
         let (users, groups) = &self.owners;
         if users.is_empty() && groups.is_empty() {
             return Ok(());
@@ -76,26 +77,21 @@ impl Dashboard {
         let call = Call::new("access", Method::PUT, format!("{ALL}/{id}/access"))
             .body("application/json", body.as_bytes());
         let answer = self.http.call(&call, until).await?;
-        if answer.ok() {
+        if answer.is_success() {
             return Ok(());
         }
         let hint = "; user_owners and user_group_owners of the OperatorContext could not be set: they are ids, and                     ownership has to be enabled in the Dashboard";
-        Err(self.http.answered(Refused, &call, &answer, hint))
+        Err(self.http.quote(Refused, &call, &answer, hint))
     }
 
     async fn fetch(&self, id: &str, until: Deadline) -> Result<Option<Value>, TykError> {
-        let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
-        let answer = self.http.call(&call, until).await?;
-        if answer.ok() {
-            return document(&self.http, &call, &answer).map(Some);
-        }
-        if unknown(&answer) {
-            return Ok(None);
-        }
-        Err(self.http.refused(&call, &answer))
+        let path = format!("{APIS}/{id}");
+        self.http
+            .fetch_document(path, HttpReply::is_unknown_id, until)
+            .await
     }
 
-    /// POST. After a failure that leaves open what was done, the id is asked for before it is repeated.
+    /// Creates an API. After an ambiguous failure, reads the id before the next attempt.
     async fn create(&self, id: &str, wanted: &Value, until: Deadline) -> Result<(), TykError> {
         let body = wanted.to_string();
         let mut call = Call::new("create", Method::POST, APIS).body("application/json", body.as_bytes());
@@ -104,11 +100,11 @@ impl Dashboard {
         loop {
             tries += 1;
             match self.http.call(&call, until).await {
-                Ok(answer) if answer.ok() => return self.created(id, &call, &answer, until).await,
+                Ok(answer) if answer.is_success() => return self.verify_id(id, &call, &answer, until).await,
                 Ok(answer) if answer.status == 409 => {
                     return match self.fetch(id, until).await? {
-                        Some(found) if equal(&found, wanted) => Ok(()),
-                        _ => Err(self.http.answered(
+                        Some(found) if has_same_hash(&found, wanted) => Ok(()),
+                        _ => Err(self.http.quote(
                             Failing,
                             &call,
                             &answer,
@@ -116,24 +112,24 @@ impl Dashboard {
                         )),
                     };
                 }
-                Ok(answer) => return Err(self.not_taken(&call, &answer)),
-                Err(error) if !error.passes() || tries >= CREATIONS => return Err(error),
+                Ok(answer) => return Err(self.explain_refusal(&call, &answer)),
+                Err(error) if !error.passes() || tries >= CREATE_ATTEMPTS => return Err(error),
                 Err(error) => match self.fetch(id, until).await {
                     Ok(None) => {}
-                    Ok(Some(found)) if equal(&found, wanted) => return Ok(()),
-                    // It exists and is another one: whose, is for others to look at.
+                    Ok(Some(found)) if has_same_hash(&found, wanted) => return Ok(()),
+                    // Another document has the id; `sync` checks its owner.
                     Ok(Some(_)) | Err(_) => return Err(error),
                 },
             }
         }
     }
 
-    /// Whether the Dashboard took the id that was asked for. Old ones gave their own.
-    async fn created(
+    /// Checks that the Dashboard kept the requested id. Old versions assign their own.
+    async fn verify_id(
         &self,
         id: &str,
         call: &Call<'_>,
-        answer: &Answer,
+        answer: &HttpReply,
         until: Deadline,
     ) -> Result<(), TykError> {
         let value = self.http.json(call, answer)?;
@@ -141,59 +137,52 @@ impl Dashboard {
         if given("ID") == Some(id) || given("Meta") == Some(id) || self.fetch(id, until).await?.is_some() {
             return Ok(());
         }
-        if let Some(other) = given("ID").or(given("Meta")).filter(|other| plain(other)) {
+        if let Some(other) = given("ID").or(given("Meta")).filter(|other| is_path_safe(other)) {
             let remove = Call::new("delete", Method::DELETE, format!("{APIS}/{other}"));
             self.http.call(&remove, until).await?;
         }
         let hint = format!("; the API got another id than {id}: this Dashboard is too old");
-        Err(self.http.answered(Refused, call, answer, &hint))
+        Err(self.http.quote(Refused, call, answer, &hint))
     }
 
     async fn update(&self, id: &str, wanted: &Value, until: Deadline) -> Result<(), TykError> {
         let Some(found) = self.fetch(id, until).await? else {
             return self.create(id, wanted, until).await;
         };
-        let body = carried(wanted, &found).to_string();
+        let body = carry_over(wanted, &found).to_string();
         let call = Call::new("update", Method::PUT, format!("{APIS}/{id}"))
             .body("application/json", body.as_bytes());
         let answer = self.http.call(&call, until).await?;
-        if answer.ok() {
+        if answer.is_success() {
             return Ok(());
         }
-        Err(self.not_taken(&call, &answer))
+        Err(self.explain_refusal(&call, &answer))
     }
 
-    fn not_taken(&self, call: &Call<'_>, answer: &Answer) -> TykError {
-        if answer.status == 403 && answer.says("same url") {
+    fn explain_refusal(&self, call: &Call<'_>, answer: &HttpReply) -> TykError {
+        if answer.status == 403 && answer.contains("same url") {
             let hint = "; set enable_duplicate_slugs to true in the Dashboard's configuration: routes of several \
                         hosts share a path";
-            return self.http.answered(Refused, call, answer, hint);
+            return self.http.quote(Refused, call, answer, hint);
         }
-        self.http.refused(call, answer)
+        self.http.classify(call, answer)
     }
 }
 
-/// An id that can stand in a path.
-fn plain(id: &str) -> bool {
+fn is_path_safe(id: &str) -> bool {
     !id.is_empty()
         && id
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
 }
 
-/// 404, or the 400 that the Dashboard has for it.
-fn unknown(answer: &Answer) -> bool {
-    missing(answer) || (answer.status == 400 && answer.says("could not retrieve"))
-}
-
-/// The same document, by the mark that it was written with.
-fn equal(found: &Value, wanted: &Value) -> bool {
+fn has_same_hash(found: &Value, wanted: &Value) -> bool {
     let hash = |value: &Value| value.get(HASH).and_then(Value::as_str).map(str::to_owned);
     hash(found).is_some() && hash(found) == hash(wanted)
 }
 
-/// What the Dashboard filled in and may want back: its own id of the document, and the organisation.
-fn carried(wanted: &Value, found: &Value) -> Value {
+/// Copies the fields that the Dashboard filled in and may expect in an update: its database id and the organisation.
+fn carry_over(wanted: &Value, found: &Value) -> Value {
     let mut whole = wanted.clone();
     let info = |value: &Value, key: &str| value.get(EXTENSION)?.get("info")?.get(key).cloned();
     for key in ["dbId", "orgId"] {
@@ -211,14 +200,14 @@ fn carried(wanted: &Value, found: &Value) -> Value {
     whole
 }
 
-/// What is read of a list.
+/// The used fields of a list.
 #[derive(Deserialize)]
 struct Page {
-    apis: Option<Vec<Entry>>,
+    apis: Option<Vec<PageItem>>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct PageItem {
     #[serde(rename = "api_definition")]
     definition: Option<Definition>,
 }
@@ -255,29 +244,21 @@ impl TykApi for Dashboard {
 
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         // Page -2 is everything. It shows the definitions behind the documents, which have no owner key.
-        let mut call = Call::new("list", Method::GET, ALL).query(&[("p", "-2")]);
-        (call.long, call.most) = (true, Some(LIST));
-        call.parse = Some(read_list);
-        let answer = self.http.call(&call, self.http.deadline()).await?;
-        if !answer.ok() {
-            return Err(self.http.refused(&call, &answer));
-        }
-        answer
-            .listed
-            .ok_or_else(|| self.http.error(Failing, &call, "the answer is no list of APIs"))
+        let call = Call::new("list", Method::GET, ALL).query(&[("p", "-2")]);
+        self.http.fetch_list(call, read_list, "APIs").await
     }
 
     async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         let until = self.http.deadline();
         if exists {
             // Set the owners first: an interrupted update is retried.
-            self.hand_over(id, until).await?;
+            self.set_owners(id, until).await?;
             return self.update(id, document, until).await;
         }
         self.create(id, document, until).await?;
-        let handed = self.hand_over(id, until).await;
+        let handed = self.set_owners(id, until).await;
         if handed.is_err() {
-            // What stands as it should is not looked at for its owners again, so it must not stand without them.
+            // No later sync checks the owners of an up-to-date API, so the API must not exist without them.
             let remove = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
             self.http.call(&remove, until).await?;
         }
@@ -287,10 +268,10 @@ impl TykApi for Dashboard {
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
         let call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
         let answer = self.http.call(&call, self.http.deadline()).await?;
-        if answer.ok() || unknown(&answer) {
+        if answer.is_success() || answer.is_unknown_id() {
             return Ok(true);
         }
-        Err(self.http.refused(&call, &answer))
+        Err(self.http.classify(&call, &answer))
     }
 
     async fn reload(&self) -> Result<(), TykError> {
@@ -298,45 +279,22 @@ impl TykApi for Dashboard {
     }
 
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError> {
-        let call = Call::new("get_certificate", Method::GET, format!("{CERTIFICATES}/{id}"));
-        let answer = self.http.call(&call, self.http.deadline()).await?;
-        stored(&self.http, &call, &answer)
+        self.store().read(id, self.http.deadline()).await
     }
 
     async fn replace(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {
-        self.unstore(id, self.http.deadline()).await?;
+        self.store().delete(id, self.http.deadline()).await?;
         self.upload(id, bundle).await
     }
 
     async fn upload(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {
-        let until = self.http.deadline();
-        let (content_type, body) = form(id, &bundle.0);
-        let call = Call::new("upload_certificate", Method::POST, CERTIFICATES).body(&content_type, &body);
-        for again in [true, false] {
-            let answer = self.http.call(&call, until).await?;
-            if answer.ok() {
-                return uploaded(&self.http, &call, &answer);
-            }
-            // The code of a duplicate is 404, of all things.
-            if !answer.says("already exists") {
-                return Err(bad_certificate(&self.http, &call, &answer));
-            }
-            let ask = Call::new("get_certificate", Method::GET, format!("{CERTIFICATES}/{id}"));
-            let found = stored(&self.http, &ask, &self.http.call(&ask, until).await?)?;
-            if found.is_some_and(|stored| stored.has_private) {
-                return Ok(id.to_owned());
-            }
-            if !again {
-                return Err(self.http.refused(&call, &answer));
-            }
-            self.unstore(id, until).await?;
-        }
-        Ok(id.to_owned())
+        let (content_type, body) = build_form(id, &bundle.0);
+        self.store().upload(id, &content_type, &body).await
     }
 }
 
 /// A form with one file. The boundary is made of the certificate's id, which no PEM holds.
-fn form(id: &str, pem: &[u8]) -> (String, Vec<u8>) {
+fn build_form(id: &str, pem: &[u8]) -> (String, Vec<u8>) {
     // RFC 2046 allows 70 characters.
     let tail: String = id
         .chars()
@@ -365,7 +323,7 @@ mod tests {
         let found =
             json!({EXTENSION: {"info": {"id": "gwapi-1", "dbId": "66", "orgId": "theirs", "name": "x"}}});
         assert_eq!(
-            carried(&wanted, &found),
+            carry_over(&wanted, &found),
             json!({EXTENSION: {"info": {"id": "gwapi-1", "orgId": "mine", "dbId": "66"}}})
         );
     }

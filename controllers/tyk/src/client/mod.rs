@@ -1,7 +1,7 @@
 //! Clients of Tyk: one trait, one implementation for the API of an open-source gateway (`gateway`) and one for Tyk
-//! Dashboard (`dashboard`). Here: what both can do, what they answer, and how they fail.
+//! Dashboard (`dashboard`). This file holds the trait, its results and its errors.
 //!
-//! A client knows HTTP and nothing of routes: who may write what, in which order and how often is decided by `sync`.
+//! A client knows HTTP and nothing of routes: `sync` decides the writes, their order and their pace.
 //! Credentials and private keys never reach a message, a log line or `Debug`.
 
 use std::fmt;
@@ -11,22 +11,26 @@ use serde_json::Value;
 
 use crate::{translate::Owner, verdict::Mode};
 
+mod call;
+mod certificates;
 pub mod connect;
 pub mod dashboard;
 pub mod gateway;
 pub mod http;
+mod list;
+mod pools;
 
-/// What an id stands for in Tyk's certificate store.
+/// An entry of Tyk's certificate store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredCertificate {
     /// The private key is there too: only then can the certificate be served.
     pub has_private: bool,
 }
 
-/// Whose a document is, as far as a list shows it.
+/// The owner of a document, as far as a list shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Signed {
-    /// This owner's.
+    /// The document names this owner.
     By(Owner),
     /// The document has no Routewright owner.
     Not,
@@ -53,16 +57,16 @@ impl fmt::Debug for Bundle {
     }
 }
 
-/// Why a call to Tyk failed, as far as what comes next is concerned.
+/// The kind of a failed call, which decides the retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TykErrorClass {
-    /// No answer: refused, reset, DNS, time-out. What a write did is not known.
+    /// No answer: refused, reset, DNS, time-out. A write may have taken effect.
     Unreachable,
     /// A 5xx status, or a response that does not come from Tyk. Usually temporary.
     Failing,
-    /// 429, or another request for patience.
+    /// Tyk answers 429.
     Busy,
-    /// The credential is not taken (401, 403 of the gateway's access check).
+    /// Tyk rejects the credential (401, 403 of the gateway's access check).
     Denied,
     /// Tyk will not take this document or certificate, now or later (400, 403, 409).
     Refused,
@@ -88,11 +92,12 @@ impl TykErrorClass {
 }
 
 /// A failed call. The message is stable between retries and names the remedy, so a condition can show it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct TykError {
-    /// Decides what comes next.
+    /// Decides the retry.
     pub class: TykErrorClass,
-    /// For people: what was asked of which place (method and path, no credential) and what was answered.
+    /// The method, the URL and the answer, without the credential.
     pub message: String,
 }
 
@@ -114,26 +119,18 @@ impl TykError {
     }
 }
 
-impl fmt::Display for TykError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for TykError {}
-
-/// What both APIs of Tyk can do. Every call is one attempt of the operation: retries of 5xx, 429 and network errors with
+/// The operations of both APIs of Tyk. Every call is one attempt of the operation: retries of 5xx, 429 and network errors with
 /// jitter belong to the implementation, a bounded number within 30 s; a 4xx is never repeated.
 #[async_trait]
 pub trait TykApi: Send + Sync + 'static {
-    /// Which of the two.
+    /// Returns the kind of API.
     fn mode(&self) -> Mode;
 
-    /// The document as Tyk holds it; `None` if it holds none under this id. On the open-source gateway: what is *loaded*,
+    /// Reads a document; `None` if the id is not found. The open-source gateway shows only *loaded* documents,
     /// so that a write shows after the next [`TykApi::reload`] only.
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError>;
 
-    /// Every document that there is, in one request. On the open-source gateway: what is loaded, with owners; the
+    /// Lists all documents in one request. The open-source gateway lists the loaded ones, with owners; the
     /// Dashboard lists ids alone.
     async fn list(&self) -> Result<Vec<Listed>, TykError>;
 
@@ -142,13 +139,13 @@ pub trait TykApi: Send + Sync + 'static {
     /// asks by id before it repeats a creation.
     async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError>;
 
-    /// Removes it. `true`: it is known to be gone; `false`: accepted, gone after the next reload.
+    /// Deletes a document. Returns `true` if it is gone, `false` if it goes with the next reload.
     async fn delete(&self, id: &str) -> Result<bool, TykError>;
 
-    /// Makes what was written be served, and returns when it is. The Dashboard does so by itself: nothing is called.
+    /// Makes Tyk serve the written documents, and waits for that. The Dashboard needs no call.
     async fn reload(&self) -> Result<(), TykError>;
 
-    /// Whether Tyk has loaded what it has stored, as far as it says so. Asked when it shows nothing under an id: a gateway
+    /// Whether Tyk reports that it has loaded its documents. Ask after a document is not found: a gateway
     /// that is starting answers before it has loaded its files.
     async fn ready(&self) -> bool {
         true
@@ -161,7 +158,7 @@ pub trait TykApi: Send + Sync + 'static {
     /// has its private key; one without is replaced.
     async fn upload(&self, id: &str, bundle: &Bundle) -> Result<String, TykError>;
 
-    /// Uploads a certificate in place of the one under its id, whose chain is another: the id is that of the first
-    /// certificate alone, and what is stored is not overwritten by an upload. What is served stays served meanwhile.
+    /// Replaces a certificate whose chain changed: the id covers only the first certificate, and an upload never
+    /// overwrites. Tyk serves the old certificate meanwhile.
     async fn replace(&self, id: &str, bundle: &Bundle) -> Result<String, TykError>;
 }

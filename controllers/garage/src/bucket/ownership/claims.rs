@@ -1,40 +1,37 @@
-//! Which objects are about which bucket id, and which of them has the bucket. Two objects may come to record one id:
-//! restored from a backup, or adopted by two processes. One of them has it, always the same one. Within one process no two
-//! objects adopt a bucket at the same moment, and of two that go, one after the other, only one leaves it to the other.
+//! The index of objects by bucket id, and the rule that picks the owner. Knows nothing of clusters.
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use kube::{ResourceExt as _, runtime::reflector::ObjectRef};
+use parking_lot::Mutex;
 use reconcile_kit::{
     cache::{Change, Listener},
     run::WorkQueue,
 };
 use routewright_crds::{DeletionPolicy, GarageBucket};
 
+use crate::bucket::inputs::recorded_id;
+
 /// Objects by the bucket ids that they record or ask for. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Claims(Arc<Inner>);
+pub(crate) struct Claims(Arc<ClaimTables>);
 
 #[derive(Debug, Default)]
-struct Inner {
-    about: Mutex<HashMap<String, Vec<Key>>>,
-    /// Who is about to record an id, by the id, until the cache shows it.
-    taking: Mutex<HashMap<String, Vec<Key>>>,
-    /// Who is being deleted and has left its bucket to another one, by uid; and to whom.
+struct ClaimTables {
+    by_id: Mutex<HashMap<String, Vec<Key>>>,
+    /// The objects that are recording an id, by id, until the cache shows the record.
+    reserved: Mutex<HashMap<String, Vec<Key>>>,
+    /// The heir of each deleted object that left its bucket to another object, by uid.
     left: Mutex<HashMap<String, String>>,
-    /// Whose bucket another one had when that was asked last, by uid.
+    /// The uids of the objects whose bucket had another owner at the last check.
     waiting: Mutex<HashSet<String>>,
 }
 
 /// Namespace and name.
-pub type Key = (String, String);
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
+pub(crate) type Key = (String, String);
 
 fn uid(bucket: &GarageBucket) -> String {
     bucket.metadata.uid.clone().unwrap_or_default()
@@ -44,34 +41,29 @@ fn key(bucket: &GarageBucket) -> Key {
     (bucket.namespace().unwrap_or_default(), bucket.name_any())
 }
 
-/// `status.bucketId`
-pub fn recorded(bucket: &GarageBucket) -> Option<&str> {
-    let id = bucket.status.as_ref()?.bucket_id.as_deref()?;
-    (!id.is_empty()).then_some(id)
-}
-
-fn wanted(bucket: &GarageBucket) -> Option<&str> {
+fn wanted_id(bucket: &GarageBucket) -> Option<&str> {
     bucket.spec.bucket_id.as_deref().filter(|id| !id.is_empty())
 }
 
-/// The ids that an object is about, each once.
+/// Returns the distinct ids that an object records or wants.
 fn ids(bucket: &GarageBucket) -> impl Iterator<Item = &str> {
-    let first = recorded(bucket);
+    let first = recorded_id(bucket);
     first
         .into_iter()
-        .chain(wanted(bucket).filter(move |id| Some(*id) != first))
+        .chain(wanted_id(bucket).filter(move |id| Some(*id) != first))
 }
 
 impl Claims {
-    fn map(&self) -> MutexGuard<'_, HashMap<String, Vec<Key>>> {
-        lock(&self.0.about)
-    }
-
-    /// Notes that this object is about to record `id`, unless another one is whose claim `counts`: that one.
-    pub fn take(&self, bucket: &GarageBucket, id: &str, counts: impl Fn(&Key) -> bool) -> Option<Key> {
+    /// Reserves `id` for this object, or returns another object whose reservation `counts`.
+    pub(crate) fn reserve_id(
+        &self,
+        bucket: &GarageBucket,
+        id: &str,
+        counts: impl Fn(&Key) -> bool,
+    ) -> Option<Key> {
         let own = key(bucket);
-        let mut taking = lock(&self.0.taking);
-        let takers = taking.entry(id.to_owned()).or_default();
+        let mut reserved = self.0.reserved.lock();
+        let takers = reserved.entry(id.to_owned()).or_default();
         let other = takers.iter().find(|taker| **taker != own && counts(taker));
         if let Some(other) = other {
             return Some(other.clone());
@@ -82,10 +74,10 @@ impl Claims {
         None
     }
 
-    /// It is not about to record anything, or has recorded it visibly.
-    pub fn untake(&self, bucket: &GarageBucket) {
+    /// Ends the reservations of an object.
+    pub(crate) fn release_id(&self, bucket: &GarageBucket) {
         let own = key(bucket);
-        lock(&self.0.taking).retain(|_, takers| {
+        self.0.reserved.lock().retain(|_, takers| {
             takers.retain(|taker| *taker != own);
             !takers.is_empty()
         });
@@ -94,13 +86,13 @@ impl Claims {
     /// Returns the object that inherits the bucket from this object, which is being deleted. `holder` chooses the heir, and
     /// the choice is final. `holder` receives a predicate for the objects that it must skip because they have left the
     /// bucket too.
-    pub fn leaving(
+    pub(crate) fn choose_heir(
         &self,
         bucket: &GarageBucket,
         holder: impl FnOnce(&dyn Fn(&GarageBucket) -> bool) -> Option<String>,
     ) -> Option<String> {
-        // Held meanwhile: of two that ask at once one is answered after the other.
-        let mut left = lock(&self.0.left);
+        // The lock is held throughout, so that concurrent callers choose in turn.
+        let mut left = self.0.left.lock();
         if let Some(to) = left.get(&uid(bucket)) {
             return Some(to.clone());
         }
@@ -109,22 +101,21 @@ impl Claims {
         Some(to)
     }
 
-    /// Notes whether another object has the bucket that this one is about.
-    pub fn wait(&self, bucket: &GarageBucket, waits: bool) {
-        let mut waiting = lock(&self.0.waiting);
+    /// Records whether another object owns this object's bucket.
+    pub(crate) fn set_waiting(&self, bucket: &GarageBucket, waits: bool) {
+        let mut waiting = self.0.waiting.lock();
         match waits {
             true => waiting.insert(uid(bucket)),
             false => waiting.remove(&uid(bucket)),
         };
     }
 
-    /// Whether another object had the bucket that this one is about, when that was asked last.
-    pub fn waits(&self, bucket: &GarageBucket) -> bool {
-        lock(&self.0.waiting).contains(&uid(bucket))
+    pub(crate) fn is_waiting(&self, bucket: &GarageBucket) -> bool {
+        self.0.waiting.lock().contains(&uid(bucket))
     }
 
     fn remove(&self, bucket: &GarageBucket) {
-        let (mut map, gone) = (self.map(), key(bucket));
+        let (mut map, gone) = (self.0.by_id.lock(), key(bucket));
         for id in ids(bucket) {
             if let Some(keys) = map.get_mut(id) {
                 keys.retain(|key| *key != gone);
@@ -135,16 +126,16 @@ impl Claims {
         }
     }
 
-    fn add(&self, bucket: &GarageBucket) {
-        let mut map = self.map();
+    fn index(&self, bucket: &GarageBucket) {
+        let mut map = self.0.by_id.lock();
         for id in ids(bucket) {
             map.entry(id.to_owned()).or_default().push(key(bucket));
         }
     }
 
-    /// The others that are about one of the ids that this one is about.
-    pub fn others(&self, bucket: &GarageBucket) -> Vec<Key> {
-        let (map, own) = (self.map(), key(bucket));
+    /// Returns the other objects that record or want one of this object's ids.
+    pub(crate) fn find_others(&self, bucket: &GarageBucket) -> Vec<Key> {
+        let (map, own) = (self.0.by_id.lock(), key(bucket));
         let keys = ids(bucket).filter_map(|id| map.get(id)).flatten();
         let mut others: Vec<Key> = keys.filter(|key| **key != own).cloned().collect();
         others.sort();
@@ -152,54 +143,54 @@ impl Claims {
         others
     }
 
-    /// Keeps the index, and wakes the others when one that is about their bucket comes, changes sides or goes.
-    pub fn listener(&self, triggers: &WorkQueue<GarageBucket>) -> Listener<GarageBucket> {
-        let (claims, triggers) = (self.clone(), triggers.clone());
+    /// Maintains the index, and requeues the other claimants of an id when a claim appears, changes or ends.
+    pub(crate) fn listener(&self, queue: &WorkQueue<GarageBucket>) -> Listener<GarageBucket> {
+        let (claims, queue) = (self.clone(), queue.clone());
         let wake = move |claims: &Self, bucket: &GarageBucket| {
-            for (namespace, name) in claims.others(bucket) {
-                triggers.push(ObjectRef::new(&name).within(&namespace));
+            for (namespace, name) in claims.find_others(bucket) {
+                queue.push(ObjectRef::new(&name).within(&namespace));
             }
         };
         Box::new(move |change| match change {
-            Change::Applied { old: Some(old), new } if same(old, new) => {}
+            Change::Applied { old: Some(old), new } if has_same_claim(old, new) => {}
             Change::Applied { old, new } => {
                 if let Some(old) = old {
                     claims.remove(old);
                     wake(&claims, old);
                 }
-                claims.add(new);
+                claims.index(new);
                 // The object is in the index now, or no longer refers to that id.
-                claims.untake(new);
+                claims.release_id(new);
                 wake(&claims, new);
             }
             Change::Deleted { old } => {
                 claims.remove(old);
-                claims.untake(old);
-                lock(&claims.0.left).remove(&uid(old));
-                lock(&claims.0.waiting).remove(&uid(old));
+                claims.release_id(old);
+                claims.0.left.lock().remove(&uid(old));
+                claims.0.waiting.lock().remove(&uid(old));
                 wake(&claims, old);
             }
-            Change::Stopped => claims.map().clear(),
+            Change::Stopped => claims.0.by_id.lock().clear(),
             Change::Ready => {}
         })
     }
 }
 
-fn same(old: &GarageBucket, new: &GarageBucket) -> bool {
-    recorded(old) == recorded(new)
-        && wanted(old) == wanted(new)
+fn has_same_claim(old: &GarageBucket, new: &GarageBucket) -> bool {
+    recorded_id(old) == recorded_id(new)
+        && wanted_id(old) == wanted_id(new)
         && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
 }
 
 /// Returns the object in `others` that holds the bucket that `bucket` records or wants to adopt, or `None` if no other
 /// object holds it.
 ///
-/// An object that only wants it yields to everybody who records it. Among those that record it the oldest living one has
-/// it. One that is being deleted leaves it to those that live on. Of those that are being deleted each removes the bucket
-/// itself, unless an older one of them retains it: the older one may have left it to this one, perhaps in another process.
-pub fn holder<'a>(bucket: &GarageBucket, others: &'a [Arc<GarageBucket>]) -> Option<&'a GarageBucket> {
-    let own = recorded(bucket);
-    let id = own.or_else(|| wanted(bucket))?;
+/// An object that only wants the id yields to every object that records it. Among those, the oldest living object holds
+/// the bucket. If all are deleted, each removes the bucket itself, unless an older one retains it: the older object may
+/// have left the bucket to this one, perhaps in another process.
+pub(crate) fn holder<'a>(bucket: &GarageBucket, others: &'a [Arc<GarageBucket>]) -> Option<&'a GarageBucket> {
+    let own = recorded_id(bucket);
+    let id = own.or_else(|| wanted_id(bucket))?;
     let deleting = |b: &GarageBucket| b.metadata.deletion_timestamp.is_some();
     let age = |b: &GarageBucket| (b.metadata.creation_timestamp.clone(), key(b));
     let has = |other: &GarageBucket| {
@@ -214,7 +205,7 @@ pub fn holder<'a>(bucket: &GarageBucket, others: &'a [Arc<GarageBucket>]) -> Opt
         .iter()
         .map(Arc::as_ref)
         .filter(|other| {
-            other.metadata.uid != bucket.metadata.uid && recorded(other) == Some(id) && has(other)
+            other.metadata.uid != bucket.metadata.uid && recorded_id(other) == Some(id) && has(other)
         })
         .min_by_key(|other| (deleting(other), age(other)))
 }
@@ -307,8 +298,8 @@ mod tests {
     #[test]
     fn the_index_knows_who_is_about_an_id_and_wakes_the_others() {
         let claims = Claims::default();
-        let triggers = WorkQueue::<GarageBucket>::default();
-        let tell = claims.listener(&triggers);
+        let queue = WorkQueue::<GarageBucket>::default();
+        let tell = claims.listener(&queue);
         let (one, two) = (
             bucket("one", 2020, true, false),
             bucket("two", 2021, false, false),
@@ -317,27 +308,27 @@ mod tests {
             old: None,
             new: one.clone(),
         });
-        assert_eq!(claims.others(&one), []);
+        assert_eq!(claims.find_others(&one), []);
         tell(&Change::Applied {
             old: None,
             new: two.clone(),
         });
-        assert_eq!(claims.others(&one), [("team".to_owned(), "two".to_owned())]);
-        assert_eq!(claims.others(&two), [("team".to_owned(), "one".to_owned())]);
+        assert_eq!(claims.find_others(&one), [("team".to_owned(), "two".to_owned())]);
+        assert_eq!(claims.find_others(&two), [("team".to_owned(), "one".to_owned())]);
         let recorded = bucket("two", 2021, true, false);
         tell(&Change::Applied {
             old: Some(two),
             new: recorded.clone(),
         });
         assert_eq!(
-            claims.others(&one).len(),
+            claims.find_others(&one).len(),
             1,
             "once, though it asks for it and records it"
         );
         tell(&Change::Deleted { old: recorded });
-        assert_eq!(claims.others(&one), []);
+        assert_eq!(claims.find_others(&one), []);
         tell(&Change::Stopped);
-        assert!(claims.map().is_empty());
+        assert!(claims.0.by_id.lock().is_empty());
     }
 
     #[test]
@@ -349,21 +340,29 @@ mod tests {
             bucket("two", 2021, false, false),
         );
         let all = |_: &Key| true;
-        assert_eq!(claims.take(&one, ID, all), None);
-        assert_eq!(claims.take(&one, ID, all), None, "its own note is no hindrance");
+        assert_eq!(claims.reserve_id(&one, ID, all), None);
+        assert_eq!(
+            claims.reserve_id(&one, ID, all),
+            None,
+            "its own note is no hindrance"
+        );
         let first = Some(("team".to_owned(), "one".to_owned()));
-        assert_eq!(claims.take(&two, ID, all), first);
+        assert_eq!(claims.reserve_id(&two, ID, all), first);
         // what does not concern the id, such as an annotation, changes nothing
         tell(&Change::Applied {
             old: Some(one.clone()),
             new: one.clone(),
         });
-        assert_eq!(claims.take(&two, ID, all), first);
+        assert_eq!(claims.reserve_id(&two, ID, all), first);
         tell(&Change::Applied {
             old: Some(one),
             new: bucket("one", 2020, true, false),
         });
-        assert_eq!(claims.take(&two, ID, all), None, "the index says it from now on");
+        assert_eq!(
+            claims.reserve_id(&two, ID, all),
+            None,
+            "the index says it from now on"
+        );
     }
 
     #[test]
@@ -374,11 +373,11 @@ mod tests {
             bucket("two", 2021, false, false),
         );
         let none = |_: &Key| false;
-        assert_eq!(claims.take(&one, ID, none), None);
-        assert_eq!(claims.take(&two, ID, none), None);
-        claims.untake(&one);
-        claims.untake(&two);
-        assert!(lock(&claims.0.taking).is_empty());
+        assert_eq!(claims.reserve_id(&one, ID, none), None);
+        assert_eq!(claims.reserve_id(&two, ID, none), None);
+        claims.release_id(&one);
+        claims.release_id(&two);
+        assert!(claims.0.reserved.lock().is_empty());
     }
 
     #[test]
@@ -393,7 +392,7 @@ mod tests {
                         .any(|b| b.name_any() == other && gone(b))
                         .then(|| other.to_owned())
                 };
-                claims.leaving(&all[who], |gone| match has_left(gone) {
+                claims.choose_heir(&all[who], |gone| match has_left(gone) {
                     Some(_) => None,
                     None => Some(other.to_owned()),
                 })

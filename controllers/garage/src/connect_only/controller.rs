@@ -1,4 +1,4 @@
-//! `garage-cluster`: planner, effect (one probe) and report for the phase of connect-only GarageClusters. Clusters with
+//! `garage-cluster`: plan, effect (one probe) and report for the phase of connect-only GarageClusters. Clusters with
 //! tiers belong to the operator that runs them and are not touched.
 
 use std::sync::Arc;
@@ -13,15 +13,19 @@ use reconcile_kit::{
 };
 use routewright_crds::GarageCluster;
 
-use crate::{
-    admin::AdminErrorClass,
+use super::{
+    HandlePhase, HandleSpec, HandleVerdict,
     admin_access::{Access, admin_spec},
     cluster_ref::{Followed, follow, reference_of},
-    connect_only::{HandlePhase, HandleSpec, HandleVerdict, probed, probed_without_health, target},
+    spec::validate_spec,
+    verdict::{judge_probe, judge_probe_without_health},
+};
+use crate::{
+    admin::AdminErrorClass,
     exposure::{cluster::phase, plan::Facts},
 };
 
-/// What is ours in the status of a handle.
+/// The parts of a handle's status that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-cluster",
     conditions: &["Ready"],
@@ -32,33 +36,35 @@ pub const CONTRACT: StatusContract = StatusContract {
 /// The alias that is looked up to see whether a token may read buckets.
 const PROBE_ALIAS: &str = "routewright-probe";
 
-/// What is known of a cluster.
+/// The result of planning a cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Finding {
+pub enum ClusterPlan {
     /// Not a handle, or being deleted.
     NotOurs,
-    /// A handle that was not probed yet: the cluster whose spec says where its Admin API is.
-    Handle(Followed),
-    /// A handle after its probe, or without the need of one.
-    Probed(HandleVerdict),
+    /// Probe the Admin API in the spec of this cluster.
+    Probe(Followed),
+    /// The handle's reference leads to no Admin API.
+    BrokenReference(HandleVerdict),
 }
 
-/// The controller.
+/// Reports whether the Admin API of each handle is usable.
 pub struct ClusterController(pub Arc<dyn Facts>);
 
 impl Controller for ClusterController {
     type Object = GarageCluster;
-    type Plan = Finding;
+    type Plan = ClusterPlan;
+    /// `None` for [`ClusterPlan::NotOurs`].
     type Done = Option<HandleVerdict>;
     const NAME: &'static str = "garage-cluster";
 
-    async fn plan(&self, request: &Request<GarageCluster>) -> Result<Plan<Finding>, ReconcileError> {
+    async fn plan(&self, request: &Request<GarageCluster>) -> Result<Plan<ClusterPlan>, ReconcileError> {
         let cluster = &request.object;
         if HandleSpec::of(cluster).is_none() || cluster.metadata.deletion_timestamp.is_some() {
-            return Ok(Plan::new(Finding::NotOurs));
+            return Ok(Plan::new(ClusterPlan::NotOurs));
         }
         let found = follow(cluster, &|namespace, name| self.0.cluster(namespace, name))?;
-        Ok(Plan::new(found.map_or_else(Finding::Probed, Finding::Handle)))
+        let plan = found.map_or_else(ClusterPlan::BrokenReference, ClusterPlan::Probe);
+        Ok(Plan::new(plan))
     }
 
     fn report(&self, cluster: &GarageCluster, end: End<'_, Self>) -> Report {
@@ -80,20 +86,15 @@ impl Controller for ClusterController {
                 retry: probed.retry,
             }
         };
+        let ready = Condition::new("Ready", running, probed.reason.as_str(), probed.message.clone());
         Report::new(outcome)
-            .condition(Condition::new(
-                "Ready",
-                running,
-                probed.reason.as_str(),
-                probed.message.clone(),
-            ))
+            .condition(ready)
             .field("phase", StatusField::Set(probed.phase.as_str().into()))
     }
 }
 
-/// Asks the Admin API.
-pub struct Probe {
-    /// The clients.
+/// Probes the Admin API of a handle.
+pub(crate) struct Probe {
     pub access: Arc<dyn Access>,
     /// Domain of Services, for messages.
     pub cluster_domain: String,
@@ -103,9 +104,9 @@ impl Probe {
     async fn probe(&self, way: &Followed) -> HandleVerdict {
         let admin = match self.access.admin(&way.cluster, true).await {
             Ok(admin) => admin,
-            Err(refused) => return HandleVerdict::pending(refused.reason, refused.message),
+            Err(verdict) => return verdict,
         };
-        let target = match target(&admin_spec(&way.cluster, &self.cluster_domain)) {
+        let target = match validate_spec(&admin_spec(&way.cluster, &self.cluster_domain)) {
             Ok(target) => target,
             Err(verdict) => return verdict,
         };
@@ -114,15 +115,15 @@ impl Probe {
             && error.class() == AdminErrorClass::Unauthorized
         {
             // Garage checks the scope before it looks for anything, so the name need not exist.
-            match admin.bucket_by_alias(PROBE_ALIAS).await {
-                Ok(_) => return probed_without_health(&target.endpoint),
-                Err(e) if e.class() == AdminErrorClass::NotFound => {
-                    return probed_without_health(&target.endpoint);
-                }
-                Err(_) => {}
+            let lookup = admin.bucket_by_alias(PROBE_ALIAS).await;
+            if matches!(
+                lookup.map_err(|e| e.class()),
+                Ok(_) | Err(AdminErrorClass::NotFound)
+            ) {
+                return judge_probe_without_health(&target.endpoint);
             }
         }
-        probed(&target.endpoint, &health)
+        judge_probe(&target.endpoint, &health)
     }
 }
 
@@ -134,13 +135,13 @@ impl Effects<ClusterController> for Probe {
     async fn perform(
         &self,
         _: &Request<GarageCluster>,
-        plan: &Finding,
+        plan: &ClusterPlan,
         _: &OwnerPatch,
     ) -> Result<Option<HandleVerdict>, ReconcileError> {
         Ok(match plan {
-            Finding::NotOurs => None,
-            Finding::Probed(verdict) => Some(verdict.clone()),
-            Finding::Handle(way) => {
+            ClusterPlan::NotOurs => None,
+            ClusterPlan::BrokenReference(verdict) => Some(verdict.clone()),
+            ClusterPlan::Probe(way) => {
                 let mut verdict = self.probe(way).await;
                 if verdict.phase == HandlePhase::Pending {
                     verdict.message.insert_str(0, &way.prefix);
@@ -153,20 +154,19 @@ impl Effects<ClusterController> for Probe {
     async fn undo(
         &self,
         _: &Request<GarageCluster>,
-        _: &Finding,
+        _: &ClusterPlan,
         _: &OwnerPatch,
     ) -> Result<Undone<Option<HandleVerdict>>, ReconcileError> {
         Ok(Undone::Released)
     }
 }
 
-/// Looks at the handles that refer to a cluster when that one changes. How far away the change is does not matter: the
-/// handles of handles follow by their own.
-pub fn on_target(
+/// Requeues the handles that refer to a changed cluster. Their own changes then requeue the next link of a chain.
+pub(crate) fn on_target(
     clusters: &Handle<GarageCluster>,
-    triggers: &WorkQueue<GarageCluster>,
+    queue: &WorkQueue<GarageCluster>,
 ) -> Listener<GarageCluster> {
-    let (clusters, triggers) = (clusters.clone(), triggers.clone());
+    let (clusters, queue) = (clusters.clone(), queue.clone());
     Box::new(move |change| {
         let target = match change {
             Change::Applied { old: Some(old), new } if old.spec == new.spec && phase(old) == phase(new) => {
@@ -181,7 +181,7 @@ pub fn on_target(
                 && reference_of(handle).is_some_and(|r| Some(&r.name) == target.metadata.name.as_ref())
         };
         for handle in clusters.store().filter(refers) {
-            triggers.push(ObjectRef::from_obj(&handle));
+            queue.push(ObjectRef::from_obj(&handle));
         }
     })
 }

@@ -1,27 +1,22 @@
-//! From a connect-only GarageCluster to the one whose spec says where the Admin API is.
-//!
-//! Pure. A handle may name another GarageCluster of its namespace instead of an address; address and token are then that
-//! one's.
+//! Follows `spec.connectTo.clusterRef`: a handle may use the address and token of another cluster in its namespace. Pure.
 
 use std::sync::Arc;
 
 use kube::ResourceExt as _;
 use routewright_crds::{ClusterReference, GarageCluster};
 
-use crate::{
-    connect_only::{HandleReason, HandleSpec, HandleVerdict},
-    exposure::plan::{FoundCluster, NotReady},
-};
+use super::{HandleReason, HandleSpec, HandleVerdict};
+use crate::exposure::plan::{FoundCluster, NotReady};
 
-/// Most references that are followed, one after the other.
+/// The longest chain of references.
 const MAX_HOPS: usize = 8;
 
-/// The end of the way.
+/// The end of a chain of references.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Followed {
     /// The cluster whose spec holds address and token.
     pub cluster: Arc<GarageCluster>,
-    /// What messages about that cluster begin with; empty when no reference was followed.
+    /// The start of messages about that cluster; empty when no reference was followed.
     pub prefix: String,
 }
 
@@ -29,7 +24,7 @@ pub struct Followed {
 /// cluster by namespace and name.
 ///
 /// # Errors
-/// Outside: a cache is not complete. Inside: the reference leads nowhere; the verdict says why.
+/// The outer error: a cache is not synced. The inner error: a reference is broken.
 pub fn follow(
     cluster: &Arc<GarageCluster>,
     find: &dyn Fn(&str, &str) -> Result<FoundCluster, NotReady>,
@@ -91,8 +86,8 @@ pub fn follow(
     Ok(Ok(Followed { cluster: at, prefix }))
 }
 
-/// The reference that has to be followed: that of a handle without an address.
-pub fn reference_of(cluster: &GarageCluster) -> Option<&ClusterReference> {
+/// Returns the reference of a handle that has no address of its own.
+pub(super) fn reference_of(cluster: &GarageCluster) -> Option<&ClusterReference> {
     let without = HandleSpec::of(cluster)?
         .endpoint
         .is_none_or(|e| e.trim().is_empty());

@@ -1,32 +1,27 @@
-//! From a GarageCluster to a client of its Admin API: where it is, the token's Secret (read by name, never cached as an
-//! object), and for how long a client is used before the Secret is read again. What is then called is decided elsewhere.
+//! Creates and caches the Admin API client of a GarageCluster. Reads the token's Secret by name and never caches the
+//! Secret itself. Makes no call to Garage.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
-use reconcile_kit::{ErrorClass, error::classify};
+use parking_lot::Mutex;
+use reconcile_kit::{ErrorClass, error::classify, http::MayWrite};
 use routewright_crds::GarageCluster;
 use tokio::time::Instant;
 
-use crate::{
-    admin::{AdminClient, AdminHttp, Endpoint, Fenced, GarageAdmin, Token},
-    connect_only::{
-        HandleReason, HandleSpec, HandleTarget, HandleVerdict, TokenRef, TokenState, target, token_state,
-        usable,
-    },
+use super::{
+    HandleReason, HandleSpec, HandleVerdict, TokenRef,
+    spec::{HandleTarget, TokenState, extract_token, require_token, validate_spec},
 };
+use crate::admin::{AdminClient, AdminHttp, Endpoint, Fenced, GarageAdmin, Token};
 
 /// Port of the Admin API when the spec names none.
 const DEFAULT_ADMIN_PORT: u16 = 3903;
 
-/// A client is used for so long before its token is read anew.
-pub const TOKEN_FRESH: Duration = Duration::from_secs(55);
+/// The age at which a token is read again.
+const TOKEN_FRESH: Duration = Duration::from_secs(55);
 
 /// Returns the declared location of a cluster's Admin API. A handle gives it in its spec; a cluster with tiers uses the
 /// Service `<cluster>` and the static token of `spec.admin`.
@@ -61,93 +56,71 @@ pub fn admin_spec(cluster: &GarageCluster, cluster_domain: &str) -> HandleSpec {
     })
 }
 
-/// The reason why a cluster has no client. The message names the field and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NoAccess {
-    /// Stable name.
-    pub reason: HandleReason,
-    /// For people.
-    pub message: String,
-}
-
-impl From<HandleVerdict> for NoAccess {
-    fn from(verdict: HandleVerdict) -> Self {
-        Self {
-            reason: verdict.reason,
-            message: verdict.message,
-        }
-    }
-}
-
-/// Clients of Admin APIs. A seam: controllers are tested with a Garage in memory.
+/// Provides clients of Admin APIs. Tests provide a Garage in memory.
 #[async_trait]
 pub trait Access: Send + Sync + 'static {
-    /// A client for the Admin API that this cluster's own spec names (see [`crate::cluster_ref`]). `fresh`: read the token
-    /// anew.
-    async fn admin(&self, cluster: &GarageCluster, fresh: bool) -> Result<Arc<dyn GarageAdmin>, NoAccess>;
+    /// Returns a client for the Admin API in this cluster's own spec. With `fresh`, reads the token again.
+    async fn admin(
+        &self,
+        cluster: &GarageCluster,
+        fresh: bool,
+    ) -> Result<Arc<dyn GarageAdmin>, HandleVerdict>;
 }
 
-/// From an address and a token to a client of the Admin API there.
-pub type Connect = Arc<dyn Fn(Endpoint, Token) -> Result<Arc<dyn GarageAdmin>, NoAccess> + Send + Sync>;
+/// Creates a client from an address and a token.
+pub type Connect = Arc<dyn Fn(Endpoint, Token) -> Result<Arc<dyn GarageAdmin>, HandleVerdict> + Send + Sync>;
 
-/// [`Access`] by Secrets and, unless told otherwise, HTTP.
+/// Reads tokens from Secrets and, by default, connects over HTTP.
 pub struct HttpAccess {
     client: Client,
     cluster_domain: String,
     connect: Connect,
-    known: Mutex<HashMap<(String, String), Known>>,
+    clients: Mutex<HashMap<(String, String), CachedClient>>,
 }
 
-struct Known {
+struct CachedClient {
     target: HandleTarget,
     admin: Arc<dyn GarageAdmin>,
     read: Instant,
 }
 
 impl HttpAccess {
-    /// Calls that change something are refused while `may_write` says no.
-    pub fn new(
-        client: Client,
-        http: AdminHttp,
-        cluster_domain: &str,
-        may_write: Arc<dyn Fn() -> bool + Send + Sync>,
-    ) -> Self {
+    /// The clients refuse writes while `may_write` is false.
+    pub fn new(client: Client, http: AdminHttp, cluster_domain: &str, may_write: MayWrite) -> Self {
         let connect = move |endpoint, token| {
-            let client = AdminClient::new(http.clone(), endpoint, token).map_err(|fault| NoAccess {
-                reason: HandleReason::InvalidToken,
-                message: fault.to_string(),
-            })?;
+            let client = AdminClient::new(http.clone(), endpoint, token)
+                .map_err(|fault| HandleVerdict::pending(HandleReason::InvalidToken, fault.to_string()))?;
             let admin: Arc<dyn GarageAdmin> = Arc::new(Fenced::new(client, Arc::clone(&may_write)));
             Ok(admin)
         };
         Self::connecting(client, cluster_domain, Arc::new(connect))
     }
 
-    /// Tokens are read through `client`; what is reached with them is `connect`'s to say.
+    /// Reads tokens through `client`, and leaves the transport to `connect`.
     pub fn connecting(client: Client, cluster_domain: &str, connect: Connect) -> Self {
         Self {
             client,
             cluster_domain: cluster_domain.to_owned(),
             connect,
-            known: Mutex::default(),
+            clients: Mutex::default(),
         }
     }
 
-    fn recall(&self, key: &(String, String), target: &HandleTarget) -> Option<Arc<dyn GarageAdmin>> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let entry = known.get(key)?;
+    fn find_cached(&self, key: &(String, String), target: &HandleTarget) -> Option<Arc<dyn GarageAdmin>> {
+        let clients = self.clients.lock();
+        let entry = clients.get(key)?;
         let usable = entry.target == *target && entry.read.elapsed() < TOKEN_FRESH;
         usable.then(|| Arc::clone(&entry.admin))
     }
 
-    async fn token(&self, namespace: &str, reference: &TokenRef) -> TokenState {
+    async fn read_token(&self, namespace: &str, reference: &TokenRef) -> TokenState {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
         match secrets.get(&reference.name).await {
             Ok(secret) => {
                 let data = secret
                     .data
                     .map(|data| data.into_iter().map(|(k, v)| (k, v.0)).collect());
-                token_state(Some(&data.unwrap_or_default()), reference)
+                extract_token(Some(&data.unwrap_or_default()), reference)
             }
             Err(error) => match classify(&error) {
                 (ErrorClass::NotFound, _) => TokenState::SecretMissing,
@@ -157,9 +130,8 @@ impl HttpAccess {
     }
 }
 
-/// The refusal in the words of this cluster's spec: one with tiers keeps its token under `spec.admin`.
-fn refusal(cluster: &GarageCluster, verdict: HandleVerdict) -> NoAccess {
-    let mut refused = NoAccess::from(verdict);
+/// Names the fields of this cluster's spec: a cluster with tiers keeps its token under `spec.admin`.
+fn rename_fields(cluster: &GarageCluster, mut refused: HandleVerdict) -> HandleVerdict {
     if HandleSpec::of(cluster).is_none() {
         refused.message = refused
             .message
@@ -174,25 +146,29 @@ fn refusal(cluster: &GarageCluster, verdict: HandleVerdict) -> NoAccess {
 
 #[async_trait]
 impl Access for HttpAccess {
-    async fn admin(&self, cluster: &GarageCluster, fresh: bool) -> Result<Arc<dyn GarageAdmin>, NoAccess> {
+    async fn admin(
+        &self,
+        cluster: &GarageCluster,
+        fresh: bool,
+    ) -> Result<Arc<dyn GarageAdmin>, HandleVerdict> {
         let spec = admin_spec(cluster, &self.cluster_domain);
-        let target = target(&spec).map_err(|verdict| refusal(cluster, verdict))?;
+        let target = validate_spec(&spec).map_err(|verdict| rename_fields(cluster, verdict))?;
         let key = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-        if !fresh && let Some(admin) = self.recall(&key, &target) {
+        if !fresh && let Some(admin) = self.find_cached(&key, &target) {
             return Ok(admin);
         }
-        let state = self.token(&key.0, &target.token).await;
-        let token = usable(&target, state).map_err(|verdict| refusal(cluster, verdict))?;
+        let state = self.read_token(&key.0, &target.token).await;
+        let token = require_token(&target, state).map_err(|verdict| rename_fields(cluster, verdict))?;
         let admin = (self.connect)(target.endpoint.clone(), token)?;
-        let entry = Known {
+        let entry = CachedClient {
             target,
             admin: Arc::clone(&admin),
             read: Instant::now(),
         };
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         // Drop the tokens of clusters that are deleted or no longer used.
-        known.retain(|_, entry| entry.read.elapsed() < TOKEN_FRESH);
-        known.insert(key, entry);
+        clients.retain(|_, entry| entry.read.elapsed() < TOKEN_FRESH);
+        clients.insert(key, entry);
         Ok(admin)
     }
 }

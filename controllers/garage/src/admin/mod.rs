@@ -1,0 +1,24 @@
+//! The client of Garage's Admin API v2. Only the protocol lives here: [`crate::bucket`] and [`crate::connect_only`] decide
+//! when to call and interpret the answers.
+
+mod api;
+mod call;
+mod client;
+mod documents;
+mod endpoint;
+mod error;
+mod token;
+
+pub use api::{Fenced, GarageAdmin};
+pub use call::Call;
+pub use client::{AdminClient, AdminHttp, CALL_TIMEOUT, HttpError};
+pub use documents::{
+    BucketId, BucketInfo, BucketQuotas, BucketUpdate, ClusterHealth, WebsiteDocuments, WebsiteUpdate,
+};
+pub(crate) use endpoint::CanonicalEndpoint;
+pub use endpoint::{Endpoint, EndpointError};
+pub use error::{AdminError, AdminErrorClass};
+pub use token::{Token, TokenError};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,240 @@
+//! Runs the state machine against Garage and the API server, and holds the memory per bucket. Builds no report.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use kube::ResourceExt;
+use reconcile_kit::{
+    Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone,
+    events::{EventSink, reference as event_reference},
+};
+use routewright_crds::GarageBucket;
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known, Recorder,
+    Usage, WantedBucket, Work, drive, ownership::Rivals, pending_creates::PendingCreates, plan::is_foreign,
+    status::usage_to_publish,
+};
+use crate::{
+    admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin},
+    connect_only::{HandleVerdict, admin_access::Access},
+    exposure::resolve::cluster_of,
+};
+
+/// Keeps a deleted GarageBucket until its bucket is deleted or retained.
+pub const FINALIZER: &str = "routewright.dev/garage-bucket";
+
+/// The calls of [`BucketController`] to Garage.
+pub struct BucketEffects {
+    access: Arc<dyn Access>,
+    rivals: Rivals,
+    /// For released objects, which get no report.
+    events: Arc<dyn EventSink>,
+    /// The time of the last change to the usage figures in the status.
+    usage_changed: PerObject<Instant>,
+    creates: PendingCreates,
+}
+
+impl BucketEffects {
+    pub(crate) fn new(access: Arc<dyn Access>, rivals: Rivals, events: Arc<dyn EventSink>) -> Self {
+        Self {
+            access,
+            rivals,
+            events,
+            usage_changed: PerObject::default(),
+            creates: PendingCreates::default(),
+        }
+    }
+
+    /// Returns `None` if the object is deleted and needs no more clean-up.
+    async fn carry_out(
+        &self,
+        request: &Request<GarageBucket>,
+        plan: &BucketPlan,
+        owner: &OwnerPatch,
+    ) -> Result<Option<BucketState>, ReconcileError> {
+        Ok(match plan {
+            BucketPlan::NotOurs => Some(BucketState::Unmanaged),
+            BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
+            BucketPlan::Work(work) => self.drive_bucket(request, work, owner).await?,
+            BucketPlan::Release => None,
+            BucketPlan::Abandon(why) => {
+                self.warn_abandoned(&request.object, why).await;
+                None
+            }
+        })
+    }
+
+    async fn drive_bucket(
+        &self,
+        request: &Request<GarageBucket>,
+        work: &Work,
+        owner: &OwnerPatch,
+    ) -> Result<Option<BucketState>, ReconcileError> {
+        let (
+            bucket,
+            Work {
+                target,
+                wanted,
+                known,
+            },
+        ) = (request.object.as_ref(), work);
+        let admin = match self.access.admin(&target.cluster, false).await {
+            Ok(admin) => admin,
+            Err(HandleVerdict { message, .. }) => {
+                let (namespace, name) = cluster_of(bucket);
+                let message = format!("GarageCluster {namespace}/{name}: {}{message}", target.prefix);
+                return Ok(Some(BucketState::Blocked(BlockReason::ClusterNotReady, message)));
+            }
+        };
+        if request.deleting && known.bucket_id.is_none() && known.reservation.is_some() {
+            // The object was deleted during its creation, and the creating process may have crashed.
+            self.creates.presume(wanted);
+        }
+        let mut known = known.clone();
+        known.creation = self.creates.state_of(wanted);
+        let recorder = ObjectRecorder {
+            effects: self,
+            owner,
+            bucket,
+            wanted,
+        };
+        let mut end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
+        if let Err(DriveError::Admin(error)) = &end
+            && error.class() == AdminErrorClass::Unauthorized
+            && let Ok(admin) = self.access.admin(&target.cluster, true).await
+        {
+            // The token may have changed since it was read. `known` holds the records of the first run.
+            end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
+        }
+        Ok(match end? {
+            End::Done(mut status) => {
+                if known.creation == Creation::Late {
+                    self.creates.forget(&wanted.namespace, &wanted.name);
+                }
+                status.usage = self.choose_usage(bucket, wanted, status.usage);
+                Some(BucketState::Ready(status))
+            }
+            End::Refuse(refusal) => Some(BucketState::Refused(refusal)),
+            End::Stay(refusal) => Some(BucketState::Kept(refusal)),
+            End::Gone => None,
+        })
+    }
+
+    async fn warn_abandoned(&self, bucket: &GarageBucket, why: &str) {
+        let known = Known::of(bucket);
+        let left = match (known.bucket_id, known.reservation) {
+            (Some(id), _) => format!("bucket {id}"),
+            // A run may have ended between creating a bucket and recording it.
+            (None, Some(alias)) => format!("bucket with the alias {alias}"),
+            (None, None) => return,
+        };
+        let note = Note {
+            warning: true,
+            reason: "LeftInGarage".into(),
+            message: format!(
+                "{why}. The {left}, if it exists, stays in Garage: delete it with `garage bucket delete`, or adopt it with \
+                 spec.bucketId"
+            ),
+        };
+        tracing::warn!(
+            namespace = bucket.namespace(),
+            name = bucket.name_any(),
+            "{}",
+            note.message
+        );
+        self.events.publish(&event_reference(bucket), &note).await;
+    }
+
+    /// Chooses the figures for the status: not every byte is worth a write.
+    fn choose_usage(&self, bucket: &GarageBucket, wanted: &WantedBucket, fresh: Usage) -> Usage {
+        let (namespace, name, uid) = (&wanted.namespace, &wanted.name, &wanted.uid);
+        let since = self.usage_changed.with(namespace, name, uid, |at| at.elapsed());
+        let shown = bucket.status.as_ref().and_then(|s| s.quota_usage.as_ref());
+        let shown = shown.and_then(Usage::from_status);
+        let chosen = usage_to_publish(shown, since, fresh);
+        if shown != Some(chosen) {
+            self.usage_changed.insert(namespace, name, uid, Instant::now());
+        }
+        chosen
+    }
+}
+
+impl Effects<BucketController> for BucketEffects {
+    fn finalizer(&self) -> Option<&str> {
+        Some(FINALIZER)
+    }
+
+    fn wants_finalizer(bucket: &GarageBucket) -> bool {
+        !is_foreign(bucket)
+    }
+
+    async fn perform(
+        &self,
+        request: &Request<GarageBucket>,
+        plan: &BucketPlan,
+        owner: &OwnerPatch,
+    ) -> Result<BucketState, ReconcileError> {
+        let state = self.carry_out(request, plan, owner).await?;
+        Ok(state.unwrap_or(BucketState::Unmanaged))
+    }
+
+    async fn undo(
+        &self,
+        request: &Request<GarageBucket>,
+        plan: &BucketPlan,
+        owner: &OwnerPatch,
+    ) -> Result<Undone<BucketState>, ReconcileError> {
+        let state = self.carry_out(request, plan, owner).await?;
+        Ok(state.map_or(Undone::Released, Undone::Pending))
+    }
+
+    fn on_gone(&self, namespace: &str, name: &str) {
+        self.creates.forget(namespace, name);
+        self.usage_changed.remove(namespace, name);
+    }
+}
+
+/// Patches a bucket object, and records an id only if no other object is recording that id at the same time.
+struct ObjectRecorder<'a> {
+    effects: &'a BucketEffects,
+    owner: &'a OwnerPatch,
+    bucket: &'a GarageBucket,
+    wanted: &'a WantedBucket,
+}
+
+#[async_trait]
+impl Recorder for ObjectRecorder<'_> {
+    async fn create_bucket(&self, admin: &dyn GarageAdmin, alias: &str) -> Result<BucketInfo, AdminError> {
+        let call = admin.create_bucket(alias);
+        self.effects.creates.track(self.wanted, call).await
+    }
+    fn claim(&self, id: &BucketId) -> Option<String> {
+        self.effects.rivals.reserve_id(self.bucket, id)
+    }
+    async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
+        self.owner.annotate(key, value).await
+    }
+    async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
+        let answer = self.owner.status(json!({ "bucketId": id.as_str() })).await;
+        // The id stays reserved if the write may have succeeded; the next run continues with it.
+        if let Err(error) = &answer
+            && !matches!(error.class, ErrorClass::Transient | ErrorClass::Timeout)
+        {
+            self.effects.rivals.release_id(self.bucket);
+        }
+        answer?;
+        // Another process may have recorded the id for another object, before a change of leader. The cache shows all
+        // records in the order of their versions: once it shows this one, it shows every earlier one, and the next run
+        // judges by them. No other object can have recorded a bucket that was made for this one.
+        match self.bucket.spec.bucket_id.as_deref() == Some(id.as_str()) {
+            true => Err(ReconcileError::new(
+                ErrorClass::NotReady,
+                "the cache does not show the recorded bucket id yet",
+            )),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Reads the inputs of the state machine from a GarageBucket: the spec and the records. `values` validates them.
+
+use kube::ResourceExt as _;
+use routewright_crds::{DeletionPolicy, GarageBucket, GarageBucketSpec, Quantity};
+
+use crate::admin::WebsiteDocuments;
+
+/// Annotation that records the reservation alias before the bucket is created.
+pub const RESERVATION_ANNOTATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
+/// Annotation that lists, separated by commas, the global aliases that were or are about to be bound for this
+/// object. A change of `spec.globalAlias` removes only these.
+pub const ALIASES_ANNOTATION: &str = "routewright.dev/bucket-aliases";
+
+/// The desired state of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WantedBucket {
+    /// metadata.namespace
+    pub namespace: String,
+    /// metadata.name
+    pub name: String,
+    /// metadata.uid
+    pub uid: String,
+    /// spec.globalAlias; metadata.name when absent or empty
+    pub global_alias: Option<String>,
+    /// spec.bucketId: an existing bucket to adopt
+    pub bucket_id: Option<String>,
+    /// The website's documents; `None` when it is switched off or not mentioned.
+    pub website: Option<WebsiteDocuments>,
+    /// spec.quotas.maxSize
+    pub max_size: Option<Size>,
+    /// spec.quotas.maxObjects
+    pub max_objects: Option<i64>,
+    /// The cluster's effective web root domain; `None` while its web API is off.
+    pub web_root: Option<String>,
+    /// An unsupported field, which blocks all changes.
+    pub unsupported: Option<Unsupported>,
+    /// Set once the object is being deleted.
+    pub deletion: Option<Deletion>,
+}
+
+/// A field of the spec that is refused rather than ignored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unsupported {
+    /// Its path.
+    pub field: &'static str,
+    /// The cause and the remedy.
+    pub why: &'static str,
+}
+
+impl Unsupported {
+    pub(super) fn of(spec: &GarageBucketSpec) -> Option<Self> {
+        let some =
+            |list: &Option<Vec<routewright_crds::Open>>| list.as_ref().is_some_and(|list| !list.is_empty());
+        if some(&spec.local_aliases) {
+            return Some(Self {
+                field: "spec.localAliases",
+                why: "local aliases are not managed: one changes what a name means to the owner of a key, and there is no \
+                      way to ask that owner. Remove the field; give the alias with Garage's own tools",
+            });
+        }
+        some(&spec.key_permissions).then_some(Self {
+            field: "spec.keyPermissions",
+            why: "rights of keys are not managed. Remove the field; give them with Garage's own tools, which are left as \
+                  they are (`garage bucket allow --read --write <bucket> --key <key>`)",
+        })
+    }
+}
+
+/// A size in the spec.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Size {
+    /// Understood, in bytes.
+    Bytes(u64),
+    /// Not a size: the text as it was written.
+    Bad(String),
+}
+
+/// The effect of deleting the object on its bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletion {
+    /// Removes it if it is empty, waits otherwise.
+    Delete,
+    /// Leaves it alone. No call is made.
+    Retain,
+}
+
+/// The records of earlier reconciles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Known {
+    /// status.bucketId
+    pub bucket_id: Option<String>,
+    /// [`RESERVATION_ANNOTATION`]
+    pub reservation: Option<String>,
+    /// [`ALIASES_ANNOTATION`]
+    pub aliases: Vec<String>,
+    /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
+    pub claimed_by: Option<String>,
+    /// Creations for this object that were not answered.
+    pub creation: Creation,
+}
+
+/// The state of the create calls for one object.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Creation {
+    /// No call is unanswered.
+    #[default]
+    Settled,
+    /// An unanswered call may still take effect.
+    Open,
+    /// An unanswered create is old enough that it has taken effect or never will. The controller has not checked since.
+    Late,
+}
+
+impl WantedBucket {
+    /// Reads the spec. For `web_root`, see [`Self::web_root`].
+    #[must_use]
+    pub fn of(bucket: &GarageBucket, web_root: Option<&str>) -> Self {
+        let spec = &bucket.spec;
+        let website = spec.website.as_ref().filter(|w| w.enabled == Some(true));
+        let quotas = spec.quotas.clone().unwrap_or_default();
+        let deletion = bucket
+            .metadata
+            .deletion_timestamp
+            .as_ref()
+            .map(|_| match spec.deletion_policy {
+                None | Some(DeletionPolicy::Delete) => Deletion::Delete,
+                // Nothing is ever removed for a policy that this version does not know.
+                Some(DeletionPolicy::Retain | DeletionPolicy::Unknown) => Deletion::Retain,
+            });
+        Self {
+            namespace: bucket.namespace().unwrap_or_default(),
+            name: bucket.name_any(),
+            uid: bucket.uid().unwrap_or_default(),
+            global_alias: spec.global_alias.clone(),
+            bucket_id: spec.bucket_id.clone(),
+            website: website
+                .map(|w| website_documents(w.index_document.as_deref(), w.error_document.as_deref())),
+            max_size: quotas.max_size.as_ref().map(Size::of),
+            max_objects: quotas.max_objects,
+            web_root: web_root.map(str::to_owned),
+            unsupported: Unsupported::of(spec),
+            deletion,
+        }
+    }
+}
+
+impl Size {
+    fn of(quantity: &Quantity) -> Self {
+        quantity
+            .bytes()
+            .map_or_else(|| Self::Bad(quantity.0.clone()), Self::Bytes)
+    }
+}
+
+impl Known {
+    /// Reads the records on the object. The caller adds `claimed_by` and `creation`.
+    #[must_use]
+    pub fn of(bucket: &GarageBucket) -> Self {
+        let annotation = |key: &str| bucket.annotations().get(key);
+        Self {
+            bucket_id: recorded_id(bucket).map(str::to_owned),
+            reservation: annotation(RESERVATION_ANNOTATION).cloned(),
+            aliases: annotation(ALIASES_ANNOTATION)
+                .map(|a| parse_aliases(a))
+                .unwrap_or_default(),
+            claimed_by: None,
+            creation: Creation::Settled,
+        }
+    }
+}
+
+/// Returns `status.bucketId`, unless it is empty.
+pub(super) fn recorded_id(bucket: &GarageBucket) -> Option<&str> {
+    let id = bucket.status.as_ref()?.bucket_id.as_deref()?;
+    (!id.is_empty()).then_some(id)
+}
+
+/// Splits the value of [`ALIASES_ANNOTATION`].
+pub fn parse_aliases(annotation: &str) -> Vec<String> {
+    annotation
+        .split(',')
+        .map(str::trim)
+        .filter(|a| !a.is_empty())
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Documents in the form in which Garage stores them: an index document always, no empty error document.
+#[must_use]
+pub fn website_documents(index: Option<&str>, error: Option<&str>) -> WebsiteDocuments {
+    let given = |text: Option<&str>| text.filter(|t| !t.is_empty()).map(str::to_owned);
+    WebsiteDocuments {
+        index_document: given(index).unwrap_or_else(|| "index.html".to_owned()),
+        error_document: given(error),
+    }
+}

@@ -1,0 +1,36 @@
+//! The controller `garage-bucket`: keeps one bucket in Garage per GarageBucket.
+//!
+//! `plan` checks the preconditions, `effects` runs the state machine, and `report` describes the result. In the state
+//! machine, `decide` picks the next step and `drive` performs it. The process may stop between any two steps: a bucket in
+//! Garage is always either recorded in `status.bucketId` or carries the reservation alias that the next run looks for.
+
+mod controller;
+mod decide;
+mod drive;
+mod effects;
+mod inputs;
+pub(crate) mod ownership;
+mod pending_creates;
+mod plan;
+mod report;
+mod status;
+mod step;
+mod values;
+
+pub use controller::BucketController;
+pub use drive::{DriveError, Recorder, drive};
+pub use effects::{BucketEffects, FINALIZER};
+pub use inputs::{
+    ALIASES_ANNOTATION, Creation, Deletion, Known, RESERVATION_ANNOTATION, Size, Unsupported, WantedBucket,
+    parse_aliases, website_documents,
+};
+pub use plan::{BlockReason, BucketPlan, FOREIGN_FINALIZER, Work, plan};
+pub use report::{
+    BucketState, CONTRACT, DRIFT, FAILED_REASON, READY_REASON, UNAVAILABLE_REASON, report, report_error,
+};
+pub use status::{Phase, StatusProjection, Usage};
+pub use step::{End, Refusal, RefusalReason};
+pub use values::{check_alias, is_reservation, reservation_alias};
+
+#[cfg(test)]
+mod tests;

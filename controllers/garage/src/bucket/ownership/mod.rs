@@ -1,0 +1,9 @@
+//! Decides which GarageBucket owns a bucket id. Two objects can record one id after a restore from a backup, or when two
+//! processes adopt it. Within one process, no two objects adopt a bucket concurrently, and two deleted objects never leave
+//! a bucket to each other. Nothing here sends a request.
+
+mod claims;
+mod rivals;
+
+pub(crate) use claims::Claims;
+pub(crate) use rivals::Rivals;

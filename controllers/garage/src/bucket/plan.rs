@@ -1,0 +1,238 @@
+//! Checks the preconditions of a bucket: spec, grant and cluster. Reads caches and never calls Garage.
+
+use std::sync::Arc;
+
+use kube::ResourceExt;
+use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
+
+use super::{
+    End, Known, Phase, WantedBucket,
+    decide::next_step,
+    step::{Observed, Step},
+};
+use crate::{
+    connect_only::{Followed, follow},
+    exposure::{
+        cluster::{self, Unavailable},
+        grant,
+        lookup::Unseen,
+        plan::{Facts, FoundCluster, NotReady},
+        resolve::{cluster_of, needs_namespace_labels, reference},
+    },
+};
+
+/// The finalizer of another operator for this API group. That operator manages each object that carries it.
+pub const FOREIGN_FINALIZER: &str = "garagebucket.garage.rajsingh.info/finalizer";
+
+pub(super) const READY: &str = "Ready";
+
+/// The result of planning a bucket.
+#[derive(Clone, Debug, PartialEq)]
+pub enum BucketPlan {
+    /// Another operator manages the object.
+    NotOurs,
+    /// A precondition fails; the text names cause and remedy.
+    Blocked(BlockReason, String),
+    /// Run the state machine.
+    Work(Box<Work>),
+    /// The object is deleted and needs no call to Garage.
+    Release,
+    /// The object is deleted and its cluster is gone, as the text explains. The bucket stays in Garage.
+    Abandon(String),
+}
+
+/// A failed precondition. The bucket in Garage stays unchanged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlockReason {
+    /// The spec cannot be acted upon.
+    InvalidSpec,
+    /// No grant lets this bucket use its cluster.
+    GrantDenied,
+    /// The cluster is missing, not Running, or its Admin API cannot be used.
+    ClusterNotReady,
+    /// The cluster may exist, and this installation cannot see it.
+    ClusterNotVisible,
+}
+
+impl BlockReason {
+    /// Every reason, for tests and documentation.
+    pub const ALL: [Self; 4] = [
+        Self::InvalidSpec,
+        Self::GrantDenied,
+        Self::ClusterNotReady,
+        Self::ClusterNotVisible,
+    ];
+
+    /// The published spelling.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::InvalidSpec => "InvalidSpec",
+            Self::GrantDenied => "GrantDenied",
+            Self::ClusterNotReady => "ClusterNotReady",
+            Self::ClusterNotVisible => "ClusterNotVisible",
+        }
+    }
+
+    /// Returns the phase of a bucket that is not being deleted; `None` keeps the phase.
+    pub(super) fn phase(self, recorded: bool) -> Option<Phase> {
+        match self {
+            Self::InvalidSpec | Self::GrantDenied => Some(Phase::Failed),
+            // An outage does not change the bucket in Garage.
+            Self::ClusterNotReady | Self::ClusterNotVisible if recorded => None,
+            Self::ClusterNotReady | Self::ClusterNotVisible => Some(Phase::Pending),
+        }
+    }
+}
+
+/// The inputs of a run.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Work {
+    /// The cluster whose spec locates the Admin API.
+    pub target: Followed,
+    /// The desired state.
+    pub wanted: WantedBucket,
+    /// The records of earlier runs.
+    pub known: Known,
+}
+
+pub(super) fn is_foreign(bucket: &GarageBucket) -> bool {
+    bucket
+        .finalizers()
+        .iter()
+        .any(|finalizer| finalizer == FOREIGN_FINALIZER)
+}
+
+/// Checks the preconditions. `claimed_by` names another object that owns the bucket.
+pub fn plan(
+    bucket: &GarageBucket,
+    facts: &dyn Facts,
+    claimed_by: Option<String>,
+) -> Result<BucketPlan, NotReady> {
+    if is_foreign(bucket) {
+        return Ok(BucketPlan::NotOurs);
+    }
+    let deleting = bucket.metadata.deletion_timestamp.is_some();
+    let (namespace, name) = cluster_of(bucket);
+    let known = Known {
+        claimed_by,
+        ..Known::of(bucket)
+    };
+    // A retained, claimed or never created bucket needs no call to Garage, so it does not wait for a cluster or a token.
+    if deleting
+        && next_step(&WantedBucket::of(bucket, None), &known, &Observed::default()) == Step::End(End::Gone)
+    {
+        return Ok(BucketPlan::Release);
+    }
+    if !deleting && let Some(message) = find_spec_problem(bucket, facts) {
+        return Ok(BucketPlan::Blocked(BlockReason::InvalidSpec, message));
+    }
+    let meanwhile = match (deleting, &known.bucket_id) {
+        (true, _) => {
+            "; until then the bucket in Garage is not removed. Or set spec.deletionPolicy: Retain, which leaves it there"
+        }
+        (false, Some(_)) => "; the bucket in Garage stays as it is meanwhile",
+        (false, None) => "",
+    };
+    let describe = |why: &str| format!("GarageCluster {namespace}/{name}: {why}");
+    let blocked = |reason, why: &str| Ok(BucketPlan::Blocked(reason, describe(why)));
+    let not_ready = |why: &str| blocked(BlockReason::ClusterNotReady, why);
+    let unseen = |why: &Unseen| blocked(BlockReason::ClusterNotVisible, &format!("{why}{meanwhile}"));
+    let found = facts.cluster(namespace, name);
+    // An invisible namespace may hold a grant.
+    if let Ok(FoundCluster::Unseen(why)) = &found
+        && why.hides_grants(facts.unseen_grants(namespace).as_ref())
+    {
+        return unseen(why);
+    }
+    // A revoked grant must not block a deletion.
+    if !deleting && let Some(message) = find_grant_problem(bucket, facts)? {
+        return Ok(BucketPlan::Blocked(BlockReason::GrantDenied, message));
+    }
+    let cluster = match found? {
+        FoundCluster::Found(cluster) => cluster,
+        FoundCluster::Unseen(why) => return unseen(&why),
+        missing @ (FoundCluster::Missing | FoundCluster::NotServed) => {
+            let (why, gone) = match missing {
+                FoundCluster::NotServed => (
+                    "the API server does not serve GarageCluster v1beta2; install its CRD",
+                    facts.clusters_are_gone(),
+                ),
+                _ => ("not found; create it or correct spec.clusterRef", true),
+            };
+            if deleting && gone {
+                return Ok(BucketPlan::Abandon(describe(why)));
+            }
+            return not_ready(why);
+        }
+    };
+    if !deleting && let Err(why) = cluster::availability(&cluster) {
+        let state = match why {
+            Unavailable::Deleting => "is being deleted".to_owned(),
+            Unavailable::NotRunning => describe_phase(&cluster),
+        };
+        return not_ready(&format!("{state}{meanwhile}"));
+    }
+    let target = match follow(&cluster, &|ns, name| facts.cluster(ns, name))? {
+        Ok(followed) => followed,
+        Err(broken) => return not_ready(&broken.message),
+    };
+    let wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
+    Ok(BucketPlan::Work(Box::new(Work {
+        target,
+        wanted,
+        known,
+    })))
+}
+
+/// The exposure controllers report an unusable root domain; here it only omits the website's URL.
+fn find_web_root(cluster: &GarageCluster) -> Option<String> {
+    let root = cluster::root_domain(cluster).ok()??;
+    cluster::web_enabled(&cluster.spec).then(|| root.as_str().to_owned())
+}
+
+fn find_spec_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Option<String> {
+    if bucket.spec.cluster_ref.kube_config_secret_ref.is_some() {
+        return Some("spec.clusterRef.kubeConfigSecretRef: is not supported; remove it".to_owned());
+    }
+    let (field, alias) = match bucket.spec.global_alias.as_deref() {
+        None | Some("") => ("metadata.name", bucket.name_any()),
+        Some(alias) => ("spec.globalAlias", alias.to_owned()),
+    };
+    (!facts.guards().allows_alias(&alias)).then(|| {
+        format!(
+            "{field}: the alias {alias:?} is a hostname for Garage's web API and is not allowed here: set a \
+             spec.globalAlias without '.', or {} or a name below",
+            facts.guards().hostname_suffixes.join(" or ")
+        )
+    })
+}
+
+/// Repeats the phase and the reason of a cluster, but not its message, which may vary.
+fn describe_phase(cluster: &GarageCluster) -> String {
+    let phase = cluster::phase(cluster).unwrap_or("not set");
+    let status = cluster.status.as_ref();
+    let conditions = status.and_then(|s| s.conditions.as_deref()).unwrap_or_default();
+    let why = conditions
+        .iter()
+        .find(|c| c.type_ == READY && c.status == "False" && !c.reason.is_empty())
+        .map(|c| format!(" ({}, see its condition Ready)", c.reason))
+        .unwrap_or_default();
+    format!("status.phase is {phase}{why}; waiting for Running")
+}
+
+fn find_grant_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<String>, NotReady> {
+    let (namespace, own) = (cluster_of(bucket).0, bucket.namespace().unwrap_or_default());
+    if namespace == own {
+        return Ok(None);
+    }
+    let grants = facts.grants(namespace)?;
+    let grants: Vec<&GarageReferenceGrant> = grants.iter().map(Arc::as_ref).collect();
+    let labels = if needs_namespace_labels(bucket, &grants) {
+        facts.namespace_labels(&own)?
+    } else {
+        None
+    };
+    let denied = grant::check(reference(bucket), grants, labels.as_ref()).err();
+    Ok(denied.map(|denied| denied.where_unseen(facts.unseen_grants(namespace)).to_string()))
+}

@@ -1,0 +1,140 @@
+//! Turns the end of a reconcile into the condition, phase, events and requeue of a bucket. Pure.
+
+use std::time::Duration;
+
+use reconcile_kit::status::{StatusContract, StatusMode};
+use reconcile_kit::{Condition, ErrorClass, Outcome, ReconcileError, Report, StatusField};
+use routewright_crds::GarageBucket;
+
+use super::{
+    BlockReason, Phase, Refusal, RefusalReason, StatusProjection,
+    inputs::recorded_id,
+    pending_creates::GRACE,
+    plan::{READY, is_foreign},
+};
+
+/// The parts of a bucket's status that this controller owns.
+pub const CONTRACT: StatusContract = StatusContract {
+    manager: "routewright-garage-bucket",
+    conditions: &[READY],
+    fields: &[
+        "bucketId",
+        "phase",
+        "globalAlias",
+        "createdAt",
+        "websiteEnabled",
+        "websiteUrl",
+        "websiteConfig",
+        "quotaUsage",
+        "size",
+    ],
+    mode: StatusMode::Apply,
+};
+
+const SHORT_RETRY: Duration = Duration::from_secs(60);
+/// With its jitter still longer than [`GRACE`].
+const AFTER_GRACE: Duration = Duration::from_secs(GRACE.as_secs() * 7 / 6);
+/// The interval between checks for drift in Garage.
+pub const DRIFT: Duration = Duration::from_secs(300);
+
+/// The bucket matches the spec.
+pub const READY_REASON: &str = "BucketReady";
+/// Garage does not answer, or not in time.
+pub const UNAVAILABLE_REASON: &str = "GarageUnavailable";
+/// Anything else that went wrong.
+pub const FAILED_REASON: &str = "ReconcileFailed";
+
+/// The state of a bucket after the effects.
+#[derive(Clone, Debug, PartialEq)]
+pub enum BucketState {
+    /// This controller does not manage the object.
+    Unmanaged,
+    /// A precondition fails, or the cluster has no usable endpoint and token.
+    Blocked(BlockReason, String),
+    /// The bucket matches the spec.
+    Ready(Box<StatusProjection>),
+    /// The user must change something first.
+    Refused(Refusal),
+    /// The object is deleted, and the bucket has to stay for now.
+    Kept(Refusal),
+}
+
+/// Builds the report of a failed reconcile.
+pub fn report_error(bucket: &GarageBucket, error: &ReconcileError) -> Report {
+    if is_foreign(bucket) {
+        return Report::untouched(Outcome::Done);
+    }
+    let reason = match error.class {
+        ErrorClass::Transient | ErrorClass::Timeout | ErrorClass::RateLimited(_) => UNAVAILABLE_REASON,
+        _ => FAILED_REASON,
+    };
+    let deleting = bucket.metadata.deletion_timestamp.is_some();
+    let mut message = error.message.clone();
+    if deleting && error.class == ErrorClass::Forbidden {
+        message.push_str(". Or set spec.deletionPolicy: Retain, which leaves the bucket in Garage");
+    }
+    // A recorded bucket keeps its phase through a failure.
+    let phase = recorded_id(bucket).is_none().then_some(Phase::Creating);
+    report_not_ready(bucket, Outcome::Done, phase, reason, &message)
+}
+
+/// `phase` applies unless the object is deleted; `None` keeps the phase.
+fn report_not_ready(
+    bucket: &GarageBucket,
+    outcome: Outcome,
+    phase: Option<Phase>,
+    reason: &'static str,
+    message: &str,
+) -> Report {
+    let report = Report::new(outcome).condition(Condition::new(READY, false, reason, message));
+    let deleting = bucket.metadata.deletion_timestamp.is_some();
+    match deleting.then_some(Phase::Deleting).or(phase) {
+        Some(phase) => report.field("phase", StatusField::Set(phase.as_str().into())),
+        None => report,
+    }
+}
+
+/// Builds the report of a finished reconcile.
+pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
+    let waiting = |reason, retry| Outcome::Waiting { reason, retry };
+    match state {
+        BucketState::Unmanaged => Report::untouched(Outcome::Done),
+        BucketState::Ready(status) => report_ready(bucket, status),
+        BucketState::Blocked(reason, message) => {
+            let phase = reason.phase(recorded_id(bucket).is_some());
+            let outcome = waiting("cluster", SHORT_RETRY);
+            let report = report_not_ready(bucket, outcome, phase, reason.as_str(), message);
+            if bucket.metadata.deletion_timestamp.is_some() && *reason == BlockReason::ClusterNotVisible {
+                return report.note(true, "DeletionHeld", message.clone());
+            }
+            report
+        }
+        BucketState::Refused(Refusal { reason, message, .. }) => {
+            let outcome = Outcome::RequeueAfter(DRIFT);
+            report_not_ready(bucket, outcome, Some(Phase::Failed), reason.as_str(), message)
+        }
+        BucketState::Kept(Refusal { reason, message, .. }) => {
+            let retry = match reason {
+                RefusalReason::BucketNotEmpty => SHORT_RETRY,
+                RefusalReason::CreationUnanswered => AFTER_GRACE,
+                _ => DRIFT,
+            };
+            let outcome = waiting("bucket contents", retry);
+            report_not_ready(bucket, outcome, Some(Phase::Deleting), reason.as_str(), message)
+        }
+    }
+}
+
+fn report_ready(bucket: &GarageBucket, status: &StatusProjection) -> Report {
+    let ready = Condition::new(READY, true, READY_REASON, "Garage holds what is wanted");
+    let mut report = Report::new(Outcome::RequeueAfter(DRIFT)).condition(ready);
+    for (name, value) in status.fields() {
+        report = report.field(name, value);
+    }
+    if bucket.spec.lifecycle.is_none() {
+        return report;
+    }
+    let message = "spec.lifecycle: rules of objects are not managed and have no effect; set them with an S3 \
+                   client, or remove the field";
+    report.note(true, "FieldNotManaged", message)
+}

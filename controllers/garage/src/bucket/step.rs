@@ -1,0 +1,167 @@
+//! The observations, steps and ends of the state machine. Data only.
+
+use super::StatusProjection;
+use crate::admin::{BucketId, BucketInfo, BucketUpdate};
+
+/// The answer to a [`Question`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Lookup {
+    /// Not asked yet.
+    #[default]
+    Unknown,
+    /// Garage reports that the bucket does not exist.
+    Absent,
+    /// Garage has it.
+    Found(BucketInfo),
+}
+
+/// The answers of Garage during one run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Observed {
+    /// The bucket with the recorded id, or with the id to adopt.
+    pub by_id: Lookup,
+    /// The bucket with this object's reservation alias.
+    pub by_reservation: Lookup,
+    /// The bucket with the wanted alias.
+    pub by_alias: Lookup,
+    /// Garage refused the wanted alias because another bucket has it.
+    pub alias_taken: bool,
+    /// Garage refused to delete because the bucket holds objects.
+    pub not_empty: bool,
+}
+
+/// A lookup in Garage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Question {
+    /// Answered in [`Observed::by_id`].
+    ById(BucketId),
+    /// Answered in [`Observed::by_reservation`].
+    ByReservation(String),
+    /// Answered in [`Observed::by_alias`].
+    ByAlias(String),
+}
+
+/// The next action of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Ask Garage.
+    Look(Question),
+    /// Write the reservation alias into its annotation.
+    PersistReservation(String),
+    /// Create the bucket with the reservation alias.
+    Create(String),
+    /// Delete a bucket that an earlier run created and whose object has, or now adopts, another one.
+    DiscardReserved(BucketId),
+    /// Write `status.bucketId`.
+    PersistBucketId(BucketId),
+    /// Write the managed aliases into their annotation.
+    PersistAliases(Vec<String>),
+    /// Bind the wanted alias.
+    AddAlias(BucketId, String),
+    /// Remove the reservation alias.
+    DropReservation(BucketId, String),
+    /// Remove an alias that this object bound earlier and no longer wants.
+    RemoveOldAlias(BucketId, String),
+    /// Change the website and the quotas where they differ.
+    Update(BucketId, BucketUpdate),
+    /// Delete the bucket.
+    Delete(BucketId),
+    /// The end.
+    End(End),
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// The bucket matches the spec.
+    Done(Box<StatusProjection>),
+    /// The work cannot proceed until the user changes something.
+    Refuse(Refusal),
+    /// Being deleted, and the bucket has to stay for now.
+    Stay(Refusal),
+    /// Being deleted, and nothing is left to do in Garage.
+    Gone,
+}
+
+/// Why something is not done. The message holds no times and no ids of other buckets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Stable name of the reason.
+    pub reason: RefusalReason,
+    /// The field that has to change.
+    pub field: &'static str,
+    /// The field, the cause and the remedy.
+    pub message: String,
+}
+
+impl Refusal {
+    pub(super) fn new(reason: RefusalReason, field: &'static str, detail: &str) -> Self {
+        Self {
+            reason,
+            field,
+            message: format!("{field}: {detail}"),
+        }
+    }
+}
+
+/// The reason of a refusal in the condition `Ready`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RefusalReason {
+    /// Garage does not accept the wanted alias.
+    InvalidAlias,
+    /// Another bucket has the wanted alias.
+    AliasTaken,
+    /// An id that is no bucket id.
+    InvalidBucketId,
+    /// spec.bucketId names another bucket than the recorded one.
+    BucketIdChanged,
+    /// The bucket to adopt does not exist.
+    BucketNotFound,
+    /// The recorded bucket no longer exists.
+    BucketLost,
+    /// Another GarageBucket has the bucket to adopt.
+    BucketClaimed,
+    /// A quota that is no size or is negative.
+    InvalidQuota,
+    /// The bucket still holds objects.
+    BucketNotEmpty,
+    /// A creation was not answered, and its bucket may still appear.
+    CreationUnanswered,
+    /// The spec has an unsupported field.
+    Unsupported,
+}
+
+impl RefusalReason {
+    /// Every reason, for tests and documentation.
+    pub const ALL: [Self; 11] = [
+        Self::InvalidAlias,
+        Self::AliasTaken,
+        Self::InvalidBucketId,
+        Self::BucketIdChanged,
+        Self::BucketNotFound,
+        Self::BucketLost,
+        Self::BucketClaimed,
+        Self::InvalidQuota,
+        Self::BucketNotEmpty,
+        Self::CreationUnanswered,
+        Self::Unsupported,
+    ];
+
+    /// The published spelling.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::InvalidAlias => "InvalidAlias",
+            Self::AliasTaken => "AliasTaken",
+            Self::InvalidBucketId => "InvalidBucketId",
+            Self::BucketIdChanged => "BucketIdChanged",
+            Self::BucketNotFound => "BucketNotFound",
+            Self::BucketLost => "BucketLost",
+            Self::BucketClaimed => "BucketClaimed",
+            Self::InvalidQuota => "InvalidQuota",
+            Self::BucketNotEmpty => "BucketNotEmpty",
+            Self::CreationUnanswered => "CreationUnanswered",
+            Self::Unsupported => "Unsupported",
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The controller `garage-cluster`, and the way from any GarageCluster to its Admin API. A connect-only GarageCluster, or
+//! handle, points to a Garage that runs elsewhere. Nothing here knows GarageBuckets.
+
+pub mod admin_access;
+mod cluster_ref;
+mod controller;
+mod spec;
+mod verdict;
+
+pub use cluster_ref::{Followed, follow};
+pub use controller::{CONTRACT, ClusterController, ClusterPlan};
+pub(crate) use controller::{Probe, on_target};
+pub use spec::{HandleSpec, TokenRef};
+pub use verdict::{HANDLE_INTERVAL, HandlePhase, HandleReason, HandleVerdict, judge_probe};
+
+#[cfg(test)]
+mod tests;

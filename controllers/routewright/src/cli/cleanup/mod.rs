@@ -18,7 +18,7 @@ use kube::{Api, Client};
 pub use garage::release_buckets;
 
 use super::{Failure, connect, namespaces::WatchNamespaces};
-use routewright_garage::bucket_controller::FINALIZER;
+use routewright_garage::bucket::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,
     client::http::{Limits, Pools},

@@ -12,11 +12,11 @@ use kube::Client;
 use routewright_tyk::{
     client::{
         Bundle, TykApi, TykError, TykErrorClass,
-        connect::KubeConnector,
         dashboard::Dashboard,
         gateway::Gateway,
         http::{Access, Limits, MayWrite, Pools},
     },
+    contexts::KubeConnector,
     metrics::TykMeter,
     sync::{Actors, Connector, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},

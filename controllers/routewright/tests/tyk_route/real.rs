@@ -13,11 +13,8 @@ use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
 use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
-    client::{
-        connect::KubeConnector,
-        http::{Limits, MayWrite, Pools},
-    },
-    contexts::KubeContexts,
+    client::http::{Limits, MayWrite, Pools},
+    contexts::{KubeConnector, KubeContexts},
     controllers::{self, Reach},
     metrics::TykMeter,
     sync::{Actors, SyncSettings},

@@ -10,10 +10,9 @@ use k8s_openapi::ByteString;
 use routewright_tyk::{
     client::{
         TykError, TykErrorClass,
-        connect::KubeConnector,
         http::{Limits, Pools},
     },
-    contexts::KubeContexts,
+    contexts::{KubeConnector, KubeContexts},
     metrics::TykMeter,
     objects::{Fingerprint, Key, core::Certificate},
     sync::{Connector as _, Contexts as _, Secrets},

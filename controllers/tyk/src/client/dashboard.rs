@@ -80,7 +80,7 @@ impl Dashboard {
         if answer.is_success() {
             return Ok(());
         }
-        let hint = "; user_owners and user_group_owners of the OperatorContext could not be set: they are ids, and                     ownership has to be enabled in the Dashboard";
+        let hint = "; user_owners and user_group_owners of the OperatorContext could not be set: they are ids, and ownership has to be enabled in the Dashboard";
         Err(self.http.quote(Refused, &call, &answer, hint))
     }
 

@@ -13,7 +13,6 @@ use crate::{translate::Owner, verdict::Mode};
 
 mod call;
 mod certificates;
-pub mod connect;
 pub mod dashboard;
 pub mod gateway;
 pub mod http;

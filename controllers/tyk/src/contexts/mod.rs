@@ -1,8 +1,10 @@
-//! Resolves the OperatorContexts that a route's annotation names. The model resolves those that its Gateways lead to.
+//! Reads OperatorContexts from the API server, for clients and for annotations. The model resolves them from its cache.
 
+mod connector;
 mod reader;
 mod record;
 
+pub use connector::KubeConnector;
 pub use reader::KubeContexts;
 pub use record::{
     FollowError, InMemory, KubeRecord, Record, follow_context, hash_tyk, open_record, record_name,

@@ -10,6 +10,7 @@ use kube::{
     core::{ApiResource, NamespaceResourceScope},
 };
 use reconcile_kit::{ErrorClass, error::classify};
+use serde_json::Value;
 
 use crate::{
     client::{TykError, TykErrorClass},
@@ -24,40 +25,25 @@ use crate::{
 #[derive(Clone)]
 pub struct KubeContexts(pub Client);
 
-impl KubeContexts {
-    async fn get<K>(&self, key: &Key) -> Result<Option<serde_json::Value>, TykError>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    {
-        let resource = ApiResource::erase::<K>(&());
-        let kind = resource.kind.clone();
-        let api: Api<DynamicObject> = Api::namespaced_with(self.0.clone(), &key.namespace, &resource);
-        match api.get(&key.name).await {
-            Ok(found) => Ok(serde_json::to_value(found).ok()),
-            Err(error) => match classify(&error) {
-                (ErrorClass::NotFound, _) => Ok(None),
-                (ErrorClass::NotServed, _) => Err(no_connection(format!("{kind} is not served"))),
-                (_, why) => Err(TykError::new(
-                    TykErrorClass::Failing,
-                    format!("{kind} {key} cannot be read: {why}"),
-                )),
-            },
-        }
-    }
+/// The only code that reads an OperatorContext without a cache.
+pub(super) struct ContextReader {
+    pub client: Client,
+    /// The class of the error while the CRD is missing.
+    pub if_not_served: TykErrorClass,
 }
 
-fn no_connection(why: impl Into<String>) -> TykError {
-    TykError::new(TykErrorClass::NoConnection, why)
-}
-
-#[async_trait]
-impl Contexts for KubeContexts {
-    async fn connection(&self, context: &Key, secrets: Secrets) -> Result<Arc<Connection>, TykError> {
-        let found = self
+impl ContextReader {
+    /// Returns the decoded context, its JSON and its Secret's JSON. Only the JSON holds credentials.
+    pub(super) async fn read_context(
+        &self,
+        context: &Key,
+        secrets: Secrets,
+    ) -> Result<(OperatorContext, Value, Option<Value>), TykError> {
+        let raw = self
             .get::<WatchedContext>(context)
             .await?
             .ok_or_else(|| no_connection(format!("OperatorContext {context} does not exist")))?;
-        let found = OperatorContext::decode(&found)
+        let found = OperatorContext::decode(&raw)
             .map_err(|error| no_connection(format!("OperatorContext {context} cannot be read: {error}")))?;
         let secret = match &found.secret_ref {
             None => None,
@@ -69,11 +55,49 @@ impl Contexts for KubeContexts {
                          while a GatewayClass names the context"
                     )));
                 }
-                self.get::<WatchedSecret>(&key)
-                    .await?
-                    .and_then(|secret| Secret::decode(&secret).ok())
+                self.get::<WatchedSecret>(&key).await?
             }
         };
-        connection_of(found, secret).map(Arc::new).map_err(no_connection)
+        Ok((found, raw, secret))
+    }
+
+    pub(super) async fn get<K>(&self, key: &Key) -> Result<Option<Value>, TykError>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    {
+        let resource = ApiResource::erase::<K>(&());
+        let kind = resource.kind.clone();
+        let api: Api<DynamicObject> = Api::namespaced_with(self.client.clone(), &key.namespace, &resource);
+        match api.get(&key.name).await {
+            Ok(found) => Ok(serde_json::to_value(found).ok()),
+            Err(error) => match classify(&error) {
+                (ErrorClass::NotFound, _) => Ok(None),
+                (ErrorClass::NotServed, _) => {
+                    Err(TykError::new(self.if_not_served, format!("{kind} is not served")))
+                }
+                (_, why) => Err(TykError::new(
+                    TykErrorClass::Failing,
+                    format!("{kind} {key} cannot be read: {why}"),
+                )),
+            },
+        }
+    }
+}
+
+pub(super) fn no_connection(why: impl Into<String>) -> TykError {
+    TykError::new(TykErrorClass::NoConnection, why)
+}
+
+#[async_trait]
+impl Contexts for KubeContexts {
+    async fn connection(&self, context: &Key, secrets: Secrets) -> Result<Arc<Connection>, TykError> {
+        let reader = ContextReader {
+            client: self.0.clone(),
+            if_not_served: TykErrorClass::NoConnection,
+        };
+        let (found, _, secret) = reader.read_context(context, secrets).await?;
+        connection_of(found, secret.and_then(|secret| Secret::decode(&secret).ok()))
+            .map(Arc::new)
+            .map_err(no_connection)
     }
 }

@@ -7,10 +7,9 @@ use reconcile_kit::Context;
 use crate::{
     client::{
         TykError,
-        connect::KubeConnector,
         http::{Limits, MayWrite, Pools},
     },
-    contexts::KubeContexts,
+    contexts::{KubeConnector, KubeContexts},
     metrics::TykMeter,
     sync::{self, Actors, Contexts, Drifted, Syncing},
 };

@@ -1,11 +1,13 @@
-//! OperatorContext: connection to Tyk and data plane. Never holds what is secret.
+//! OperatorContext: the connection to Tyk and the data plane. No credential is kept.
 
+use indexmap::IndexSet;
+use routewright_crds::tyk::{Environment, TykReference};
 use serde_json::Value;
 
 use super::{
     DecodeError, Fingerprint, Key, Meta, Problem, Scope,
-    text::unsafe_text,
-    walk::{Node, Place},
+    field::{Field, non_empty},
+    text::check_safe,
 };
 
 /// An OperatorContext. The connection counts only in a GatewayClass's context; in a Gateway's own context `env`,
@@ -20,7 +22,7 @@ pub struct OperatorContext {
     pub secret_ref: Option<(String, Option<String>)>,
     /// spec.dataPlane
     pub data_plane: Option<DataPlane>,
-    /// Fields that do not decode, but for those of the connection. Any of them makes the context unreadable.
+    /// Fields that do not decode, except those of the connection. Any of them makes the context unreadable.
     pub problems: Vec<Problem>,
     /// Fields of the connection (`env`, `secret_ref`) that do not decode. Any of them makes a class's context unreadable.
     pub connection_problems: Vec<Problem>,
@@ -32,7 +34,7 @@ pub struct ConnectionFields {
     /// `ce` or `pro`, as written.
     pub mode: Option<String>,
     /// Base URL, as written: of the gateway for `ce`, of the Dashboard for `pro`. Never with a user name, a password, a
-    /// query or a fragment: credentials stand in those, and this is not kept secret.
+    /// query or a fragment: those may hold credentials, and the URL is logged.
     pub url: Option<String>,
     /// The credential, as a fingerprint. `None` when absent or empty.
     pub auth: Option<Fingerprint>,
@@ -40,11 +42,11 @@ pub struct ConnectionFields {
     pub org: Option<String>,
     /// Certificates of the API are not verified.
     pub insecure_skip_verify: Option<bool>,
-    /// Dashboard users that own what is created.
+    /// Dashboard users that own the created APIs.
     pub user_owners: Vec<String>,
-    /// Dashboard groups that own what is created.
+    /// Dashboard groups that own the created APIs.
     pub user_group_owners: Vec<String>,
-    /// What is wrong with them, e.g. an organisation id that Tyk would replace. Any makes the connection unreadable; a
+    /// Invalid fields, e.g. an organisation id that Tyk would replace. Any makes the connection unreadable; a
     /// value that has a problem is left out. Paths are those of the object that the fields were read from.
     pub problems: Vec<Problem>,
 }
@@ -66,73 +68,56 @@ impl OperatorContext {
             key: Meta::decode(value, Scope::Namespaced)?.key,
             ..Self::default()
         };
-        let problems = &mut Vec::new();
-        if let Some(spec) = value.get("spec").filter(|spec| !spec.is_null())
-            && let Some(spec) = Node::of(Place::Root("spec"), spec, problems)
-        {
-            let connection = &mut context.connection_problems;
-            context.env = spec.with("env", connection, ConnectionFields::from_env);
-            context.secret_ref = spec.with("secretRef", connection, named).flatten();
-            context.data_plane = spec.with("dataPlane", problems, DataPlane::read);
-        }
-        context.problems = std::mem::take(problems);
+        ((), context.problems) = Field::root(value, "spec").collect(|spec| {
+            context.env = ConnectionFields::from_env(spec.field("env"));
+            let (secret_ref, problems) = spec.field("secretRef").collect(read_reference);
+            let env_problems = context.env.iter().flat_map(|env| env.problems.clone());
+            context.connection_problems = env_problems.chain(problems).collect();
+            context.secret_ref = secret_ref;
+            let plane = spec.field("dataPlane");
+            context.data_plane = plane.is_set().then(|| DataPlane {
+                service_ref: read_reference(plane.field("serviceRef")),
+                tags: read_tags(plane.field("tags")),
+            });
+        });
         Ok(context)
     }
 }
 
-/// A reference by name, and namespace if written.
-fn named(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<(String, Option<String>)> {
-    let name = node.required("name", problems)?.to_owned();
-    Some((name, node.filled("namespace", problems).map(str::to_owned)))
+fn read_reference(at: Field<'_>) -> Option<(String, Option<String>)> {
+    let TykReference { name, namespace } = at.decode::<Option<_>>()?;
+    Some((at.require("name", name)?, non_empty(namespace)))
 }
 
-impl DataPlane {
-    fn read(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Self {
-        let service_ref = node.with("serviceRef", problems, named).flatten();
-        let tags = node.get("tags").map(|_| {
-            let place = node.at("tags");
-            let mut tags: Vec<String> = Vec::new();
-            for (index, tag) in node.texts("tags", problems) {
-                let wrong = match unsafe_text(tag) {
-                    Some(why) => Some(why),
-                    None => tag.trim().is_empty().then(|| "must not be empty".to_owned()),
-                };
-                match wrong {
-                    Some(why) => problems.push(place.item(index).problem(why)),
-                    None if tags.iter().any(|known| known == tag) => {}
-                    None => tags.push(tag.to_owned()),
-                }
-            }
-            tags
+fn read_tags(list: Field<'_>) -> Option<Vec<String>> {
+    let tags = list
+        .items()
+        .filter_map(|at| match at.accept(check_safe(at.text()?))? {
+            tag if tag.trim().is_empty() => at.fail("must not be empty"),
+            tag => Some(tag.to_owned()),
         });
-        Self { service_ref, tags }
-    }
+    let unique: IndexSet<String> = tags.collect();
+    list.is_set().then(|| unique.into_iter().collect())
 }
 
 impl ConnectionFields {
-    /// From `spec.env`. Problems go to the context too.
-    fn from_env(env: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Self {
-        let mut own = Vec::new();
-        let mut fields = Self {
-            mode: env.filled("mode", &mut own).map(str::to_owned),
-            url: env.filled("url", &mut own).map(str::to_owned),
-            auth: env
-                .filled("auth", &mut own)
-                .map(|auth| Fingerprint::of(auth.as_bytes())),
-            org: env.filled("org", &mut own).map(str::to_owned),
-            insecure_skip_verify: env.flag("insecureSkipVerify", &mut own),
-            user_owners: owned(env.texts("user_owners", &mut own)),
-            user_group_owners: owned(env.texts("user_group_owners", &mut own)),
-            problems: Vec::new(),
+    fn from_env(at: Field<'_>) -> Option<Self> {
+        let (env, problems) = at.collect(|at| at.decode::<Option<Environment>>());
+        let env = env?;
+        let fields = Self {
+            mode: non_empty(env.mode),
+            url: non_empty(env.url),
+            auth: non_empty(env.auth.map(|auth| auth.0)).map(|auth| Fingerprint::of(auth.as_bytes())),
+            org: non_empty(env.org),
+            insecure_skip_verify: env.insecure_skip_verify,
+            user_owners: env.user_owners.unwrap_or_default(),
+            user_group_owners: env.user_group_owners.unwrap_or_default(),
+            problems,
         };
-        fields.check_url(&env.at("url"), &mut own);
-        fields.check_org(&env.at("org"), &mut own);
-        problems.extend(own.iter().cloned());
-        fields.problems = own;
-        fields
+        Some(fields.remove_unsafe("spec.env.url", "spec.env.org"))
     }
 
-    /// From the `TYK_…` keys of a Secret.
+    /// Reads the `TYK_…` keys of a Secret.
     pub(super) fn from_secret(value: impl Fn(&str) -> Option<String>) -> Self {
         let filled = |key: &str| {
             value(key)
@@ -144,7 +129,7 @@ impl ConnectionFields {
             let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
             items.map(str::to_owned).collect()
         };
-        let mut fields = Self {
+        let fields = Self {
             mode: filled("TYK_MODE"),
             url: filled("TYK_URL"),
             auth: filled("TYK_AUTH").map(|auth| Fingerprint::of(auth.as_bytes())),
@@ -155,35 +140,25 @@ impl ConnectionFields {
             user_group_owners: listed("TYK_USER_GROUP_OWNERS"),
             problems: Vec::new(),
         };
-        let mut own = Vec::new();
-        fields.check_url(&Place::Root("data").field("TYK_URL"), &mut own);
-        fields.check_org(&Place::Root("data").field("TYK_ORG"), &mut own);
-        fields.problems = own;
-        fields
+        fields.remove_unsafe("data.TYK_URL", "data.TYK_ORG")
     }
 
-    /// The URL is shown and logged. Looked at as text, since what is no URL may hold a password too.
-    fn check_url(&mut self, place: &Place<'_>, problems: &mut Vec<Problem>) {
-        let why = match self.url.as_deref() {
-            Some(url) if url.contains('@') => {
+    /// Replaces an unsafe URL or organisation with a problem at the given path.
+    fn remove_unsafe(mut self, url_path: &str, org_path: &str) -> Self {
+        // The URL is shown and logged. It is checked as text, because a malformed URL may hold a password too.
+        if let Some(url) = self.url.take_if(|url| url.contains(['@', '?', '#'])) {
+            let why = if url.contains('@') {
                 "must not hold a user name or password; the credential is auth (TYK_AUTH)"
-            }
-            Some(url) if url.contains(['?', '#']) => "must not have a query or a fragment",
-            _ => return,
-        };
-        problems.push(place.problem(why));
-        self.url = None;
-    }
-
-    /// The organisation stands in every document.
-    fn check_org(&mut self, place: &Place<'_>, problems: &mut Vec<Problem>) {
-        if let Some(why) = self.org.as_deref().and_then(unsafe_text) {
-            problems.push(place.problem(why));
+            } else {
+                "must not have a query or a fragment"
+            };
+            self.problems.push(Problem::new(url_path, why));
+        }
+        // The organisation is written into every document.
+        if let Some(Err(why)) = self.org.as_deref().map(check_safe) {
+            self.problems.push(Problem::new(org_path, why));
             self.org = None;
         }
+        self
     }
-}
-
-fn owned(texts: Vec<(usize, &str)>) -> Vec<String> {
-    texts.into_iter().map(|(_, text)| text.to_owned()).collect()
 }

@@ -1,17 +1,21 @@
 //! Kinds of Kubernetes itself: Service, EndpointSlice, Secret, ConfigMap, Namespace. A Secret's content is read once,
 //! when it is decoded, and only conclusions are kept.
 
-use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
+use std::{collections::BTreeMap, net::IpAddr};
 
-use k8s_openapi::ByteString;
+use k8s_openapi::{
+    ByteString,
+    api::{core::v1 as api, discovery::v1 as discovery},
+};
 use serde_json::Value;
 
+pub use super::tls::Certificate;
 use super::{
-    DecodeError, Fingerprint, Key, Meta, Scope,
+    DecodeError, Key, Meta, Scope,
     context::ConnectionFields,
     document::{self, Document},
+    field::{Field, non_empty},
     tls,
-    walk::{Node, Place},
 };
 
 /// A Service.
@@ -66,7 +70,7 @@ pub struct EndpointSlice {
     pub ready: Vec<String>,
 }
 
-/// What a Secret amounts to; its bytes are not kept.
+/// The facts derived from a Secret; its bytes are not kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Secret {
     /// Namespace and name.
@@ -77,38 +81,6 @@ pub struct Secret {
     pub tls: Option<Result<Certificate, String>>,
     /// Its `TYK_…` keys.
     pub connection: ConnectionFields,
-}
-
-/// A certificate with a matching key.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Certificate {
-    /// Lower-case hex SHA-256 of the leaf's DER: Tyk's id of it without the organisation in front.
-    pub leaf: Fingerprint,
-    /// Digest of chain and key together: changes when anything to upload changes.
-    pub bundle: Fingerprint,
-    /// DNS names that the leaf is for, lower-case and sorted: alternative names and the common name, as Tyk reads them.
-    pub names: Arc<[String]>,
-}
-
-impl Certificate {
-    /// Returns whether a gateway may serve the certificate for a hostname, or for some name below a wildcard. One without
-    /// names is served for none, and may stand anywhere.
-    pub fn is_for(&self, host: &str) -> bool {
-        self.names.is_empty() || self.names.iter().any(|name| certifies(name, host))
-    }
-}
-
-/// A wildcard in a certificate stands for one label; one of Gateway API for one or more.
-fn certifies(name: &str, host: &str) -> bool {
-    if name == host {
-        return true;
-    }
-    match (host.strip_prefix('*'), name.strip_prefix("*.")) {
-        // Some name below the wildcard is certified.
-        (Some(below), _) => name.strip_suffix(below).is_some_and(|front| !front.is_empty()),
-        (None, Some(parent)) => host.split_once('.').is_some_and(|(_, rest)| rest == parent),
-        (None, None) => false,
-    }
 }
 
 /// A ConfigMap; values are decoded where a definition asks for them.
@@ -129,101 +101,61 @@ pub struct Namespace {
     pub labels: BTreeMap<String, String>,
 }
 
-/// The object at `name` of the root, if there is one; what does not decode counts as absent.
-fn part<'v>(value: &'v Value, name: &'static str) -> Option<Node<'static, 'v>> {
-    Node::of(Place::Root(name), value.get(name)?, &mut Vec::new())
+/// HTTP needs TCP; a Service may have one port of each protocol under one name.
+fn is_tcp(port: Field<'_>) -> bool {
+    matches!(port.field("protocol").text(), None | Some("" | "TCP"))
 }
 
 impl Service {
-    /// Reads a Service.
+    /// Reads a Service. A field that does not decode counts as absent.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let mut service = Self {
+        let (spec, status) = (Field::root(value, "spec"), Field::root(value, "status"));
+        let all_ports = spec.field("ports");
+        let ports = all_ports.read_each(|at| {
+            // `EndpointPort` has exactly the fields in use, so that a malformed targetPort cannot hide the port.
+            let port: discovery::EndpointPort = is_tcp(at).then(|| at.decode())?;
+            Some(ServicePort {
+                name: port.name.unwrap_or_default(),
+                port: at.check_port(port.port)?,
+                app_protocol: non_empty(port.app_protocol),
+            })
+        });
+        let balancer: api::LoadBalancerStatus = status.field("loadBalancer").decode();
+        let ingress = balancer.ingress.into_iter().flatten().filter_map(|entry| {
+            let hostname = non_empty(entry.hostname).map(IngressAddress::Hostname);
+            hostname.or(non_empty(entry.ip).map(IngressAddress::Ip))
+        });
+        Ok(Self {
             key: Meta::decode(value, Scope::Namespaced)?.key,
-            type_: "ClusterIP".to_owned(),
-            ..Self::default()
-        };
-        let ignored = &mut Vec::new();
-        if let Some(spec) = part(value, "spec") {
-            if let Some(type_) = spec.filled("type", ignored) {
-                service.type_ = type_.to_owned();
-            }
-            service.cluster_ip = spec.filled("clusterIP", ignored).map(str::to_owned);
-            service.external_name = spec.filled("externalName", ignored).map(str::to_owned);
-            let other = &mut service.other_ports;
-            service.ports = spec.each("ports", ignored, |port, problems| {
-                if port
-                    .filled("protocol", problems)
-                    .is_some_and(|name| name != "TCP")
-                {
-                    *other = true;
-                    return None;
-                }
-                Some(ServicePort {
-                    name: port.text("name", problems).unwrap_or_default().to_owned(),
-                    port: port.port("port", problems)?,
-                    app_protocol: port.filled("appProtocol", problems).map(str::to_owned),
-                })
-            });
-        }
-        if let Some(status) = part(value, "status") {
-            service.ingress = status
-                .with("loadBalancer", ignored, |balancer, problems| {
-                    balancer.each("ingress", problems, |entry, problems| {
-                        let hostname = entry.filled("hostname", problems).map(str::to_owned);
-                        let ip = entry.filled("ip", problems).map(str::to_owned);
-                        hostname
-                            .map(IngressAddress::Hostname)
-                            .or_else(|| ip.map(IngressAddress::Ip))
-                    })
-                })
-                .unwrap_or_default();
-        }
-        Ok(service)
+            type_: non_empty(spec.field("type").decode()).unwrap_or_else(|| "ClusterIP".into()),
+            cluster_ip: non_empty(spec.field("clusterIP").decode()),
+            external_name: non_empty(spec.field("externalName").decode()),
+            ports,
+            other_ports: !all_ports.items().all(is_tcp),
+            ingress: ingress.collect(),
+        })
     }
 }
 
 impl EndpointSlice {
-    /// Reads an EndpointSlice. What is no IP address is left out: it would become the host of an upstream URL.
+    /// Reads an EndpointSlice. Only IP addresses are kept, because an address becomes the host of an upstream URL.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let key = Meta::decode(value, Scope::Namespaced)?.key;
-        let service = value
-            .pointer("/metadata/labels/kubernetes.io~1service-name")
-            .and_then(Value::as_str)
-            .map(str::to_owned);
-        let ignored = &mut Vec::new();
-        let Some(slice) = Node::of(Place::Root("endpointSlice"), value, ignored) else {
-            return Ok(Self::default());
-        };
-        let ports = slice.each("ports", ignored, |port, problems| {
-            // HTTP is reached through no other; one Service may have a port of each protocol under one name.
-            if port
-                .filled("protocol", problems)
-                .is_some_and(|name| name != "TCP")
-            {
-                return None;
-            }
-            let name = port.text("name", problems).unwrap_or_default();
-            Some((name.to_owned(), port.port("port", problems)?))
+        let service = value.pointer("/metadata/labels/kubernetes.io~1service-name");
+        let (ports, endpoints) = (Field::root(value, "ports"), Field::root(value, "endpoints"));
+        let ports = ports.read_each(|at| {
+            let port: discovery::EndpointPort = is_tcp(at).then(|| at.decode())?;
+            Some((port.name.unwrap_or_default(), at.check_port(port.port)?))
         });
-        let ready = if slice.get("addressType").and_then(Value::as_str) == Some("FQDN") {
-            Vec::new()
-        } else {
-            slice.each("endpoints", ignored, |endpoint, problems| {
-                let ready = endpoint
-                    .with("conditions", problems, |conditions, problems| {
-                        conditions.flag("ready", problems)
-                    })
-                    .flatten();
-                if ready == Some(false) {
-                    return None;
-                }
-                let address = endpoint.list("addresses", problems).first()?.as_str()?;
-                address.parse::<IpAddr>().ok().map(|address| address.to_string())
-            })
-        };
+        let has_ips = Field::root(value, "addressType").text() != Some("FQDN");
+        // Endpoints are many and change often, so only the two fields in use are decoded.
+        let ready = endpoints.read_each(|at| {
+            let is_ready = at.field("conditions").field("ready").value.as_bool() != Some(false);
+            let address: IpAddr = at.field("addresses").items().next()?.text()?.parse().ok()?;
+            (has_ips && is_ready).then(|| address.to_string())
+        });
         Ok(Self {
-            key,
-            service,
+            key: Meta::decode(value, Scope::Namespaced)?.key,
+            service: service.and_then(Value::as_str).map(str::to_owned),
             ports,
             ready,
         })
@@ -234,11 +166,7 @@ impl Secret {
     /// Reads a Secret and keeps conclusions only. `stringData` of a manifest beats `data`, as on the API server.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let key = Meta::decode(value, Scope::Namespaced)?.key;
-        let type_ = value
-            .get("type")
-            .and_then(Value::as_str)
-            .unwrap_or("Opaque")
-            .to_owned();
+        let type_ = Field::root(value, "type").text().unwrap_or("Opaque").to_owned();
         let bytes = |name: &str| -> Option<Vec<u8>> {
             if let Some(text) = value.get("stringData").and_then(|data| data.get(name)) {
                 return text.as_str().map(|text| text.as_bytes().to_vec());
@@ -248,8 +176,8 @@ impl Secret {
                 .ok()
                 .map(|decoded| decoded.0)
         };
-        let tls = (type_ == TLS_TYPE)
-            .then(|| tls::certificate(bytes("tls.crt").as_deref(), bytes("tls.key").as_deref()));
+        let tls = (type_ == "kubernetes.io/tls")
+            .then(|| tls::parse_certificate(bytes("tls.crt").as_deref(), bytes("tls.key").as_deref()));
         let connection =
             ConnectionFields::from_secret(|name| bytes(name).and_then(|bytes| String::from_utf8(bytes).ok()));
         Ok(Self {
@@ -261,15 +189,12 @@ impl Secret {
     }
 }
 
-/// Type of a Secret with a certificate.
-pub const TLS_TYPE: &str = "kubernetes.io/tls";
-
 /// The most bytes of JSON that the documents of one ConfigMap may expand to: twice the most that it can hold.
 const MOST_BYTES_PER_MAP: usize = 2 << 20;
 
 impl ConfigMap {
-    /// Reads a ConfigMap. Only values that look like a Tyk OAS document are parsed; of any other, and of one that holds
-    /// what no document may hold, the reason is kept.
+    /// Reads a ConfigMap. Only values that look like a Tyk OAS document are parsed; for any other value, and for an
+    /// invalid document, the reason is kept.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let mut map = Self {
             key: Meta::decode(value, Scope::Namespaced)?.key,
@@ -302,12 +227,10 @@ impl Namespace {
     /// Reads a Namespace. The label with its own name, which the API server sets, is added where it is missing.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let key = Meta::decode(value, Scope::Cluster)?.key;
-        let mut labels: BTreeMap<String, String> = value
-            .pointer("/metadata/labels")
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
-            .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
+        let mut labels: BTreeMap<String, String> = Field::root(value, "metadata")
+            .field("labels")
+            .entries()
+            .filter_map(|(name, label)| Some((name.to_owned(), label.text()?.to_owned())))
             .collect();
         labels.insert("kubernetes.io/metadata.name".to_owned(), key.name.clone());
         Ok(Self { key, labels })

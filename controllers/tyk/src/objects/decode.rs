@@ -1,84 +1,40 @@
-//! From an untyped object to one of the kinds that the model looks at: identity first, then the kind's own reader.
+//! The kinds that the model reads, and the dispatch from an untyped object to the decoder of its kind.
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
-use jiff::Timestamp;
 use serde_json::Value;
 
+pub use super::meta::own_annotations;
 use super::{
-    ConfigMap, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Kind, Meta, Namespace,
-    Object, OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition,
-    text::{is_label, is_object_name},
-    walk::Name,
+    ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Namespace,
+    OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP, TykOasApiDefinition,
 };
-use routewright_crds::PREFIX;
 
-/// An object that has no identity: nothing can be said about it in a status, so it is passed over and told. The API
-/// server has no such object; a manifest may.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DecodeError {
-    /// Field path, e.g. `metadata.name`.
-    pub path: String,
-    /// What is wrong with it.
-    pub message: String,
+/// The kinds that the model looks at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[allow(missing_docs)]
+pub enum Kind {
+    GatewayClass,
+    Gateway,
+    HttpRoute,
+    ReferenceGrant,
+    OperatorContext,
+    TykOasApiDefinition,
+    Service,
+    EndpointSlice,
+    Secret,
+    ConfigMap,
+    Namespace,
 }
 
-impl DecodeError {
-    fn new(path: &str, message: impl Into<String>) -> Self {
-        Self {
-            path: path.to_owned(),
-            message: message.into(),
-        }
-    }
-}
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.path, self.message)
-    }
-}
-
-impl std::error::Error for DecodeError {}
-
-/// The operator's own annotations of an object, as far as they are texts.
-pub fn own_annotations(object: &Value) -> BTreeMap<String, String> {
-    let annotations = object.pointer("/metadata/annotations").and_then(Value::as_object);
-    annotations
-        .into_iter()
-        .flatten()
-        .filter(|(name, _)| {
-            name.strip_prefix(PREFIX)
-                .is_some_and(|rest| rest.starts_with('/'))
-        })
-        .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
-        .collect()
-}
-
-/// Where objects of a kind live.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// In no namespace.
-    Cluster,
-    /// In a namespace; `default` when a manifest leaves it out.
-    Namespaced,
-}
+const V1_OR_BETA: &[&str] = &["v1", "v1beta1"];
 
 /// Kinds with their API groups and the versions that are read: the same shape in each.
 const KINDS: [(Kind, &str, &[&str], &str); 11] = [
-    (
-        Kind::GatewayClass,
-        GATEWAY_GROUP,
-        &["v1", "v1beta1"],
-        "GatewayClass",
-    ),
-    (Kind::Gateway, GATEWAY_GROUP, &["v1", "v1beta1"], "Gateway"),
-    (Kind::HttpRoute, GATEWAY_GROUP, &["v1", "v1beta1"], "HTTPRoute"),
-    (
-        Kind::ReferenceGrant,
-        GATEWAY_GROUP,
-        &["v1", "v1beta1"],
-        "ReferenceGrant",
-    ),
+    (Kind::GatewayClass, GATEWAY_GROUP, V1_OR_BETA, "GatewayClass"),
+    (Kind::Gateway, GATEWAY_GROUP, V1_OR_BETA, "Gateway"),
+    (Kind::HttpRoute, GATEWAY_GROUP, V1_OR_BETA, "HTTPRoute"),
+    (Kind::ReferenceGrant, GATEWAY_GROUP, V1_OR_BETA, "ReferenceGrant"),
     (Kind::OperatorContext, TYK_GROUP, &["v1alpha1"], "OperatorContext"),
     (
         Kind::TykOasApiDefinition,
@@ -105,7 +61,7 @@ impl Kind {
             .map(|(kind, ..)| kind)
     }
 
-    /// Its name in the API.
+    /// Returns the name of the kind in the API.
     pub fn as_str(self) -> &'static str {
         KINDS
             .into_iter()
@@ -113,7 +69,7 @@ impl Kind {
             .map_or("", |(.., name)| name)
     }
 
-    /// Whether its objects live in namespaces.
+    /// Returns whether objects of the kind live in namespaces.
     pub fn scope(self) -> Scope {
         match self {
             Self::GatewayClass | Self::Namespace => Scope::Cluster,
@@ -128,7 +84,41 @@ impl fmt::Display for Kind {
     }
 }
 
+/// One object of a kind that the model looks at.
+#[derive(Clone, Debug, PartialEq)]
+#[allow(missing_docs)]
+pub enum Object {
+    GatewayClass(GatewayClass),
+    Gateway(Gateway),
+    HttpRoute(HttpRoute),
+    ReferenceGrant(ReferenceGrant),
+    OperatorContext(OperatorContext),
+    TykOasApiDefinition(TykOasApiDefinition),
+    Service(Service),
+    EndpointSlice(EndpointSlice),
+    Secret(Secret),
+    ConfigMap(ConfigMap),
+    Namespace(Namespace),
+}
+
 impl Object {
+    /// Returns the kind and key, as [`Event::Gone`] would name it.
+    pub fn id(&self) -> (Kind, &Key) {
+        match self {
+            Self::GatewayClass(o) => (Kind::GatewayClass, &o.meta.key),
+            Self::Gateway(o) => (Kind::Gateway, &o.meta.key),
+            Self::HttpRoute(o) => (Kind::HttpRoute, &o.meta.key),
+            Self::ReferenceGrant(o) => (Kind::ReferenceGrant, &o.key),
+            Self::OperatorContext(o) => (Kind::OperatorContext, &o.key),
+            Self::TykOasApiDefinition(o) => (Kind::TykOasApiDefinition, &o.meta.key),
+            Self::Service(o) => (Kind::Service, &o.key),
+            Self::EndpointSlice(o) => (Kind::EndpointSlice, &o.key),
+            Self::Secret(o) => (Kind::Secret, &o.key),
+            Self::ConfigMap(o) => (Kind::ConfigMap, &o.key),
+            Self::Namespace(o) => (Kind::Namespace, &o.key),
+        }
+    }
+
     /// Reads an object as the API server or a manifest gives it. `None` for a kind or version that is not looked at.
     pub fn decode(value: &Value) -> Result<Option<Self>, DecodeError> {
         let field = |name| {
@@ -160,47 +150,19 @@ impl Object {
     }
 }
 
-impl Meta {
-    /// Reads metadata. Names are checked as the API server checks them: they become parts of upstream URLs.
-    pub fn decode(value: &Value, scope: Scope) -> Result<Self, DecodeError> {
-        let metadata = value.get("metadata").unwrap_or(&Value::Null);
-        let text = |name: &str| metadata.get(name).and_then(Value::as_str).unwrap_or_default();
-        let name = text("name");
-        if name.is_empty() {
-            return Err(DecodeError::new("metadata.name", "must be set"));
-        }
-        if !is_object_name(name) {
-            return Err(DecodeError::new(
-                "metadata.name",
-                format!("{} is no name of a Kubernetes object", Name(name)),
-            ));
-        }
-        let namespace = match (scope, text("namespace")) {
-            (Scope::Cluster, _) => "",
-            (Scope::Namespaced, "") => "default",
-            (Scope::Namespaced, namespace) if is_label(namespace) => namespace,
-            (Scope::Namespaced, namespace) => {
-                return Err(DecodeError::new(
-                    "metadata.namespace",
-                    format!("{} is no name of a namespace", Name(namespace)),
-                ));
-            }
-        };
-        Ok(Self {
-            key: Key::new(namespace, name),
-            uid: text("uid").to_owned(),
-            generation: metadata
-                .get("generation")
-                .and_then(Value::as_i64)
-                .unwrap_or_default(),
-            created: text("creationTimestamp")
-                .parse::<Timestamp>()
-                .map_or(i64::MAX, Timestamp::as_second),
-            deleting: metadata
-                .get("deletionTimestamp")
-                .is_some_and(|value| !value.is_null()),
-        })
-    }
+/// A change to an object. Events of different objects may come in any order.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Event {
+    /// The current state of an object.
+    Seen(Box<Object>),
+    /// The object was deleted.
+    Gone(Kind, Key),
+    /// A Secret or ConfigMap that exists and may not be read. It counts as missing, and statuses give this reason
+    /// instead (continuing "Secret a/b …").
+    Unreadable(Kind, Key, String),
+    /// `gateway.networking.k8s.io/bundle-version` of each CRD of Gateway API, by CRD name; `None` without the
+    /// annotation. Not known until the first such event.
+    Bundles(std::collections::BTreeMap<String, Option<String>>),
 }
 
 #[cfg(test)]

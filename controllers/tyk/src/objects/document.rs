@@ -8,7 +8,7 @@ use std::{fmt, sync::Arc};
 
 use serde_json::Value;
 
-use super::text::token;
+use super::{problem::Quoted, text::token};
 
 /// The most bytes that a document may have as JSON without white space.
 pub const MOST_BYTES: usize = 64 * 1024;
@@ -41,7 +41,7 @@ impl From<Value> for Document {
     }
 }
 
-// A document may hold what a definition holds: it is shown nowhere.
+// A document may hold credentials, so its content is never shown.
 impl fmt::Debug for Document {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Document({} bytes)", self.bytes())
@@ -50,38 +50,9 @@ impl fmt::Debug for Document {
 
 /// JSON without white space and with sorted keys, whatever order the map type keeps.
 pub fn canonical(value: &Value) -> String {
-    fn write(value: &Value, out: &mut String) {
-        match value {
-            Value::Object(map) => {
-                let mut keys: Vec<&String> = map.keys().collect();
-                keys.sort();
-                out.push('{');
-                for (n, key) in keys.into_iter().enumerate() {
-                    if n > 0 {
-                        out.push(',');
-                    }
-                    out.push_str(&Value::String(key.clone()).to_string());
-                    out.push(':');
-                    write(map.get(key).unwrap_or(&Value::Null), out);
-                }
-                out.push('}');
-            }
-            Value::Array(list) => {
-                out.push('[');
-                for (n, item) in list.iter().enumerate() {
-                    if n > 0 {
-                        out.push(',');
-                    }
-                    write(item, out);
-                }
-                out.push(']');
-            }
-            plain => out.push_str(&plain.to_string()),
-        }
-    }
-    let mut out = String::new();
-    write(value, &mut out);
-    out
+    let mut sorted = value.clone();
+    sorted.sort_all_objects();
+    sorted.to_string()
 }
 
 fn depth(value: &Value) -> usize {
@@ -176,9 +147,9 @@ pub fn find_token(value: &Value) -> Option<(String, &'static str)> {
                 .enumerate()
                 .find_map(|(index, item)| step(format!("[{index}]"), item, path)),
             // A key with a token is not repeated.
-            Value::Object(map) => map.iter().find_map(|(key, item)| {
-                token(key).or_else(|| step(format!(".{}", super::walk::Name(key)), item, path))
-            }),
+            Value::Object(map) => map
+                .iter()
+                .find_map(|(key, item)| token(key).or_else(|| step(format!(".{}", Quoted(key)), item, path))),
             Value::Null | Value::Bool(_) | Value::Number(_) => None,
         }
     }

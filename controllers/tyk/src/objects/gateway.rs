@@ -1,14 +1,16 @@
 //! Gateway and its listeners, as far as decisions need them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, iter::zip};
 
+use gateway_api::gateways::{self as api, GatewayListenersAllowedRoutesNamespacesFrom as FromNamespaces};
 use serde_json::Value;
 
 use super::{
     DecodeError, GATEWAY_GROUP, Meta, Problem, Scope,
     class::ParametersRef,
-    text::hostname,
-    walk::{Name, Node, Place},
+    field::{Field, non_empty},
+    problem::Quoted,
+    text::parse_hostname,
 };
 
 /// A Gateway of any class.
@@ -22,7 +24,7 @@ pub struct Gateway {
     pub listeners: Vec<Listener>,
     /// spec.infrastructure.parametersRef
     pub parameters: Option<ParametersRef>,
-    /// How many addresses spec.addresses asks for, with type and value as written.
+    /// spec.addresses as (type, value).
     pub addresses: Vec<(String, String)>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
@@ -30,16 +32,13 @@ pub struct Gateway {
 
 /// One listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(missing_docs)]
 pub struct Listener {
-    /// name
     pub name: String,
-    /// port
     pub port: u16,
-    /// protocol, as written.
     pub protocol: String,
     /// hostname, lower-cased; `None` when absent or empty.
     pub hostname: Option<String>,
-    /// tls
     pub tls: Option<ListenerTls>,
     /// allowedRoutes.namespaces
     pub namespaces: AllowedNamespaces,
@@ -71,7 +70,7 @@ pub struct CertificateRef {
     pub namespace: Option<String>,
 }
 
-/// Whose routes may attach.
+/// The namespaces whose routes may attach.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum AllowedNamespaces {
     /// Those of the Gateway's namespace (the default).
@@ -95,166 +94,131 @@ pub struct LabelSelector {
 }
 
 impl Gateway {
-    /// Reads a Gateway. Fields that are not looked at are passed over, except those that would make it stricter.
+    /// Reads a Gateway. Unknown fields are ignored, except those that would make it stricter.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let mut gateway = Self {
-            meta: Meta::decode(value, Scope::Namespaced)?,
-            ..Self::default()
-        };
-        let problems = &mut Vec::new();
-        if let Some(spec) = value.get("spec").filter(|spec| !spec.is_null())
-            && let Some(spec) = Node::of(Place::Root("spec"), spec, problems)
-        {
-            gateway.class = spec
-                .text("gatewayClassName", problems)
-                .unwrap_or_default()
-                .to_owned();
-            gateway.listeners = spec.each("listeners", problems, |listener, _| {
-                Some(Listener::read(listener))
-            });
-            gateway.parameters = spec
-                .with("infrastructure", problems, ParametersRef::below)
-                .flatten();
-            gateway.addresses = spec.each("addresses", problems, |address, problems| {
-                Some((
-                    address.filled("type", problems).unwrap_or("IPAddress").to_owned(),
-                    address.text("value", problems).unwrap_or_default().to_owned(),
-                ))
-            });
-            spec.with("tls", problems, |tls, problems| {
-                if tls.get("frontend").is_some() {
-                    problems.push(tls.at("frontend").problem(
-                        "client certificates are not verified for a Gateway; remove the field and attach a \
-                         TykOasApiDefinition with mutual TLS",
-                    ));
-                }
-            });
+        let meta = Meta::decode(value, Scope::Namespaced)?;
+        let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec));
+        Ok(Self { problems, ..gateway })
+    }
+
+    fn read(meta: Meta, spec: Field<'_>) -> Self {
+        let listeners = spec.field("listeners").read_each(|at| {
+            at.check_type(at.value.as_object(), "must be an object")?;
+            let (listener, problems) = at.collect(Listener::read);
+            Some(Listener { problems, ..listener })
+        });
+        let parameters: Option<_> = spec.field("infrastructure").field("parametersRef").decode();
+        let addresses: Vec<api::GatewayAddresses> = spec.field("addresses").decode();
+        let addresses = addresses.into_iter().map(|address| {
+            let type_ = non_empty(address.r#type).unwrap_or_else(|| "IPAddress".into());
+            (type_, address.value.unwrap_or_default())
+        });
+        spec.field("tls").forbid(
+            "frontend",
+            "client certificates are not verified for a Gateway; remove the field and attach a \
+             TykOasApiDefinition with mutual TLS",
+        );
+        Self {
+            meta,
+            class: spec.field("gatewayClassName").decode(),
+            listeners,
+            parameters: parameters.map(ParametersRef::reduce),
+            addresses: addresses.collect(),
+            problems: Vec::new(),
         }
-        gateway.problems = std::mem::take(problems);
-        Ok(gateway)
     }
 }
 
 impl Listener {
-    fn read(node: &Node<'_, '_>) -> Self {
-        let problems = &mut Vec::new();
-        let mut listener = Self {
-            name: node.required("name", problems).unwrap_or_default().to_owned(),
-            protocol: node.required("protocol", problems).unwrap_or_default().to_owned(),
-            ..Self::default()
-        };
-        match node.get("port") {
-            None => problems.push(node.at("port").problem("must be set")),
-            Some(_) => listener.port = node.port("port", problems).unwrap_or_default(),
-        }
-        if let Some(text) = node.filled("hostname", problems) {
-            match hostname(text, true) {
-                Ok(name) => listener.hostname = Some(name),
-                Err(why) => problems.push(node.at("hostname").problem(why)),
-            }
-        }
-        listener.tls = node.with("tls", problems, ListenerTls::read);
-        node.with("allowedRoutes", problems, |allowed, problems| {
-            listener.namespaces = match allowed.get("namespaces") {
-                None => AllowedNamespaces::Same,
-                // What does not decode admits nothing.
-                Some(_) => allowed
-                    .with("namespaces", problems, AllowedNamespaces::read)
-                    .unwrap_or_else(|| AllowedNamespaces::Unknown(String::new())),
-            };
-            listener.kinds = allowed.each("kinds", problems, |kind, problems| {
-                Some((
-                    kind.text("group", problems).unwrap_or(GATEWAY_GROUP).to_owned(),
-                    kind.required("kind", problems)?.to_owned(),
-                ))
-            });
+    fn read(at: Field<'_>) -> Self {
+        let listener: api::GatewayListeners = at.decode();
+        let (allowed, allowed_at) = (
+            listener.allowed_routes.unwrap_or_default(),
+            at.field("allowedRoutes"),
+        );
+        let kinds_at = allowed_at.field("kinds");
+        let kinds = zip(allowed.kinds.unwrap_or_default(), kinds_at.items()).filter_map(|(kind, at)| {
+            let group = kind.group.unwrap_or_else(|| GATEWAY_GROUP.into());
+            Some((group, at.require("kind", kind.kind)?))
         });
-        listener.problems = std::mem::take(problems);
-        listener
+        let hostname = non_empty(listener.hostname);
+        let namespaces = allowed.namespaces.unwrap_or_default();
+        Self {
+            name: at.require("name", listener.name).unwrap_or_default(),
+            protocol: at.require("protocol", listener.protocol).unwrap_or_default(),
+            port: at.check_port(Some(listener.port)).unwrap_or_default(),
+            hostname: hostname.and_then(|name| at.field("hostname").accept(parse_hostname(&name, true))),
+            tls: listener.tls.map(|tls| ListenerTls::reduce(tls, at.field("tls"))),
+            namespaces: AllowedNamespaces::reduce(namespaces, allowed_at.field("namespaces")),
+            kinds: kinds.collect(),
+            problems: Vec::new(),
+        }
     }
 }
 
 impl ListenerTls {
-    fn read(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Self {
-        if node.get("frontendValidation").is_some() {
-            problems.push(node.at("frontendValidation").problem(
-                "client certificates are not verified for a listener; remove the field and attach a \
-                 TykOasApiDefinition with mutual TLS",
-            ));
+    fn reduce(tls: api::GatewayListenersTls, at: Field<'_>) -> Self {
+        // Older experimental CRDs have this field; the crate does not.
+        at.forbid(
+            "frontendValidation",
+            "client certificates are not verified for a listener; remove the field and attach a \
+             TykOasApiDefinition with mutual TLS",
+        );
+        let (references, list) = (
+            tls.certificate_refs.unwrap_or_default(),
+            at.field("certificateRefs"),
+        );
+        let certificates = zip(references, list.items()).map(|(reference, at)| CertificateRef {
+            group: reference.group.unwrap_or_default(),
+            kind: non_empty(reference.kind).unwrap_or_else(|| "Secret".into()),
+            name: at.require("name", reference.name).unwrap_or_default(),
+            namespace: non_empty(reference.namespace),
+        });
+        let mode = at.field("mode");
+        if mode.is_refused() {
+            mode.refuse_value::<()>("use Terminate");
         }
         Self {
-            mode: node.filled("mode", problems).unwrap_or("Terminate").to_owned(),
-            certificates: node.each("certificateRefs", problems, |reference, problems| {
-                Some(CertificateRef {
-                    group: reference.text("group", problems).unwrap_or_default().to_owned(),
-                    kind: reference.filled("kind", problems).unwrap_or("Secret").to_owned(),
-                    name: reference
-                        .required("name", problems)
-                        .unwrap_or_default()
-                        .to_owned(),
-                    namespace: reference.filled("namespace", problems).map(str::to_owned),
-                })
-            }),
+            mode: mode.text().unwrap_or("Terminate").to_owned(),
+            certificates: certificates.collect(),
         }
     }
 }
 
 impl AllowedNamespaces {
-    fn read(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Self {
-        match node.text("from", problems) {
-            None if node.get("from").is_some() => Self::Unknown(String::new()),
-            None | Some("Same") => Self::Same,
-            Some("All") => Self::All,
-            Some("Selector") => match node.get("selector") {
-                // The API asks for a selector here; without one nothing was selected.
-                None => {
-                    problems.push(node.at("selector").problem("must be set when from is Selector"));
-                    Self::Unknown("Selector".to_owned())
-                }
-                Some(_) => node
-                    .with("selector", problems, LabelSelector::read)
-                    .flatten()
-                    .map_or_else(|| Self::Unknown("Selector".to_owned()), Self::Selector),
-            },
-            Some(other) => {
-                problems.push(node.at("from").problem(format!(
-                    "{} is not supported; use Same, All or Selector",
-                    Name(other)
-                )));
-                Self::Unknown(Name(other).to_string())
+    fn reduce(namespaces: api::GatewayListenersAllowedRoutesNamespaces, at: Field<'_>) -> Self {
+        let (from, selector_at) = (at.field("from"), at.field("selector"));
+        let allowed = match (namespaces.from, namespaces.selector) {
+            _ if from.is_refused() => from.refuse_value("use Same, All or Selector"),
+            (None | Some(FromNamespaces::Same), _) => Some(Self::Same),
+            (Some(FromNamespaces::All), _) => Some(Self::All),
+            (Some(FromNamespaces::Selector), None) => selector_at.fail("must be set when from is Selector"),
+            (Some(FromNamespaces::Selector), Some(selector)) => {
+                LabelSelector::reduce(selector, selector_at).map(Self::Selector)
             }
-        }
+        };
+        let written = from.text().map(Quoted);
+        allowed.unwrap_or_else(|| Self::Unknown(written.map(|from| from.to_string()).unwrap_or_default()))
     }
 }
 
 impl LabelSelector {
-    /// `None` if any part does not decode: leaving one out would select more.
-    fn read(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<Self> {
-        let before = problems.len();
-        node.only(&["matchLabels", "matchExpressions"], problems);
-        let labels = node
-            .with("matchLabels", problems, |labels, problems| {
-                labels
-                    .names()
-                    .filter_map(|name| Some((name.to_owned(), labels.text(name, problems)?.to_owned())))
-                    .collect()
-            })
-            .unwrap_or_default();
-        let expressions = node.each("matchExpressions", problems, |expression, problems| {
-            let operator = expression.required("operator", problems)?;
-            if !["In", "NotIn", "Exists", "DoesNotExist"].contains(&operator) {
-                problems.push(expression.at("operator").problem(format!(
-                    "{} is not supported; use In, NotIn, Exists or DoesNotExist",
-                    Name(operator)
-                )));
+    /// Returns `None` if any part does not decode: leaving one out would select more.
+    fn reduce(selector: api::GatewayListenersAllowedRoutesNamespacesSelector, at: Field<'_>) -> Option<Self> {
+        at.forbid_unknown(&["matchLabels", "matchExpressions"]);
+        let labels = selector.match_labels.unwrap_or_default();
+        let written = selector.match_expressions.unwrap_or_default();
+        let mut expressions = Vec::new();
+        for (expression, at) in zip(written, at.field("matchExpressions").items()) {
+            let operator = at.require("operator", expression.operator)?;
+            if !["In", "NotIn", "Exists", "DoesNotExist"].contains(&operator.as_str()) {
+                return at
+                    .field("operator")
+                    .refuse_value("use In, NotIn, Exists or DoesNotExist");
             }
-            let values = expression.texts("values", problems);
-            Some((
-                expression.required("key", problems)?.to_owned(),
-                operator.to_owned(),
-                values.into_iter().map(|(_, value)| value.to_owned()).collect(),
-            ))
-        });
-        (problems.len() == before).then_some(Self { labels, expressions })
+            let key = at.require("key", expression.key)?;
+            expressions.push((key, operator, expression.values.unwrap_or_default()));
+        }
+        (!at.has_problems()).then_some(Self { labels, expressions })
     }
 }

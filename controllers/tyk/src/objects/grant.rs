@@ -1,10 +1,11 @@
-//! ReferenceGrant (v1 and v1beta1 alike).
+//! ReferenceGrant (v1 and v1beta1 alike). The model decides which references a grant allows.
 
+use gateway_api::referencegrants::{ReferenceGrantFrom, ReferenceGrantTo};
 use serde_json::Value;
 
 use super::{
     DecodeError, Key, Meta, Scope,
-    walk::{Node, Place},
+    field::{Field, non_empty},
 };
 
 /// A ReferenceGrant in the namespace of what it grants.
@@ -21,35 +22,26 @@ pub struct ReferenceGrant {
 impl ReferenceGrant {
     /// Reads a ReferenceGrant. An entry that does not decode grants nothing.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let mut grant = Self {
+        let spec = Field::root(value, "spec");
+        Ok(Self {
             key: Meta::decode(value, Scope::Namespaced)?.key,
-            ..Self::default()
-        };
-        let ignored = &mut Vec::new();
-        if let Some(spec) = value
-            .get("spec")
-            .and_then(|spec| Node::of(Place::Root("spec"), spec, ignored))
-        {
-            grant.from = spec.each("from", ignored, |from, problems| {
-                Some((
-                    from.text("group", problems)?.to_owned(),
-                    from.required("kind", problems)?.to_owned(),
-                    from.required("namespace", problems)?.to_owned(),
-                ))
-            });
-            grant.to = spec.each("to", ignored, |to, problems| {
-                // A name of a wrong type must not become "all".
-                let name = match to.get("name") {
-                    None => None,
-                    Some(name) => Some(name.as_str()?.to_owned()).filter(|name| !name.is_empty()),
-                };
-                Some((
-                    to.text("group", problems)?.to_owned(),
-                    to.required("kind", problems)?.to_owned(),
-                    name,
-                ))
-            });
-        }
-        Ok(grant)
+            from: read_entries(spec.field("from"), |at| {
+                let from: ReferenceGrantFrom = at.decode();
+                let namespace = at.require("namespace", from.namespace)?;
+                Some((from.group, at.require("kind", from.kind)?, namespace))
+            }),
+            to: read_entries(spec.field("to"), |at| {
+                let to: ReferenceGrantTo = at.decode();
+                Some((to.group, at.require("kind", to.kind)?, non_empty(to.name)))
+            }),
+        })
     }
+}
+
+/// Keeps the flawless entries: a name of a wrong type must not become "all", nor a missing group the core group.
+fn read_entries<T>(list: Field<'_>, read: fn(Field<'_>) -> Option<T>) -> Vec<T> {
+    list.read_each(|at| {
+        let (entry, problems) = at.collect(read);
+        entry.filter(|_| problems.is_empty() && at.field("group").is_set())
+    })
 }

@@ -1,18 +1,13 @@
-//! HTTPRoute, decoded rule by rule: what cannot be served is a [`Problem`] of its rule, never a lost route.
+//! The compact form of an HTTPRoute. The submodules decode it: an unsupported field is a [`Problem`] of its rule, and never
+//! loses the route.
 
 mod filters;
 mod rule;
+mod spec;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
-
-use super::{
-    DecodeError, GATEWAY_GROUP, Key, Meta, Problem, Scope,
-    decode::own_annotations,
-    text::hostname,
-    walk::{Node, Place},
-};
+use super::{GATEWAY_GROUP, Key, Meta, Problem};
 
 /// An HTTPRoute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,9 +22,9 @@ pub struct HttpRoute {
     pub rules: Vec<Rule>,
     /// Problems of the whole route (a hostname, a field of spec that is not known): nothing of it can be served.
     pub problems: Vec<Problem>,
-    /// metadata.finalizers of a route that is being deleted, empty for any other: who still holds it back.
+    /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub held_by: Vec<String>,
-    /// The operator's own annotations of a route that is being deleted, empty for any other: what may be left of it.
+    /// The operator's own annotations of a route that is being deleted, empty for any other: they list its APIs.
     pub marks: BTreeMap<String, String>,
 }
 
@@ -51,7 +46,7 @@ pub struct ParentRef {
 }
 
 impl ParentRef {
-    /// The Gateway that it names, if it names one. `route`: whose parent it is.
+    /// Returns the Gateway that this reference of `route` names, if it names one.
     pub fn gateway(&self, route: &Key) -> Option<Key> {
         let names_one = self.group == GATEWAY_GROUP && self.kind == "Gateway";
         names_one.then(|| Key::new(self.namespace.as_ref().unwrap_or(&route.namespace), &self.name))
@@ -65,7 +60,7 @@ pub struct Rule {
     pub matches: Vec<Match>,
     /// Filters. Not complete when there are problems.
     pub filters: Filters,
-    /// Where the filters stand in the list, for messages.
+    /// Indices of the filters, for messages.
     pub filter_at: FilterPlaces,
     /// Backend references, each at its index in the spec, also when the rule has problems: they are resolved (and reported
     /// in ResolvedRefs) whether or not the rule is served. One that does not decode is without a name, and a problem.
@@ -74,28 +69,13 @@ pub struct Rule {
     pub problems: Vec<Problem>,
 }
 
-/// Places of filters in a rule's list, which is merged otherwise.
+/// Indices of filters in a rule's list, which is merged otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FilterPlaces {
     /// RequestRedirect
     pub redirect: usize,
     /// URLRewrite
     pub rewrite: usize,
-}
-
-impl FilterPlaces {
-    fn read(rule: &Node<'_, '_>) -> Self {
-        let filters = rule.get("filters").and_then(Value::as_array);
-        let at = |name: &str| {
-            let mut filters = filters.into_iter().flatten();
-            let named = |filter: &Value| filter.get("type").and_then(Value::as_str) == Some(name);
-            filters.position(named).unwrap_or_default()
-        };
-        Self {
-            redirect: at("RequestRedirect"),
-            rewrite: at("URLRewrite"),
-        }
-    }
 }
 
 /// One match.
@@ -109,22 +89,15 @@ pub struct Match {
 
 /// The methods that an OpenAPI path item may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[allow(missing_docs)]
 pub enum Method {
-    /// DELETE
     Delete,
-    /// GET
     Get,
-    /// HEAD
     Head,
-    /// OPTIONS
     Options,
-    /// PATCH
     Patch,
-    /// POST
     Post,
-    /// PUT
     Put,
-    /// TRACE
     Trace,
 }
 
@@ -158,18 +131,16 @@ impl Method {
 
 /// Filters of a rule, merged: their order has no effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[allow(missing_docs)]
 pub struct Filters {
-    /// RequestHeaderModifier
     pub request_headers: HeaderEdit,
-    /// ResponseHeaderModifier
     pub response_headers: HeaderEdit,
     /// URLRewrite of the path
     pub rewrite: Option<PathRewrite>,
-    /// RequestRedirect
     pub redirect: Option<Redirect>,
 }
 
-/// Changes to headers. A name stands once: canonical spelling (`X-Request-Id`), and not in both fields (`set` wins).
+/// Changes to headers. A name occurs once: canonical spelling (`X-Request-Id`), and not in both fields (`set` wins).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct HeaderEdit {
     /// Name → value.
@@ -194,7 +165,7 @@ pub enum PathRewrite {
     Full(String),
 }
 
-/// A redirect that is the same for every request, but for what the listener gives.
+/// A redirect that is the same for every request, except for the listener's scheme and port.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Redirect {
     /// scheme, if written: `http` or `https`.
@@ -227,94 +198,9 @@ pub struct BackendRef {
 }
 
 impl BackendRef {
-    /// Whether it stands for a reference that does not decode: its rule has a problem that says so.
+    /// Returns whether the reference did not decode; its rule then has a problem.
     pub fn is_unreadable(&self) -> bool {
         self.name.is_empty()
-    }
-}
-
-/// Most entries of each list in a route, as the CRD has them.
-const MAX_HOSTNAMES: usize = 16;
-const MAX_RULES: usize = 16;
-const MAX_PARENTS: usize = 32;
-const MAX_MATCHES: usize = 128;
-
-impl HttpRoute {
-    /// Reads an HTTPRoute, rule by rule.
-    pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let mut route = Self {
-            meta: Meta::decode(value, Scope::Namespaced)?,
-            ..Self::default()
-        };
-        if route.meta.deleting {
-            let finalizers = value.pointer("/metadata/finalizers").and_then(Value::as_array);
-            let finalizers = finalizers.into_iter().flatten().filter_map(Value::as_str);
-            route.held_by = finalizers.map(str::to_owned).collect();
-            route.marks = own_annotations(value);
-        }
-        let problems = &mut Vec::new();
-        match value.get("spec").filter(|spec| !spec.is_null()) {
-            None => route.rules = vec![Rule::default_rule()],
-            Some(spec) => {
-                if let Some(spec) = Node::of(Place::Root("spec"), spec, problems) {
-                    route.read(&spec, problems);
-                }
-            }
-        }
-        route.problems = std::mem::take(problems);
-        Ok(route)
-    }
-
-    fn read(&mut self, spec: &Node<'_, '_>, problems: &mut Vec<Problem>) {
-        spec.only(&["parentRefs", "hostnames", "rules"], problems);
-        self.parents = spec.each("parentRefs", problems, ParentRef::read);
-        let place = spec.at("hostnames");
-        for (index, text) in spec.texts("hostnames", problems) {
-            match hostname(text, true) {
-                Ok(name) if self.hostnames.contains(&name) => {}
-                Ok(name) => self.hostnames.push(name),
-                Err(why) => problems.push(place.item(index).problem(why)),
-            }
-        }
-        let rules = spec.at("rules");
-        self.rules = match spec.get("rules") {
-            None => vec![Rule::default_rule()],
-            Some(_) => spec
-                .list("rules", problems)
-                .iter()
-                .enumerate()
-                .map(|(index, rule)| Rule::read(rules.item(index), rule))
-                .collect(),
-        };
-        for (name, most) in [
-            ("parentRefs", MAX_PARENTS),
-            ("hostnames", MAX_HOSTNAMES),
-            ("rules", MAX_RULES),
-        ] {
-            if spec.list(name, &mut Vec::new()).len() > most {
-                problems.push(spec.at(name).problem(format!("must have at most {most} entries")));
-            }
-        }
-        if self.rules.iter().map(|rule| rule.matches.len()).sum::<usize>() > MAX_MATCHES {
-            problems.push(rules.problem(format!("must have at most {MAX_MATCHES} matches together")));
-        }
-    }
-}
-
-impl ParentRef {
-    fn read(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<Self> {
-        node.only(
-            &["group", "kind", "namespace", "name", "sectionName", "port"],
-            problems,
-        );
-        Some(Self {
-            group: node.text("group", problems).unwrap_or(GATEWAY_GROUP).to_owned(),
-            kind: node.filled("kind", problems).unwrap_or("Gateway").to_owned(),
-            namespace: node.filled("namespace", problems).map(str::to_owned),
-            name: node.required("name", problems)?.to_owned(),
-            section_name: node.filled("sectionName", problems).map(str::to_owned),
-            port: node.port("port", problems),
-        })
     }
 }
 

@@ -1,5 +1,5 @@
-//! What a user's text must not hold before it may stand in a Tyk document: substitution tokens, control characters, and
-//! whatever hostnames, header names and paths are not made of. Pure questions about one text.
+//! Pure checks of one string before it goes into a Tyk document: substitution tokens, control characters, and the syntax
+//! of hostnames, header names and paths.
 
 use std::net::Ipv4Addr;
 
@@ -27,20 +27,21 @@ pub fn token(text: &str) -> Option<&'static str> {
     TOKENS.into_iter().find(|token| lower.contains(token))
 }
 
-/// Why a text may not stand in a document at all.
-pub(super) fn unsafe_text(text: &str) -> Option<String> {
+/// Checks that a text is safe anywhere in a document.
+pub(super) fn check_safe(text: &str) -> Result<&str, String> {
     if let Some(token) = token(text) {
-        return Some(format!(
+        return Err(format!(
             "must not hold {token:?}, which Tyk replaces by a value of its own"
         ));
     }
-    text.chars()
-        .any(char::is_control)
-        .then(|| "must not hold control characters".to_owned())
+    if text.chars().any(char::is_control) {
+        return Err("must not hold control characters".to_owned());
+    }
+    Ok(text)
 }
 
-/// A hostname in lower case, or what is wrong with it. A wildcard is a whole first label and only allowed on request.
-pub(super) fn hostname(text: &str, wildcard: bool) -> Result<String, &'static str> {
+/// Validates a hostname and returns it in lower case. A wildcard is a whole first label and only allowed on request.
+pub(super) fn parse_hostname(text: &str, wildcard: bool) -> Result<String, &'static str> {
     let name = text.to_ascii_lowercase();
     let rest = match name.strip_prefix("*.") {
         Some(rest) if wildcard => rest,
@@ -58,15 +59,10 @@ pub(super) fn hostname(text: &str, wildcard: bool) -> Result<String, &'static st
 
 /// A label of a DNS name, in lower case.
 pub(crate) fn is_label(text: &str) -> bool {
-    (1..=63).contains(&text.len())
-        && text
-            .bytes()
-            .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-        && !text.starts_with('-')
-        && !text.ends_with('-')
+    text.len() <= 63 && !text.contains('.') && is_object_name(text)
 }
 
-/// A name of a Kubernetes object: a DNS name in lower case, whose labels may be longer than DNS allows. What becomes a
+/// A name of a Kubernetes object: a DNS name in lower case, whose labels may be longer than DNS allows. A name that becomes
 /// part of a host (Services, namespaces) is checked by [`is_label`].
 pub(crate) fn is_object_name(text: &str) -> bool {
     let label = |label: &str| {
@@ -100,7 +96,7 @@ pub(super) fn header_name(text: &str) -> Option<String> {
         .collect()
 }
 
-/// Which path it is.
+/// The purpose of a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PathUse {
     /// A match: compared with decoded request paths, so an escape would match nothing that was meant.
@@ -112,62 +108,50 @@ pub(super) enum PathUse {
 /// Longest path, in bytes, as the CRD has it.
 const MAX_PATH: usize = 1024;
 
-/// What is wrong with a path, or nothing.
-pub(super) fn path(text: &str, usage: PathUse) -> Option<String> {
-    let said = |what: &str| Some(what.to_owned());
+/// Checks that Tyk reads a path as the user means it.
+pub(super) fn check_path(text: &str, usage: PathUse) -> Result<(), String> {
+    let refuse = |why: &str| Err(why.to_owned());
     if !text.starts_with('/') {
-        return said("must start with /");
+        return refuse("must start with /");
     }
     if text.len() > MAX_PATH {
-        return said("must not be longer than 1024 bytes");
+        return refuse("must not be longer than 1024 bytes");
     }
-    if let Some(why) = unsafe_text(text) {
-        return Some(why);
-    }
-    let mut rest = text;
-    while let Some(c) = rest.chars().next() {
-        rest = rest.get(c.len_utf8()..).unwrap_or_default();
+    check_safe(text)?;
+    for (index, c) in text.char_indices() {
         match c {
             c if c.is_ascii_alphanumeric() || "/-._~!$&'()*+,;=:@".contains(c) => {}
             '%' if usage == PathUse::Match => {
-                return said("must not hold %: Tyk matches the decoded path; match a shorter prefix");
+                return refuse("must not hold %: Tyk matches the decoded path; match a shorter prefix");
             }
             '%' => {
-                let escape = rest
-                    .get(..2)
-                    .filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
-                if escape.is_none() {
-                    return said("must not hold a % that two hexadecimal digits do not follow");
+                let escape = text.as_bytes().get(index + 1..index + 3);
+                if !escape.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
+                    return refuse("must not hold a % that two hexadecimal digits do not follow");
                 }
             }
-            '?' => return said("must not hold a query; remove it from ? on"),
-            '#' => return said("must not hold a fragment; remove it from # on"),
-            '{' | '}' => return said("must not hold braces, which Tyk reads as a pattern"),
-            ' ' => return said("must not hold spaces"),
+            '?' => return refuse("must not hold a query; remove it from ? on"),
+            '#' => return refuse("must not hold a fragment; remove it from # on"),
+            '{' | '}' => return refuse("must not hold braces, which Tyk reads as a pattern"),
+            ' ' => return refuse("must not hold spaces"),
             _ if usage == PathUse::Url => {
-                return said(
+                return refuse(
                     "must be percent-encoded: letters, digits and -._~!$&'()*+,;=:@/ are allowed as they are",
                 );
             }
-            _ => return said("may hold letters, digits and -._~!$&'()*+,;=:@/ only"),
+            _ => return refuse("may hold letters, digits and -._~!$&'()*+,;=:@/ only"),
         }
     }
-    let odd = text.split('/').skip(1);
-    let count = text.split('/').count() - 1;
-    for (index, segment) in odd.enumerate() {
-        let last = index + 1 == count;
-        if segment == "." || segment == ".." {
-            return said("must not hold . or .. as a segment");
-        }
-        if segment.is_empty() && !last {
-            return said("must not hold //");
-        }
+    let mut segments = text.split_terminator('/').skip(1);
+    match segments.find(|segment| matches!(*segment, "" | "." | "..")) {
+        Some("") => refuse("must not hold //"),
+        Some(_) => refuse("must not hold . or .. as a segment"),
+        None => Ok(()),
     }
-    None
 }
 
 /// A path without trailing slashes; `/` stays.
-pub(super) fn trimmed(path: &str) -> String {
+pub(super) fn trim_path(path: &str) -> String {
     match path.trim_end_matches('/') {
         "" => "/".to_owned(),
         trimmed => trimmed.to_owned(),
@@ -217,7 +201,11 @@ mod tests {
             ("*.example.com", false, Err("must not be a wildcard")),
             ("10.0.0.1", true, Err("must be a DNS name, not an IP address")),
         ] {
-            assert_eq!(hostname(text, wildcard).as_deref(), result.as_deref(), "{text}");
+            assert_eq!(
+                parse_hostname(text, wildcard).as_deref(),
+                result.as_deref(),
+                "{text}"
+            );
         }
         for text in [
             "",
@@ -236,7 +224,7 @@ mod tests {
             "$secret_x.com",
             "[::1]",
         ] {
-            assert!(hostname(text, true).is_err(), "{text}");
+            assert!(parse_hostname(text, true).is_err(), "{text}");
         }
     }
 
@@ -259,7 +247,7 @@ mod tests {
     #[test]
     fn paths() {
         for text in ["/", "/a", "/a/", "/a.b/c~d", "/a$b", "/...", "/a:b@c", "/a$1"] {
-            assert_eq!(path(text, PathUse::Match), None, "{text}");
+            assert_eq!(check_path(text, PathUse::Match), Ok(()), "{text}");
         }
         for text in [
             "",
@@ -284,15 +272,15 @@ mod tests {
             "/a\"b",
             "/a<b",
         ] {
-            assert!(path(text, PathUse::Match).is_some(), "{text}");
+            assert!(check_path(text, PathUse::Match).is_err(), "{text}");
         }
-        assert_eq!(path("/a%20b", PathUse::Url), None);
+        assert_eq!(check_path("/a%20b", PathUse::Url), Ok(()));
         for text in ["/a%2", "/a%zz", "/ä", "/a%", "/%ä"] {
-            assert!(path(text, PathUse::Url).is_some(), "{text}");
+            assert!(check_path(text, PathUse::Url).is_err(), "{text}");
         }
-        assert!(path(&format!("/{}", "a".repeat(1024)), PathUse::Match).is_some());
-        assert_eq!(trimmed("/a//"), "/a");
-        assert_eq!(trimmed("/"), "/");
+        assert!(check_path(&format!("/{}", "a".repeat(1024)), PathUse::Match).is_err());
+        assert_eq!(trim_path("/a//"), "/a");
+        assert_eq!(trim_path("/"), "/");
         assert!(has_group("/a$1") && !has_group("/a$") && !has_group("/$a1"));
     }
 
@@ -300,8 +288,8 @@ mod tests {
         /// A text that passes holds no token and no control character, and joining paths makes none.
         #[test]
         fn joined_paths_hold_no_token(a in "[/a-z$:%{}_.]{1,12}", b in "/(\\$|env|kv|secret_|:|/|tyk_|[a-z]){0,8}") {
-            if path(&a, PathUse::Match).is_none() && path(&b, PathUse::Url).is_none() {
-                prop_assert_eq!(token(&format!("{}{b}$1", trimmed(&a))), None);
+            if check_path(&a, PathUse::Match).is_ok() && check_path(&b, PathUse::Url).is_ok() {
+                prop_assert_eq!(token(&format!("{}{b}$1", trim_path(&a))), None);
             }
         }
 

@@ -9,13 +9,56 @@ use rustls::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{Fingerprint, core::Certificate, hex, text::hostname};
+use super::{hex, text::parse_hostname};
+
+/// A digest that detects changes without revealing content: hex SHA-256, or a part of it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Fingerprint(pub String);
+
+impl Fingerprint {
+    /// Returns the SHA-256 of some bytes in lower-case hex.
+    pub fn of(bytes: &[u8]) -> Self {
+        Self(hex(&Sha256::digest(bytes)))
+    }
+}
+
+/// A certificate with a matching key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Certificate {
+    /// Lower-case hex SHA-256 of the leaf's DER: Tyk's id of it without the organisation in front.
+    pub leaf: Fingerprint,
+    /// Digest of chain and key together: changes when anything to upload changes.
+    pub bundle: Fingerprint,
+    /// DNS names that the leaf is for, lower-case and sorted: alternative names and the common name, as Tyk reads them.
+    pub names: Arc<[String]>,
+}
+
+impl Certificate {
+    /// Returns whether a gateway may serve the certificate for a hostname, or for some name below a wildcard. One without
+    /// names is served for none, and fits every listener.
+    pub fn is_for(&self, host: &str) -> bool {
+        self.names.is_empty() || self.names.iter().any(|name| certifies(name, host))
+    }
+}
+
+/// A wildcard in a certificate covers one label; one of Gateway API for one or more.
+fn certifies(name: &str, host: &str) -> bool {
+    if name == host {
+        return true;
+    }
+    match (host.strip_prefix('*'), name.strip_prefix("*.")) {
+        // Some name below the wildcard is certified.
+        (Some(below), _) => name.strip_suffix(below).is_some_and(|front| !front.is_empty()),
+        (None, Some(parent)) => host.split_once('.').is_some_and(|(_, rest)| rest == parent),
+        (None, None) => false,
+    }
+}
 
 /// The most bytes of a chain or a key: it is read whole, and uploaded for each organisation.
 const MOST_BYTES: usize = 64 * 1024;
 
-/// The certificate of a chain and its key, or why they are none. Messages never quote content.
-pub(super) fn certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Result<Certificate, String> {
+/// Parses a chain and checks that the key belongs to it. Messages never quote content.
+pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Result<Certificate, String> {
     let chain = chain
         .filter(|bytes| !bytes.is_empty())
         .ok_or("tls.crt is missing or empty")?;
@@ -67,13 +110,13 @@ pub(super) fn certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Result<Ce
     Ok(Certificate {
         leaf: Fingerprint::of(leaf.as_ref()),
         bundle: Fingerprint(hex(&bundle.finalize())),
-        names: names(&leaf),
+        names: read_names(&leaf),
     })
 }
 
 /// Names that Tyk serves a leaf for: all DNS names among its alternative names, and its common name. Go takes names that
-/// the Web's rules do not, such as `*.org`: so they are read as they stand.
-fn names(leaf: &CertificateDer<'_>) -> Arc<[String]> {
+/// the Web's rules do not, such as `*.org`: so they are read as written.
+fn read_names(leaf: &CertificateDer<'_>) -> Arc<[String]> {
     let Ok(parsed) = webpki::EndEntityCert::try_from(leaf) else {
         return Arc::default();
     };
@@ -82,13 +125,13 @@ fn names(leaf: &CertificateDer<'_>) -> Arc<[String]> {
         .into_iter()
         .map(|name| name.to_ascii_lowercase());
     let names: BTreeSet<String> = alternative
-        .chain(common.filter(|name| hostname(name, true).is_ok()))
+        .chain(common.filter(|name| parse_hostname(name, true).is_ok()))
         .collect();
     names.into_iter().collect()
 }
 
 /// The next value of a DER text: tag, contents, and what follows.
-fn der(text: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+fn split_der(text: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (tag, rest) = text.split_first()?;
     let (first, rest) = rest.split_first()?;
     let (length, rest) = match first {
@@ -103,6 +146,11 @@ fn der(text: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((*tag, rest.get(..length)?, rest.get(length..)?))
 }
 
+/// Returns the bytes after each occurrence of `marker`.
+fn find_after<'a>(bytes: &'a [u8], marker: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
+    (0..bytes.len()).filter_map(move |at| bytes.get(at..)?.strip_prefix(marker))
+}
+
 /// DNS names of the extension subjectAltName of a certificate that is known to be well-formed.
 fn alternative_names(leaf: &[u8]) -> Vec<&str> {
     /// id-ce-subjectAltName
@@ -110,19 +158,14 @@ fn alternative_names(leaf: &[u8]) -> Vec<&str> {
     const CRITICAL: u8 = 0x01;
     const DNS: u8 = 0x82;
     let mut found = Vec::new();
-    let starts = leaf
-        .windows(NAME.len())
-        .enumerate()
-        .filter(|(_, window)| *window == NAME)
-        .map(|(at, _)| at + NAME.len());
-    for at in starts {
-        let mut extension = der(leaf.get(at..).unwrap_or_default());
+    for rest in find_after(leaf, &NAME) {
+        let mut extension = split_der(rest);
         if let Some((CRITICAL, _, rest)) = extension {
-            extension = der(rest);
+            extension = split_der(rest);
         }
-        let list = extension.and_then(|(_, octets, _)| der(octets));
+        let list = extension.and_then(|(_, octets, _)| split_der(octets));
         let mut rest = list.map(|(_, names, _)| names).unwrap_or_default();
-        while let Some((tag, name, more)) = der(rest) {
+        while let Some((tag, name, more)) = split_der(rest) {
             if tag == DNS
                 && let Ok(name) = std::str::from_utf8(name)
             {
@@ -139,25 +182,13 @@ fn alternative_names(leaf: &[u8]) -> Vec<&str> {
 fn common_names(subject: &[u8]) -> Vec<&str> {
     /// id-at-commonName
     const NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
-    let starts = subject
-        .windows(NAME.len())
-        .enumerate()
-        .filter(|(_, window)| *window == NAME)
-        .map(|(at, _)| at + NAME.len());
-    starts
-        .filter_map(|at| {
-            let (_, rest) = subject.get(at..)?.split_first()?;
+    find_after(subject, &NAME)
+        .filter_map(|rest| {
+            let (_, rest) = rest.split_first()?;
             let (length, rest) = rest.split_first()?;
             std::str::from_utf8(rest.get(..usize::from(*length))?).ok()
         })
         .collect()
-}
-
-impl Fingerprint {
-    /// The SHA-256 of some bytes in lower-case hex.
-    pub fn of(bytes: &[u8]) -> Self {
-        Self(hex(&Sha256::digest(bytes)))
-    }
 }
 
 #[cfg(test)]
@@ -175,9 +206,10 @@ mod tests {
         let (other, _) = self_signed("b.example.com");
         let chain = format!("{}{other}", made.cert.pem());
         let key = made.signing_key.serialize_pem();
-        let found = certificate(Some(chain.as_bytes()), Some(key.as_bytes())).unwrap();
+        let found = parse_certificate(Some(chain.as_bytes()), Some(key.as_bytes())).unwrap();
         assert_eq!(found.leaf, Fingerprint::of(made.cert.der()));
-        let without_chain = certificate(Some(made.cert.pem().as_bytes()), Some(key.as_bytes())).unwrap();
+        let without_chain =
+            parse_certificate(Some(made.cert.pem().as_bytes()), Some(key.as_bytes())).unwrap();
         assert_eq!(without_chain.leaf, found.leaf);
         assert_ne!(
             without_chain.bundle, found.bundle,
@@ -217,7 +249,7 @@ mod tests {
                 "tls.key does not belong to the first certificate of tls.crt",
             ),
         ] {
-            let said = certificate(chain.map(str::as_bytes), key.map(str::as_bytes)).unwrap_err();
+            let said = parse_certificate(chain.map(str::as_bytes), key.map(str::as_bytes)).unwrap_err();
             assert_eq!(said, says);
         }
     }
@@ -236,7 +268,8 @@ mod tests {
             .push(rcgen::DnType::CommonName, "bank.example.com");
         let key = rcgen::KeyPair::generate().unwrap();
         let made = params.self_signed(&key).unwrap();
-        let found = certificate(Some(made.pem().as_bytes()), Some(key.serialize_pem().as_bytes())).unwrap();
+        let found =
+            parse_certificate(Some(made.pem().as_bytes()), Some(key.serialize_pem().as_bytes())).unwrap();
         assert_eq!(
             *found.names,
             [
@@ -268,9 +301,9 @@ mod tests {
     fn a_chain_is_bounded_in_bytes() {
         let (chain, key) = self_signed("a.b");
         let long = chain.repeat(MOST_BYTES / chain.len() + 1);
-        let said = certificate(Some(long.as_bytes()), Some(key.as_bytes())).unwrap_err();
+        let said = parse_certificate(Some(long.as_bytes()), Some(key.as_bytes())).unwrap_err();
         assert!(said.contains("65536 are the most"), "{said}");
         let whole = chain.repeat(MOST_BYTES / chain.len());
-        assert!(certificate(Some(whole.as_bytes()), Some(key.as_bytes())).is_ok());
+        assert!(parse_certificate(Some(whole.as_bytes()), Some(key.as_bytes())).is_ok());
     }
 }

@@ -1,305 +1,190 @@
-//! Filters of a rule: which of them Tyk can do, and the values that may not stand in a document.
+//! Decodes the filters of a rule, and refuses those that Tyk cannot apply or that are unsafe in a document.
 
-use super::{Filters, HeaderEdit, PathRewrite, Redirect};
-use crate::objects::{
-    Problem,
-    text::{self, PathUse},
-    walk::{Name, Node},
+use gateway_api::httproutes::{
+    self as api, HttpRouteRulesFiltersRequestRedirectPathType as RedirectType,
+    HttpRouteRulesFiltersUrlRewritePathType as RewriteType,
 };
 
-/// Filter types that are supported, with the field that configures them.
-const SUPPORTED: [(&str, &str); 4] = [
-    ("RequestHeaderModifier", "requestHeaderModifier"),
-    ("ResponseHeaderModifier", "responseHeaderModifier"),
-    ("RequestRedirect", "requestRedirect"),
-    ("URLRewrite", "urlRewrite"),
-];
+use super::{FilterPlaces, Filters, HeaderEdit, PathRewrite, Redirect};
+use crate::objects::{
+    field::Field,
+    problem::Quoted,
+    text::{self, PathUse},
+};
 
-/// Unsupported filter types, each with its field and a message that names the remedy.
-const UNSUPPORTED: [(&str, &str, &str); 4] = [
-    (
-        "RequestMirror",
-        "requestMirror",
-        "RequestMirror is not supported; remove the filter",
-    ),
-    (
-        "CORS",
-        "cors",
-        "CORS is not supported; remove the filter and set CORS in an attached TykOasApiDefinition",
-    ),
-    (
-        "ExternalAuth",
-        "externalAuth",
-        "ExternalAuth is not supported; remove the filter and set authentication in an attached TykOasApiDefinition",
-    ),
-    (
-        "ExtensionRef",
-        "extensionRef",
-        "ExtensionRef is not supported; remove the filter and attach a TykOasApiDefinition to the route",
-    ),
-];
-
-/// Codes that a redirect may have.
-const REDIRECT_CODES: [u32; 5] = [301, 302, 303, 307, 308];
-
-/// The filters of a rule, merged.
-pub(super) fn read(rule: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Filters {
-    let mut filters = Filters::default();
-    let mut seen: Vec<&str> = Vec::new();
-    rule.each("filters", problems, |filter, problems| -> Option<()> {
-        let type_ = filter.required("type", problems)?;
-        if let Some((_, field, message)) = UNSUPPORTED.into_iter().find(|(name, ..)| *name == type_) {
-            problems.push(filter.at(field).problem(message));
-            return None;
-        }
-        let Some((type_, field)) = SUPPORTED.into_iter().find(|(name, _)| *name == type_) else {
-            problems.push(
-                filter
-                    .at("type")
-                    .problem(format!("{} is not supported; remove the filter", Name(type_))),
-            );
-            return None;
+/// Merges the filters of a rule.
+pub(super) fn read_filters(list: Field<'_>) -> (Filters, FilterPlaces) {
+    let (mut filters, mut places) = (Filters::default(), FilterPlaces::default());
+    let mut seen = Vec::new();
+    for (index, at) in list.items().enumerate() {
+        let type_: String = at.field("type").decode();
+        let Some(name) = find_settings(&type_, at) else {
+            continue;
         };
-        filter.only(&["type", field], problems);
-        if seen.contains(&type_) {
-            problems.push(
-                filter
-                    .at("type")
-                    .problem(format!("{type_} may stand once in a rule; merge the two filters")),
-            );
-            return None;
+        at.forbid_unknown(&["type", name]);
+        if seen.contains(&name) {
+            at.field("type")
+                .refuse(format!("{type_} may stand once in a rule; merge the two filters"));
+            continue;
         }
-        seen.push(type_);
-        if filter.get(field).is_none() {
-            problems.push(filter.at(field).problem(format!("must be set for {type_}")));
+        seen.push(name);
+        let settings = at.field(name);
+        match name {
+            _ if !settings.is_set() => settings.refuse(format!("must be set for {type_}")),
+            "requestHeaderModifier" => filters.request_headers = read_headers(settings, true),
+            "responseHeaderModifier" => filters.response_headers = read_headers(settings, false),
+            "requestRedirect" => (filters.redirect, places.redirect) = (read_redirect(settings), index),
+            _ => (filters.rewrite, places.rewrite) = (read_rewrite(settings), index),
         }
-        match type_ {
-            "RequestHeaderModifier" => {
-                filters.request_headers = filter
-                    .with(field, problems, |edit, problems| headers(edit, true, problems))
-                    .unwrap_or_default();
-            }
-            "ResponseHeaderModifier" => {
-                filters.response_headers = filter
-                    .with(field, problems, |edit, problems| headers(edit, false, problems))
-                    .unwrap_or_default();
-            }
-            "RequestRedirect" => filters.redirect = filter.with(field, problems, redirect).flatten(),
-            _ => filters.rewrite = filter.with(field, problems, rewrite).flatten(),
-        }
-        None
-    });
-    if seen.contains(&"RequestRedirect") && seen.contains(&"URLRewrite") {
-        problems.push(
-            rule.at("filters")
-                .problem("RequestRedirect and URLRewrite exclude each other; keep one of them"),
-        );
     }
-    filters
+    if seen.contains(&"requestRedirect") && seen.contains(&"urlRewrite") {
+        list.refuse("RequestRedirect and URLRewrite exclude each other; keep one of them");
+    }
+    (filters, places)
 }
 
-/// A header modifier. Names become canonical; the first of two equal names counts, and `set` beats `remove`.
-fn headers(node: &Node<'_, '_>, request: bool, problems: &mut Vec<Problem>) -> HeaderEdit {
-    node.only(&["set", "add", "remove"], problems);
-    if !node.list("add", problems).is_empty() {
-        problems.push(
-            node.at("add").problem(
-                "adding headers is not supported, because Tyk holds one value for each name; use set",
-            ),
-        );
+/// Returns the field that configures a supported filter, and refuses any other filter. The type is a string, because the
+/// crate's enum lacks the experimental types.
+fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
+    let refuse = |name: &str, remedy: &str| {
+        at.field(name).fail(format!(
+            "{} is not supported; remove the filter{remedy}",
+            Quoted(type_)
+        ))
+    };
+    match type_ {
+        "RequestHeaderModifier" => Some("requestHeaderModifier"),
+        "ResponseHeaderModifier" => Some("responseHeaderModifier"),
+        "RequestRedirect" => Some("requestRedirect"),
+        "URLRewrite" => Some("urlRewrite"),
+        "RequestMirror" => refuse("requestMirror", ""),
+        "CORS" => refuse("cors", " and set CORS in an attached TykOasApiDefinition"),
+        "ExternalAuth" => refuse(
+            "externalAuth",
+            " and set authentication in an attached TykOasApiDefinition",
+        ),
+        "ExtensionRef" => refuse("extensionRef", " and attach a TykOasApiDefinition to the route"),
+        "" => at.field("type").fail("must be set"),
+        _ => refuse("type", ""),
+    }
+}
+
+/// Reads a header modifier. Names become canonical; the first of two equal names counts, and `set` beats `remove`.
+fn read_headers(at: Field<'_>, is_request: bool) -> HeaderEdit {
+    // The crate's type for responses is a copy of this one.
+    let modifier: api::HttpRouteRulesFiltersRequestHeaderModifier = at.decode_strict();
+    if modifier.add.is_some_and(|list| !list.is_empty()) {
+        let why = "adding headers is not supported, because Tyk holds one value for each name; use set";
+        at.forbid("add", why);
     }
     let mut edit = HeaderEdit::default();
-    node.each("set", problems, |header, problems| -> Option<()> {
-        header.only(&["name", "value"], problems);
-        let written = header.required("name", problems);
-        let name = written
-            .and_then(|name| header_name(name, request, problems, |why| header.at("name").problem(why)));
-        let value = match header.get("value") {
-            None => {
-                problems.push(header.at("value").problem("must be set"));
-                None
-            }
-            Some(_) => header.text("value", problems),
-        };
-        let value = value?;
-        if let Some(why) = text::unsafe_text(value) {
-            problems.push(header.at("value").problem(why));
-            return None;
+    for (header, at) in modifier.set.into_iter().flatten().zip(at.field("set").items()) {
+        let name = at.require("name", header.name);
+        let name = name.and_then(|name| check_header_name(&name, is_request, at.field("name")));
+        let value = at.field("value");
+        if !value.is_set() {
+            value.refuse("must be set");
+        } else if let (Some(name), Some(_)) = (name, value.accept(text::check_safe(&header.value))) {
+            edit.set.entry(name).or_insert(header.value);
         }
-        edit.set.entry(name?).or_insert_with(|| value.to_owned());
-        None
-    });
-    let place = node.at("remove");
-    for (index, written) in node.texts("remove", problems) {
-        if let Some(name) = header_name(written, request, problems, |why| place.item(index).problem(why))
-            && !edit.set.contains_key(&name)
-        {
-            edit.remove.insert(name);
-        }
+    }
+    for (name, at) in modifier.remove.iter().flatten().zip(at.field("remove").items()) {
+        let name = check_header_name(name, is_request, at).filter(|name| !edit.set.contains_key(name));
+        edit.remove.extend(name);
     }
     edit
 }
 
-fn header_name(
-    written: &str,
-    request: bool,
-    problems: &mut Vec<Problem>,
-    problem: impl Fn(String) -> Problem,
-) -> Option<String> {
-    if let Some(why) = text::unsafe_text(written) {
-        problems.push(problem(why));
-        return None;
-    }
-    let Some(name) = text::header_name(written) else {
-        problems.push(problem("is no name of a header".to_owned()));
-        return None;
-    };
-    if request && name == "Host" {
-        problems.push(problem(
-            "Host cannot be changed, because Tyk ignores it; the Host of the request is forwarded".to_owned(),
-        ));
-        return None;
-    }
-    Some(name)
-}
-
-fn rewrite(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<PathRewrite> {
-    node.only(&["hostname", "path"], problems);
-    if node.get("hostname").is_some() {
-        problems.push(node.at("hostname").problem(
-            "rewriting the hostname is not supported; remove the field, the Host of the request is forwarded",
-        ));
-    }
-    node.with("path", problems, |path, problems| {
-        path.only(&["type", "replaceFullPath", "replacePrefixMatch"], problems);
-        match path.required("type", problems)? {
-            "ReplaceFullPath" => {
-                misplaced(path, "replacePrefixMatch", "ReplaceFullPath", problems);
-                let value = replacement(path, "replaceFullPath", problems)?;
-                if text::has_group(value) {
-                    problems.push(path.at("replaceFullPath").problem(
-                        "must not hold $ followed by a digit, because Tyk reads it as a captured group",
-                    ));
-                    return None;
-                }
-                Some(PathRewrite::Full(value.to_owned()))
-            }
-            "ReplacePrefixMatch" => {
-                misplaced(path, "replaceFullPath", "ReplacePrefixMatch", problems);
-                // Empty means the root, as `/` does.
-                if path.get("replacePrefixMatch").and_then(|value| value.as_str()) == Some("") {
-                    return Some(PathRewrite::Prefix("/".to_owned()));
-                }
-                let value = replacement(path, "replacePrefixMatch", problems)?;
-                if value.to_ascii_lowercase().contains("%2f") {
-                    problems.push(
-                        path.at("replacePrefixMatch")
-                            .problem("must not hold %2F, which Tyk decodes; use ReplaceFullPath"),
-                    );
-                    return None;
-                }
-                Some(PathRewrite::Prefix(text::trimmed(value)))
-            }
-            other => {
-                problems.push(path.at("type").problem(format!(
-                    "{} is not supported; use ReplacePrefixMatch or ReplaceFullPath",
-                    Name(other)
-                )));
-                None
-            }
+fn check_header_name(written: &str, is_request: bool, at: Field<'_>) -> Option<String> {
+    match text::header_name(at.accept(text::check_safe(written))?) {
+        None => at.fail("is no name of a header"),
+        Some(name) if is_request && name == "Host" => {
+            at.fail("Host cannot be changed, because Tyk ignores it; the Host of the request is forwarded")
         }
-    })
-    .flatten()
+        name => name,
+    }
 }
 
-/// A path that replaces another.
-fn replacement<'v>(node: &Node<'_, 'v>, name: &str, problems: &mut Vec<Problem>) -> Option<&'v str> {
-    let value = node.required(name, problems)?;
-    if let Some(why) = text::path(value, PathUse::Url) {
-        problems.push(node.at(name).problem(why));
-        return None;
+fn read_rewrite(at: Field<'_>) -> Option<PathRewrite> {
+    let rewrite: api::HttpRouteRulesFiltersUrlRewrite = at.decode_strict();
+    at.forbid(
+        "hostname",
+        "rewriting the hostname is not supported; remove the field, the Host of the request is forwarded",
+    );
+    let (path, at) = (rewrite.path?, at.field("path"));
+    let type_ = at.field("type");
+    match path.r#type {
+        _ if type_.is_refused() => type_.refuse_value("use ReplacePrefixMatch or ReplaceFullPath"),
+        RewriteType::ReplaceFullPath => {
+            let value = check_full_path(path.replace_full_path, at)?;
+            if text::has_group(&value) {
+                let why = "must not hold $ followed by a digit, because Tyk reads it as a captured group";
+                return at.field("replaceFullPath").fail(why);
+            }
+            Some(PathRewrite::Full(value))
+        }
+        RewriteType::ReplacePrefixMatch => {
+            at.forbid("replaceFullPath", "must not be set for ReplacePrefixMatch");
+            let at = at.field("replacePrefixMatch");
+            let value = path.replace_prefix_match.or_else(|| at.fail("must be set"))?;
+            // An empty prefix means the root, as `/` does.
+            if !value.is_empty() {
+                at.accept(text::check_path(&value, PathUse::Url))?;
+            }
+            if value.to_ascii_lowercase().contains("%2f") {
+                return at.fail("must not hold %2F, which Tyk decodes; use ReplaceFullPath");
+            }
+            Some(PathRewrite::Prefix(text::trim_path(&value)))
+        }
     }
+}
+
+/// Checks a path modifier of type ReplaceFullPath.
+fn check_full_path(value: Option<String>, at: Field<'_>) -> Option<String> {
+    at.forbid("replacePrefixMatch", "must not be set for ReplaceFullPath");
+    let value = at.require("replaceFullPath", value.unwrap_or_default())?;
+    at.field("replaceFullPath")
+        .accept(text::check_path(&value, PathUse::Url))?;
     Some(value)
 }
 
-fn misplaced(node: &Node<'_, '_>, name: &str, type_: &str, problems: &mut Vec<Problem>) {
-    if node.get(name).is_some() {
-        problems.push(node.at(name).problem(format!("must not be set for {type_}")));
-    }
-}
-
-fn redirect(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<Redirect> {
-    let before = problems.len();
-    node.only(&["scheme", "hostname", "path", "port", "statusCode"], problems);
-    let scheme = node.text("scheme", problems);
-    if let Some(other) = scheme.filter(|scheme| !["http", "https"].contains(scheme)) {
-        problems.push(
-            node.at("scheme")
-                .problem(format!("{} is not supported; use http or https", Name(other))),
-        );
-    }
-    let hostname = match node.get("hostname") {
-        None => {
-            problems.push(
-                node.at("hostname")
-                    .problem("must be set: a redirect must be the same for every request"),
-            );
-            None
-        }
-        Some(_) => node.text("hostname", problems),
+fn read_redirect(at: Field<'_>) -> Option<Redirect> {
+    let redirect: api::HttpRouteRulesFiltersRequestRedirect = at.decode_strict();
+    let hostname = at.field("hostname").accept(match redirect.hostname {
+        Some(name) => text::parse_hostname(&name, false),
+        None => Err("must be set: a redirect must be the same for every request"),
+    });
+    let path = reduce_redirect_path(redirect.path, at.field("path"));
+    let port = at.check_port(redirect.port);
+    let status = match redirect.status_code.unwrap_or(302) {
+        code @ (301..=303 | 307 | 308) => u16::try_from(code).ok(),
+        _ => at
+            .field("statusCode")
+            .overrule("must be one of 301, 302, 303, 307 and 308"),
     };
-    let hostname = hostname.map(|name| text::hostname(name, false));
-    if let Some(Err(why)) = &hostname {
-        problems.push(node.at("hostname").problem(*why));
-    }
-    let path = match node.get("path") {
-        None => {
-            problems.push(node.at("path").problem(
-                "must be set with type ReplaceFullPath: a redirect must be the same for every request",
-            ));
-            None
-        }
-        Some(_) => node.with("path", problems, redirect_path).flatten(),
-    };
-    let port = node.port("port", problems);
-    let status = match node.get("statusCode") {
-        None => 302,
-        Some(value) => match value.as_u64().and_then(|code| u32::try_from(code).ok()) {
-            Some(code) if REDIRECT_CODES.contains(&code) => code,
-            _ => {
-                problems.push(
-                    node.at("statusCode")
-                        .problem("must be one of 301, 302, 303, 307 and 308"),
-                );
-                0
-            }
-        },
-    };
-    if problems.len() > before {
-        return None;
-    }
-    Some(Redirect {
-        scheme: scheme.map(str::to_owned),
-        hostname: hostname?.ok()?,
+    (!at.has_problems()).then_some(Redirect {
+        scheme: at.field("scheme").decode(),
+        hostname: hostname?,
         port,
         path: path?,
-        status: u16::try_from(status).ok()?,
+        status: status?,
     })
 }
 
-fn redirect_path(node: &Node<'_, '_>, problems: &mut Vec<Problem>) -> Option<String> {
-    node.only(&["type", "replaceFullPath", "replacePrefixMatch"], problems);
-    match node.required("type", problems)? {
-        "ReplaceFullPath" => {
-            misplaced(node, "replacePrefixMatch", "ReplaceFullPath", problems);
-            replacement(node, "replaceFullPath", problems).map(str::to_owned)
-        }
-        other => {
-            problems.push(node.at("type").problem(format!(
-                "{} is not supported in a redirect, which must be the same for every request; use ReplaceFullPath",
-                Name(other)
-            )));
-            None
-        }
+fn reduce_redirect_path(
+    path: Option<api::HttpRouteRulesFiltersRequestRedirectPath>,
+    at: Field<'_>,
+) -> Option<String> {
+    let Some(path) = path else {
+        return at
+            .fail("must be set with type ReplaceFullPath: a redirect must be the same for every request");
+    };
+    let type_ = at.field("type");
+    if type_.is_refused() || path.r#type != RedirectType::ReplaceFullPath {
+        return type_.overrule(format!(
+            "{} is not supported in a redirect, which must be the same for every request; use ReplaceFullPath",
+            Quoted(type_.text()?)
+        ));
     }
+    check_full_path(path.replace_full_path, at)
 }

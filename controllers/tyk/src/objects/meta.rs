@@ -1,0 +1,125 @@
+//! Names and metadata, which all kinds share. Nothing here reads a spec.
+
+use std::{collections::BTreeMap, fmt};
+
+use jiff::Timestamp;
+use routewright_crds::PREFIX;
+use serde_json::Value;
+
+use super::{
+    DecodeError,
+    field::Field,
+    problem::Quoted,
+    text::{is_label, is_object_name},
+};
+
+/// API group of Gateway API.
+pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
+
+/// Where objects of a kind live.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// In no namespace.
+    Cluster,
+    /// In a namespace; `default` when a manifest leaves it out.
+    Namespaced,
+}
+
+/// Namespace and name. Ordered by namespace, then name, as Gateway API breaks ties.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Key {
+    /// Namespace; empty for a cluster-scoped object.
+    pub namespace: String,
+    /// Name.
+    pub name: String,
+}
+
+impl Key {
+    /// A namespaced name.
+    pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
+        Self {
+            namespace: namespace.into(),
+            name: name.into(),
+        }
+    }
+
+    /// A cluster-scoped name.
+    pub fn cluster(name: impl Into<String>) -> Self {
+        Self::new("", name)
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.namespace.is_empty() {
+            f.write_str(&self.name)
+        } else {
+            write!(f, "{}/{}", self.namespace, self.name)
+        }
+    }
+}
+
+/// The metadata that decisions need.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Meta {
+    /// Namespace and name.
+    pub key: Key,
+    /// metadata.uid; empty in a manifest.
+    pub uid: String,
+    /// metadata.generation; 0 in a manifest.
+    pub generation: i64,
+    /// metadata.creationTimestamp in seconds since 1970; `i64::MAX` if absent, so that a manifest without a timestamp is
+    /// younger than the objects in the cluster.
+    pub created: i64,
+    /// metadata.deletionTimestamp is set.
+    pub deleting: bool,
+}
+
+impl Meta {
+    /// Order of precedence: oldest first, then namespace and name.
+    pub fn age(&self) -> (i64, &Key) {
+        (self.created, &self.key)
+    }
+
+    /// Reads metadata. Names are checked as the API server checks them: they become parts of upstream URLs.
+    pub(super) fn decode(value: &Value, scope: Scope) -> Result<Self, DecodeError> {
+        let metadata = Field::root(value, "metadata");
+        let text = |name| metadata.field(name).text().unwrap_or_default();
+        let name = text("name");
+        if name.is_empty() {
+            return Err(DecodeError::new("metadata.name", "must be set"));
+        }
+        if !is_object_name(name) {
+            let message = format!("{} is no name of a Kubernetes object", Quoted(name));
+            return Err(DecodeError::new("metadata.name", message));
+        }
+        let namespace = match (scope, text("namespace")) {
+            (Scope::Cluster, _) => "",
+            (Scope::Namespaced, "") => "default",
+            (Scope::Namespaced, namespace) if is_label(namespace) => namespace,
+            (Scope::Namespaced, namespace) => {
+                let message = format!("{} is no name of a namespace", Quoted(namespace));
+                return Err(DecodeError::new("metadata.namespace", message));
+            }
+        };
+        let created = text("creationTimestamp").parse();
+        Ok(Self {
+            key: Key::new(namespace, name),
+            uid: text("uid").to_owned(),
+            generation: metadata.field("generation").value.as_i64().unwrap_or_default(),
+            created: created.map_or(i64::MAX, Timestamp::as_second),
+            deleting: metadata.field("deletionTimestamp").is_set(),
+        })
+    }
+}
+
+/// Returns the annotations of an object that have the operator's prefix.
+pub fn own_annotations(object: &Value) -> BTreeMap<String, String> {
+    let is_own = |name: &str| name.split_once('/').is_some_and(|(prefix, _)| prefix == PREFIX);
+    Field::root(object, "metadata")
+        .field("annotations")
+        .entries()
+        .filter(|(name, _)| is_own(name))
+        .filter_map(|(name, value)| Some((name.to_owned(), value.text()?.to_owned())))
+        .collect()
+}

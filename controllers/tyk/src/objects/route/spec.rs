@@ -1,0 +1,68 @@
+//! Decodes the parts of an HTTPRoute outside of its rules. A problem here refuses the whole route.
+
+use gateway_api::httproutes::HttpRouteParentRefs;
+use serde_json::Value;
+
+use super::{HttpRoute, ParentRef, rule::read_rule};
+use crate::objects::{
+    DecodeError, GATEWAY_GROUP, Meta, Scope,
+    field::{Field, non_empty},
+    meta::own_annotations,
+    text::parse_hostname,
+};
+
+/// Most entries of each list in a route, as the CRD has them.
+const MAX_HOSTNAMES: usize = 16;
+const MAX_RULES: usize = 16;
+const MAX_PARENTS: usize = 32;
+const MAX_MATCHES: usize = 128;
+
+impl HttpRoute {
+    /// Reads an HTTPRoute, rule by rule.
+    pub fn decode(value: &Value) -> Result<Self, DecodeError> {
+        let mut route = Self {
+            meta: Meta::decode(value, Scope::Namespaced)?,
+            ..Self::default()
+        };
+        if route.meta.deleting {
+            route.held_by = Field::root(value, "metadata").field("finalizers").decode();
+            route.marks = own_annotations(value);
+        }
+        ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
+        Ok(route)
+    }
+
+    fn read(&mut self, spec: Field<'_>) {
+        spec.forbid_unknown(&["parentRefs", "hostnames", "rules"]);
+        self.parents = spec.field("parentRefs").read_each(read_parent);
+        let (hostnames, rules) = (spec.field("hostnames"), spec.field("rules"));
+        for (name, at) in hostnames.decode::<Vec<String>>().iter().zip(hostnames.items()) {
+            let name = at.accept(parse_hostname(name, true));
+            self.hostnames
+                .extend(name.filter(|name| !self.hostnames.contains(name)));
+        }
+        self.rules = rules.items().map(read_rule).collect();
+        if !rules.is_set() {
+            // The CRD's default is one empty rule: it matches every request and has no backend.
+            self.rules = vec![read_rule(rules)];
+        }
+        spec.limit("parentRefs", MAX_PARENTS);
+        spec.limit("hostnames", MAX_HOSTNAMES);
+        spec.limit("rules", MAX_RULES);
+        if self.rules.iter().map(|rule| rule.matches.len()).sum::<usize>() > MAX_MATCHES {
+            rules.refuse(format!("must have at most {MAX_MATCHES} matches together"));
+        }
+    }
+}
+
+fn read_parent(at: Field<'_>) -> Option<ParentRef> {
+    let parent: HttpRouteParentRefs = at.decode_strict();
+    Some(ParentRef {
+        group: parent.group.unwrap_or_else(|| GATEWAY_GROUP.into()),
+        kind: non_empty(parent.kind).unwrap_or_else(|| "Gateway".into()),
+        namespace: non_empty(parent.namespace),
+        name: at.require("name", parent.name)?,
+        section_name: non_empty(parent.section_name),
+        port: at.check_port(parent.port),
+    })
+}

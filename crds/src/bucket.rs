@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+pub use gateway_api::httproutes::HttpRouteParentRefs as ParentReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -261,11 +262,12 @@ pub struct IngressExposure {
 }
 
 /// Settings of the generated HTTPRoute.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayExposure {
     /// Gateways that the route attaches to.
     #[schemars(length(min = 1, max = 32), extend("x-kubernetes-list-type" = "atomic"))]
+    #[schemars(with = "Vec<ParentReferenceSchema>")]
     pub parent_refs: Vec<ParentReference>,
     /// Labels for the HTTPRoute. Those of the operator win.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -275,33 +277,35 @@ pub struct GatewayExposure {
     pub annotations: Option<BTreeMap<String, String>>,
 }
 
+// `ParentReference` does not derive `Eq`, but holds only strings and integers.
+impl Eq for GatewayExposure {}
+
 /// A Gateway, or one listener of it, as in Gateway API.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(JsonSchema)]
+#[allow(
+    dead_code,
+    reason = "only a schema: the crate's own lacks the limits and describes routes"
+)]
 #[serde(rename_all = "camelCase")]
-pub struct ParentReference {
+struct ParentReferenceSchema {
     /// API group of the parent; `gateway.networking.k8s.io` when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
-    pub group: Option<String>,
+    group: Option<String>,
     /// Kind of the parent; Gateway when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
-    pub kind: Option<String>,
+    kind: Option<String>,
     /// Namespace of the parent; the bucket's when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
-    pub namespace: Option<String>,
+    namespace: Option<String>,
     /// Name of the parent.
     #[schemars(length(min = 1, max = 253))]
-    pub name: String,
+    name: String,
     /// Listener of the Gateway; all that accept the route when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
-    pub section_name: Option<String>,
+    section_name: Option<String>,
     /// Port of the listeners.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
-    pub port: Option<i32>,
+    port: Option<i32>,
 }
 
 /// Observed state of a GarageBucket.

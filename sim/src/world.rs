@@ -13,7 +13,7 @@ use reconcile_kit::{
     run::{WriteGuard, leadership::Leadership},
 };
 use routewright::app::{App, Options, Overrides};
-use routewright_garage::{admin::BucketInfo, admin_access::HttpAccess, exposure::guards::Guards};
+use routewright_garage::{admin::BucketInfo, admin_access::HttpAccess, facts::guards::Guards};
 use routewright_tyk::{
     self as tyk,
     client::http::{Limits, Pools},

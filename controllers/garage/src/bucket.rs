@@ -21,19 +21,13 @@ mod values;
 
 pub use decide::next;
 pub use drive::{DriveError, OwnerPatch, drive};
-pub use values::{
-    Usage, check_alias, is_reservation, reservation_alias, usage_to_publish, website_documents,
-};
+pub use values::{Usage, check_alias, reservation_alias, usage_to_publish, website_documents};
 
 /// Annotation that records the reservation alias before the bucket is created.
 pub const RESERVATION_ANNOTATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
 /// Annotation that lists, separated by commas, the global aliases that were or are about to be bound for this
 /// object: those that a change of `spec.globalAlias` takes away again.
 pub const ALIASES_ANNOTATION: &str = "routewright.dev/bucket-aliases";
-/// How reservation aliases begin.
-pub const RESERVATION_PREFIX: &str = "garage-rsv-";
-/// How reservation aliases of COSI drivers begin.
-pub const COSI_RESERVATION_PREFIX: &str = "cosi-rsv-";
 /// Served for `/` when the spec names no index document.
 pub const DEFAULT_INDEX_DOCUMENT: &str = "index.html";
 /// Usage figures change the status at most this often.

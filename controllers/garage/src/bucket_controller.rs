@@ -28,12 +28,11 @@ use crate::{
     },
     claims::recorded,
     cluster_ref::{Followed, follow},
-    exposure::{
+    facts::{
+        Facts, FoundCluster, NotReady, Unseen,
         cluster::{self, Unavailable},
         grant,
-        lookup::Unseen,
-        plan::{Facts, FoundCluster, NotReady},
-        resolve::{cluster_of, needs_namespace_labels, reference},
+        reference::{cluster_of, needs_namespace_labels, reference},
     },
     pending_creates::{Creations, GRACE, Noted},
     rivals::Rivals,

@@ -18,7 +18,7 @@ use crate::{
     admin_access::{Access, admin_spec},
     cluster_ref::{Followed, follow, reference_of},
     connect_only::{HandlePhase, HandleSpec, HandleVerdict, probed, probed_without_health, target},
-    exposure::{cluster::phase, plan::Facts},
+    facts::{Facts, cluster::phase},
 };
 
 /// What is ours in the status of a handle.

@@ -10,7 +10,7 @@ use routewright_crds::{ClusterReference, GarageCluster};
 
 use crate::{
     connect_only::{HandleReason, HandleSpec, HandleVerdict},
-    exposure::plan::{FoundCluster, NotReady},
+    facts::{FoundCluster, NotReady},
 };
 
 /// Most references that are followed, one after the other.

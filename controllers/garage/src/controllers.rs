@@ -11,10 +11,11 @@ use crate::{
     bucket_controller::{self, BucketController, Drive},
     claims::Claims,
     cluster_controller::{self, ClusterController, Probe, on_target},
-    exposure::{
-        self,
-        caches::{BUCKETS, CLUSTERS, Caches, GRANTS, on_cluster, on_grant, on_namespace},
+    exposure,
+    facts::{
+        caches::{BUCKETS, CLUSTERS, Caches, GRANTS},
         guards::Guards,
+        triggers::{on_cluster, on_grant, on_namespace},
     },
     rivals::Rivals,
 };
@@ -56,7 +57,7 @@ pub fn connect_by_http(
 
 /// Registers all four controllers.
 pub fn register(mut operator: Operator, options: &Options) -> Operator {
-    let caches = Caches::new(&operator.context(), options.ingress).guarded(options.guards.clone());
+    let caches = Caches::new(&operator.context()).guarded(options.guards.clone());
     operator = operator
         .presence(Origin::Crd, &[BUCKETS, CLUSTERS, GRANTS])
         .task(follow_namespaces(caches.clone()));

@@ -33,6 +33,7 @@ pub mod cluster_ref;
 pub mod connect_only;
 pub mod controllers;
 pub mod exposure;
+pub mod facts;
 pub mod pending_creates;
 pub mod rivals;
 #[cfg(any(test, feature = "testing"))]

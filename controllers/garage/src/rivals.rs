@@ -18,11 +18,7 @@ use crate::{
     claims::{Claims, Key, holder, recorded},
     cluster_ref::follow,
     connect_only::{HandleReason, HandleSpec},
-    exposure::{
-        cluster::availability,
-        plan::{Facts, FoundCluster},
-        resolve::cluster_of,
-    },
+    facts::{Facts, FoundCluster, cluster::availability, reference::cluster_of},
 };
 
 /// Answers from caches and memory. Clones share both.

@@ -21,8 +21,9 @@ use crate::{
     },
     bucket::{
         ALIASES_ANNOTATION, Deletion, DriveError, End, Known, OwnerPatch, RESERVATION_ANNOTATION,
-        RefusalReason, Size, Wanted, check_alias, drive, is_reservation, parse_aliases, reservation_alias,
+        RefusalReason, Size, Wanted, check_alias, drive, parse_aliases, reservation_alias,
     },
+    facts::alias::is_reservation,
 };
 
 /// What the endpoint of the fake is called in its errors.

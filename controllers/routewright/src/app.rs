@@ -11,7 +11,7 @@ use reconcile_kit::{
     run::{Clients, Leadership},
 };
 use routewright_crds::{MANAGED_BY, PREFIX};
-use routewright_garage::{admin_access::Access, controllers as garage, exposure::guards::Guards};
+use routewright_garage::{admin_access::Access, controllers as garage, facts::guards::Guards};
 use routewright_tyk::{controllers as tyk, metrics::TykMeter};
 
 /// What the operator is started with.

@@ -15,7 +15,7 @@ use std::{
 
 use clap::CommandFactory;
 use routewright::cli::Cli;
-use routewright_garage::exposure::status::{CONDITION, Reason};
+use routewright_garage::exposure::condition::{CONDITION, Reason};
 use routewright_tyk::httproute::outcome;
 
 fn file(path: &str) -> PathBuf {

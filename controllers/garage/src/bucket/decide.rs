@@ -1,13 +1,12 @@
 //! The decision: what has to happen next. Pure.
 
 use super::super::admin::{BucketId, BucketQuotas};
-use super::values::{
-    difference, is_reservation, reservation_alias, wanted_alias, wanted_quotas, website_url,
-};
+use super::values::{difference, reservation_alias, wanted_alias, wanted_quotas, website_url};
 use super::{
     Creation, Deletion, End, Known, Lookup, Observed, Phase, Question, Refusal, RefusalReason,
     StatusProjection, Step, Unsupported, Usage, Wanted,
 };
+use crate::facts::alias::is_reservation;
 
 /// What has to happen next, given what is wanted, what was written down, and what Garage was seen to hold.
 #[must_use]

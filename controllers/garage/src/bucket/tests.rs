@@ -3,6 +3,7 @@
 use super::super::admin::{BucketQuotas, WebsiteUpdate};
 use super::values::website_url;
 use super::*;
+use crate::facts::alias::{RESERVATION_PREFIX, is_reservation};
 
 const ID: &str = "52aeafb07876d25151168a49e34186f554365aead88fe16d4fa0e57e3898cc45";
 const OTHER: &str = "34d9e4533285f2d1136ec9ef28238ab8eeb5104013a15327dad7456a8bffcdbf";

@@ -8,10 +8,8 @@ use sha2::{Digest, Sha256};
 use reconcile_kit::hex::hex;
 
 use super::super::admin::{BucketInfo, BucketQuotas, BucketUpdate, WebsiteDocuments, WebsiteUpdate};
-use super::{
-    COSI_RESERVATION_PREFIX, DEFAULT_INDEX_DOCUMENT, RESERVATION_PREFIX, Refusal, RefusalReason, Size,
-    USAGE_INTERVAL, Wanted,
-};
+use super::{DEFAULT_INDEX_DOCUMENT, Refusal, RefusalReason, Size, USAGE_INTERVAL, Wanted};
+use crate::facts::alias::{RESERVATION_PREFIX, is_reservation};
 
 /// The alias under which the bucket of one object is created: `garage-rsv-` and 32 hexadecimal digits that only this
 /// incarnation of the object has.
@@ -19,12 +17,6 @@ use super::{
 pub fn reservation_alias(namespace: &str, name: &str, uid: &str) -> String {
     let digest = Sha256::digest([namespace, name, uid].join("\0"));
     format!("{RESERVATION_PREFIX}{}", hex(digest.iter().take(16)))
-}
-
-/// Whether an alias is one under which buckets are only created, never reached.
-#[must_use]
-pub fn is_reservation(alias: &str) -> bool {
-    alias.starts_with(RESERVATION_PREFIX) || alias.starts_with(COSI_RESERVATION_PREFIX)
 }
 
 /// Whether Garage takes `alias` as a global alias; if not, why.

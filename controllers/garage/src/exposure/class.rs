@@ -12,10 +12,10 @@ use super::ingress::addresses;
 /// The older way to name a class. Controllers that know only this way have no IngressClass object.
 pub const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
-/// What the operator knows of IngressClasses.
+/// The IngressClasses, as far as the operator knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum IngressClasses {
-    /// Nothing, and nothing is concluded from it: manifests without a cluster.
+    /// Every class is assumed to exist. For manifests without a cluster.
     #[default]
     Assumed,
     /// This installation may not read them.
@@ -85,7 +85,7 @@ impl ClassState {
 }
 
 impl fmt::Display for ClassState {
-    /// What a message says after the name of the Ingress; nothing for `Fine`.
+    /// Writes the text that follows the name of the Ingress; nothing for `Fine`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Fine => Ok(()),

@@ -1,21 +1,152 @@
-//! Registers the two exposure controllers. No decision lives here.
+//! Defines and registers the two exposure controllers. Their decisions live in `plan` and `status`.
 
-use std::sync::Arc;
+use std::{marker::PhantomData, sync::Arc};
 
-use reconcile_kit::{Context, Operator, cache::Origin};
+use kube::ResourceExt;
+use reconcile_kit::{
+    Controller, End, Operator, Plan, ReconcileError, Report, Request, Requirements, Verdict,
+    cache::{ApiState, Origin, presence::PresenceSnapshot},
+};
+use routewright_crds::GarageBucket;
 
 use super::{
     ExposureKind,
-    caches::{Caches, on_class, on_cluster, on_grant, on_namespace, status_matters},
+    caches::{ExposureCaches, on_class, status_matters},
+    child::ChildRef,
+    condition::CONTRACT,
+    ingress::addresses,
+    lookup::ExposureFacts,
     metrics::Exposures,
     pace::AddressPace,
-    plan::{Exposer, ExposureController, HttpRouteExposer, IngressExposer},
-    status::CONTRACT,
+    plan::{ExposurePlan, Reach, plan},
+    selection::Selection,
+    status,
 };
+use crate::facts::{
+    caches::Caches,
+    triggers::{on_cluster, on_grant, on_namespace},
+};
+
+/// One of the two exposure controllers.
+pub trait Exposer: Send + Sync + 'static {
+    /// The kind it owns.
+    const KIND: ExposureKind;
+    /// Its name: metric label and component of its children.
+    const NAME: &'static str;
+    /// The feature flag that lets it touch its kind.
+    const FEATURE: &'static str;
+    /// The requirements of a bucket that selects this kind.
+    const REQUIREMENTS: Requirements = Requirements {
+        features: &[Self::FEATURE],
+        apis: &[Self::KIND.api()],
+    };
+}
+
+/// `ingress-exposure`: also reports on buckets that select no kind or both.
+#[derive(Debug)]
+pub struct IngressExposer;
+
+impl Exposer for IngressExposer {
+    const KIND: ExposureKind = ExposureKind::Ingress;
+    const NAME: &'static str = "ingress-exposure";
+    const FEATURE: &'static str = "enable-ingress";
+}
+
+/// `httproute-exposure`.
+#[derive(Debug)]
+pub struct HttpRouteExposer;
+
+impl Exposer for HttpRouteExposer {
+    const KIND: ExposureKind = ExposureKind::HttpRoute;
+    const NAME: &'static str = "httproute-exposure";
+    const FEATURE: &'static str = "enable-gateway-api";
+}
+
+/// An exposure controller.
+pub struct ExposureController<E> {
+    facts: Arc<dyn ExposureFacts>,
+    is_enabled: bool,
+    presence: Arc<dyn PresenceSnapshot>,
+    pace: AddressPace,
+    exposer: PhantomData<fn() -> E>,
+}
+
+impl<E: Exposer> ExposureController<E> {
+    /// Creates the controller; `is_enabled` is its feature flag.
+    pub fn new(
+        facts: Arc<dyn ExposureFacts>,
+        is_enabled: bool,
+        presence: Arc<dyn PresenceSnapshot>,
+        pace: AddressPace,
+    ) -> Self {
+        Self {
+            facts,
+            is_enabled,
+            presence,
+            pace,
+            exposer: PhantomData,
+        }
+    }
+
+    /// Delays load-balancer addresses that change too fast.
+    fn hold_addresses(&self, bucket: &GarageBucket, plan: &mut Plan<ExposurePlan>) {
+        let Verdict::Planned(ExposurePlan::Exposed { resolved, held, .. }) = &mut plan.verdict else {
+            return;
+        };
+        let (namespace, uid) = (&resolved.namespace, bucket.uid().unwrap_or_default());
+        let Some(live) = ChildRef::new(E::KIND, bucket).find_owned(self.facts.as_ref()) else {
+            return;
+        };
+        if let Some((shown, wait)) =
+            self.pace
+                .hold(namespace, &bucket.name_any(), &uid, &addresses(&live.rest()))
+        {
+            *held = Some(shown);
+            plan.requeue = Some(plan.requeue.map_or(wait, |before| before.min(wait)));
+        }
+    }
+}
+
+impl<E: Exposer> Controller for ExposureController<E> {
+    type Object = GarageBucket;
+    type Plan = ExposurePlan;
+    type Done = ();
+    const NAME: &'static str = E::NAME;
+
+    async fn plan(&self, request: &Request<GarageBucket>) -> Result<Plan<ExposurePlan>, ReconcileError> {
+        let reach = match self.presence.presence(&E::KIND.api()) {
+            _ if !self.is_enabled => Reach::FlagOff,
+            ApiState::Served => Reach::Full,
+            ApiState::Absent => Reach::NotServed,
+            ApiState::Unknown => Reach::Unknown,
+        };
+        let mut plan = plan(E::KIND, &request.object, reach, self.facts.as_ref())?;
+        if E::KIND == ExposureKind::Ingress {
+            self.hold_addresses(&request.object, &mut plan);
+        }
+        Ok(plan)
+    }
+
+    fn requirements(&self, bucket: &GarageBucket) -> Requirements {
+        match Selection::of(bucket).wanted {
+            Ok(wanted) if wanted.via.kind() == E::KIND => E::REQUIREMENTS,
+            _ => Requirements::default(),
+        }
+    }
+
+    fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
+        match end {
+            End::Held(reason) => status::report_hold(E::KIND, bucket, reason),
+            End::Settled { plan, children, .. } => status::report(E::KIND, bucket, plan, children),
+            End::Failed(error) => status::report_error(E::KIND, bucket, error),
+        }
+    }
+}
 
 /// Registers both controllers. A controller whose flag is off still runs, and names the flag on buckets that need it.
 pub fn register(mut operator: Operator, caches: &Caches, ingress: bool, gateway_api: bool) -> Operator {
     let context = operator.context();
+    let own = Arc::new(ExposureCaches::new(&context, caches.clone(), ingress));
     if ingress {
         operator = operator.presence(Origin::Builtin, &[ExposureKind::Ingress.api()]);
     }
@@ -28,39 +159,27 @@ pub fn register(mut operator: Operator, caches: &Caches, ingress: bool, gateway_
     ];
     operator = operator
         .listens(&caches.buckets, Exposures::new(&context.metrics).follow())
-        .listens(&caches.buckets, caches.shared.follow(queues));
-    operator = register_kind::<IngressExposer>(operator, caches, ingress);
-    register_kind::<HttpRouteExposer>(operator, caches, gateway_api)
+        .listens(&caches.buckets, own.shared.follow(queues));
+    operator = register_kind::<IngressExposer>(operator, &own, ingress);
+    register_kind::<HttpRouteExposer>(operator, &own, gateway_api)
 }
 
-fn register_kind<E: Exposer>(operator: Operator, caches: &Caches, is_enabled: bool) -> Operator {
+fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_enabled: bool) -> Operator {
     let context = operator.context();
     let queue = context.queue::<ExposureController<E>>();
+    let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
+    let (caches, presence) = (&own.garage, Arc::new(context.presence.clone()));
+    let controller = ExposureController::<E>::new(own.clone(), is_enabled, presence, pace);
     operator
-        .controller(build_controller::<E>(&context, caches, is_enabled))
+        .controller(controller)
         .feature(E::FEATURE, is_enabled)
         .predicate(status_matters)
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
-        .when(
-            E::KIND == ExposureKind::Ingress && caches.watches_classes(),
-            |c| c.watches_cache(&caches.classes, on_class(caches, &queue)),
-        )
+        .when(E::KIND == ExposureKind::Ingress && own.watches_classes, |c| {
+            c.watches_cache(&own.classes, on_class(caches, &queue))
+        })
         .watches_cache(&caches.clusters, on_cluster(caches, &queue))
         .watches_cache(&caches.grants, on_grant(caches, &queue))
         .listens(&caches.namespaces, on_namespace(caches, &queue))
         .status(CONTRACT)
-}
-
-fn build_controller<E: Exposer>(
-    context: &Context,
-    caches: &Caches,
-    is_enabled: bool,
-) -> ExposureController<E> {
-    let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
-    ExposureController::new(
-        Arc::new(caches.clone()),
-        is_enabled,
-        Arc::new(context.presence.clone()),
-        pace,
-    )
 }

@@ -3,10 +3,9 @@
 //! [`resolve`] models what Garage's web API was seen to do; [`resolution_table`] is that observation as data, so that
 //! the same rows can be asked of a real Garage. Nothing here knows Kubernetes objects.
 
-use std::{collections::BTreeSet, fmt, net::IpAddr};
+use std::collections::BTreeSet;
 
-/// Longest hostname.
-pub const MAX_HOSTNAME: usize = 253;
+use crate::facts::dns_name::{HostnameProblem, RootDomain, check_hostname};
 
 /// Most hostnames of one exposure: the limit of an HTTPRoute.
 pub const MAX_HOSTNAMES: usize = 16;
@@ -30,80 +29,13 @@ pub fn resolve(host: &str, root_domain: &str) -> Option<String> {
     }
 }
 
-/// What is wrong with a hostname.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HostnameProblem {
-    /// No text.
-    Empty,
-    /// More than 253 characters.
-    TooLong,
-    /// Contains `*`.
-    Wildcard,
-    /// An IPv4 or IPv6 address.
-    IpAddress,
-    /// Upper-case letters.
-    UpperCase,
-    /// Ends with a dot.
-    TrailingDot,
-    /// Some label is empty, longer than 63 characters, starts or ends with a dash, or has other characters.
-    InvalidLabel,
-}
-
-impl fmt::Display for HostnameProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Empty => "is empty",
-            Self::TooLong => "is longer than 253 characters",
-            Self::Wildcard => "has a wildcard; list each hostname",
-            Self::IpAddress => "is an IP address; use a DNS name",
-            Self::UpperCase => "has upper-case letters; write it in lower case",
-            Self::TrailingDot => "ends with a dot; leave it out",
-            Self::InvalidLabel => {
-                "is not a DNS name: labels have 1 to 63 of a-z, 0-9 and -, and no - at either end"
-            }
-        })
-    }
-}
-
-/// Checks that this is a lower-case DNS name that both Ingress and HTTPRoute take.
-pub fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
-    let label_ok = |label: &str| {
-        (1..=63).contains(&label.len())
-            && label
-                .bytes()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-    };
-    if host.is_empty() {
-        Err(HostnameProblem::Empty)
-    } else if host.len() > MAX_HOSTNAME {
-        Err(HostnameProblem::TooLong)
-    } else if host.contains('*') {
-        Err(HostnameProblem::Wildcard)
-    } else if host.parse::<IpAddr>().is_ok() {
-        Err(HostnameProblem::IpAddress)
-    } else if host.bytes().any(|b| b.is_ascii_uppercase()) {
-        Err(HostnameProblem::UpperCase)
-    } else if host.ends_with('.') {
-        Err(HostnameProblem::TrailingDot)
-    } else if !host.split('.').all(label_ok) {
-        Err(HostnameProblem::InvalidLabel)
-    } else {
-        Ok(())
-    }
-}
-
-/// What is wrong with a list of hostnames, without looking at a bucket.
+/// The defect of a list of hostnames, without looking at a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ListProblem {
-    /// More than 16.
+pub(super) enum ListProblem {
     TooMany(usize),
     /// One of them is no hostname.
     Bad {
-        /// Position in the list.
         index: usize,
-        /// What is wrong with it.
         problem: HostnameProblem,
     },
     /// One of them was listed before.
@@ -114,7 +46,7 @@ pub enum ListProblem {
 }
 
 /// Checks a list of hostnames: how many, each one, no duplicates after lower-casing. An empty list is fine.
-pub fn check_list(hostnames: &[String]) -> Result<(), ListProblem> {
+pub(super) fn check_list(hostnames: &[String]) -> Result<(), ListProblem> {
     if hostnames.len() > MAX_HOSTNAMES {
         return Err(ListProblem::TooMany(hostnames.len()));
     }
@@ -128,40 +60,9 @@ pub fn check_list(hostnames: &[String]) -> Result<(), ListProblem> {
     Ok(())
 }
 
-/// A root domain under which Garage can be reached: without leading dots, a valid lower-case DNS name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RootDomain(String);
-
-impl RootDomain {
-    /// Reads `webApi.rootDomain`. Leading dots mean nothing to Garage and are dropped.
-    ///
-    /// Refuses what no canonical host can be made from: empty, `.`, upper case (Garage would never match it), a trailing
-    /// dot, invalid labels.
-    pub fn parse(text: &str) -> Result<Self, HostnameProblem> {
-        let bare = text.trim_start_matches('.');
-        check_hostname(bare)?;
-        Ok(Self(bare.to_owned()))
-    }
-
-    /// The domain without leading dots.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// The host under which Garage always serves this alias.
-    ///
-    /// An alias may hold what no DNS name may (`a..b`), and both together may be too long.
-    pub fn canonical_host(&self, alias: &str) -> Result<String, HostnameProblem> {
-        let host = format!("{alias}.{}", self.0);
-        check_hostname(&host)?;
-        Ok(host)
-    }
-}
-
 /// One hostname of an exposure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hostname {
-    /// The name, lower case.
+pub(super) struct Hostname {
     pub name: String,
     /// Garage serves this bucket for it as it is. Otherwise the Host must be rewritten.
     pub as_is: bool,
@@ -169,7 +70,7 @@ pub struct Hostname {
 
 /// The hostnames of an exposure, at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hostnames {
+pub(super) struct Hostnames {
     /// In the order of the list.
     pub entries: Vec<Hostname>,
     /// `<alias>.<root domain>`, which Garage resolves to this bucket. `None` only if the root domain is not known, and
@@ -179,7 +80,7 @@ pub struct Hostnames {
 
 impl Hostnames {
     /// The first hostname that Garage does not resolve to this bucket by itself, with its position.
-    pub fn first_to_rewrite(&self) -> Option<(usize, &str)> {
+    pub(super) fn first_to_rewrite(&self) -> Option<(usize, &str)> {
         self.entries
             .iter()
             .enumerate()
@@ -190,14 +91,12 @@ impl Hostnames {
 
 /// Why no hostnames could be determined.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HostnamesProblem {
-    /// The list itself.
+pub(super) enum HostnamesProblem {
     List(ListProblem),
     /// Alias and root domain make no valid host.
     Canonical {
         /// The host that they would make.
         host: String,
-        /// What is wrong with it.
         problem: HostnameProblem,
     },
     /// The root domain is not known, and it is needed: for the default hostname, or because a listed one may be
@@ -209,7 +108,7 @@ pub enum HostnamesProblem {
 ///
 /// `root` is `None` when the root domain is unknown (an external Garage that does not declare it). Then a hostname is
 /// certain to resolve unchanged only if it is the alias and a single label, which cannot contain a root domain.
-pub fn for_exposure(
+pub(super) fn for_exposure(
     listed: &[String],
     alias: &str,
     root: Option<&RootDomain>,
@@ -314,7 +213,7 @@ pub fn resolution_table() -> Vec<ResolutionRow> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bucket::is_reservation;
+    use crate::facts::alias::is_reservation;
     use proptest::prelude::*;
 
     #[test]

@@ -1,53 +1,54 @@
-//! The Ingress of an exposure as an object body, and what is read back from a live one. Builds only what was resolved.
+//! Builds the spec of an exposure's Ingress, and reads a live one. No check lives here.
 
-use serde_json::{Map, Value, json};
+use k8s_openapi::api::networking::v1::{
+    HTTPIngressPath, HTTPIngressRuleValue, IngressBackend, IngressRule, IngressServiceBackend, IngressSpec,
+    IngressTLS, ServiceBackendPort,
+};
+use serde_json::Value;
 
-use super::resolve::{BackendPort, IngressSettings, Resolved, metadata};
+use super::resolved::{BackendPort, IngressSettings, Resolved};
 
 /// The parts of our Ingress that hold what was resolved and nothing else: they decide which hosts and certificates it serves.
 /// Where the bucket names no class, the API server chooses it.
-pub const WHOLE: &[&str] = &["/spec/defaultBackend", "/spec/tls", "/spec/rules"];
+pub(super) const WHOLE: &[&str] = &["/spec/defaultBackend", "/spec/tls", "/spec/rules"];
 
-/// Body of the Ingress: one rule per hostname, path `/`, no default backend.
-///
-/// Without ownerReferences and the operator's own labels: those are the same for every child and added by the layers
-/// below the planner.
-pub fn ingress(resolved: &Resolved, settings: &IngressSettings) -> Value {
-    let port = match resolved.backend.port {
-        BackendPort::Name(name) => json!({ "name": name }),
-        BackendPort::Number(number) => json!({ "number": number }),
+/// Builds one rule per hostname with the path `/`, and no default backend.
+pub(super) fn build_spec(resolved: &Resolved, settings: &IngressSettings) -> IngressSpec {
+    let (name, number) = match resolved.backend.port {
+        BackendPort::Name(name) => (Some(name.to_owned()), None),
+        BackendPort::Number(number) => (None, Some(number.into())),
     };
-    let backend = json!({ "service": { "name": resolved.backend.name, "port": port } });
-    let rules: Vec<Value> = resolved
-        .hostnames
-        .iter()
-        .map(|host| {
-            let path = json!({ "path": "/", "pathType": "Prefix", "backend": backend });
-            json!({ "host": host, "http": { "paths": [path] } })
-        })
-        .collect();
-    let mut spec = Map::new();
-    if let Some(class) = &settings.class {
-        spec.insert("ingressClassName".into(), json!(class));
+    let service = IngressServiceBackend {
+        name: resolved.backend.name.clone(),
+        port: Some(ServiceBackendPort { name, number }),
+    };
+    let paths = vec![HTTPIngressPath {
+        path: Some("/".to_owned()),
+        path_type: "Prefix".to_owned(),
+        backend: IngressBackend {
+            service: Some(service),
+            resource: None,
+        },
+    }];
+    let build_rule = |host: &String| IngressRule {
+        host: Some(host.clone()),
+        http: Some(HTTPIngressRuleValue { paths: paths.clone() }),
+    };
+    let tls = settings.tls_secret.as_ref().map(|secret| IngressTLS {
+        hosts: Some(resolved.hostnames.clone()),
+        secret_name: Some(secret.clone()),
+    });
+    IngressSpec {
+        ingress_class_name: settings.class.clone(),
+        tls: tls.map(|tls| vec![tls]),
+        rules: Some(resolved.hostnames.iter().map(build_rule).collect()),
+        default_backend: None,
     }
-    if let Some(secret) = &settings.tls_secret {
-        spec.insert(
-            "tls".into(),
-            json!([{ "hosts": resolved.hostnames, "secretName": secret }]),
-        );
-    }
-    spec.insert("rules".into(), rules.into());
-    json!({
-        "apiVersion": "networking.k8s.io/v1",
-        "kind": "Ingress",
-        "metadata": metadata(resolved),
-        "spec": spec,
-    })
 }
 
 /// Addresses that the load balancer of a live Ingress has, each once and sorted: the order in its status may change with
 /// every write of it.
-pub fn addresses(live: &Value) -> Vec<String> {
+pub(super) fn addresses(live: &Value) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     let entries = live
         .pointer("/status/loadBalancer/ingress")
@@ -68,9 +69,14 @@ pub fn addresses(live: &Value) -> Vec<String> {
 /// Where cert-manager's HTTP-01 solver puts its path while it edits an Ingress in place.
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
+fn is_solver_path(path: &Value) -> bool {
+    let path = path.get("path").and_then(Value::as_str);
+    path.is_some_and(|path| path.starts_with(ACME_PATH))
+}
+
 /// Removes from the live rules the temporary paths that cert-manager adds under our hosts, so that they are not reverted as
 /// drift. `live` and `desired` are objects with a `spec`.
-pub fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
+pub(super) fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
     let host = |rule: &Value| rule.get("host").and_then(Value::as_str).map(str::to_owned);
     let ours: Vec<String> = desired
         .pointer("/spec/rules")
@@ -90,10 +96,7 @@ pub fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
             return true;
         };
         let before = paths.len();
-        paths.retain(|path| {
-            let path = path.get("path").and_then(Value::as_str);
-            !path.is_some_and(|path| path.starts_with(ACME_PATH))
-        });
+        paths.retain(|path| !is_solver_path(path));
         // A rule that held nothing but a solver is the solver's own.
         before == paths.len() || !paths.is_empty()
     });
@@ -101,7 +104,7 @@ pub fn tolerate_acme_solver(live: &mut Value, desired: &Value) {
 
 /// Copies the live solver paths under our hosts in front of our paths, so that our update does not break a challenge:
 /// cert-manager does not check a presented challenge again. `body` and `live` are objects with a `spec`.
-pub fn keep_acme_solver(body: &mut Value, live: &Value) {
+pub(super) fn keep_acme_solver(body: &mut Value, live: &Value) {
     let Some(ours) = body.pointer_mut("/spec/rules").and_then(Value::as_array_mut) else {
         return;
     };
@@ -110,14 +113,10 @@ pub fn keep_acme_solver(body: &mut Value, live: &Value) {
         let Some(own) = ours.iter_mut().find(|own| own.get("host") == rule.get("host")) else {
             continue;
         };
-        let solving = |path: &&Value| {
-            let path = path.get("path").and_then(Value::as_str);
-            path.is_some_and(|path| path.starts_with(ACME_PATH))
-        };
         let paths = rule.pointer("/http/paths").and_then(Value::as_array);
-        let solvers: Vec<Value> = paths.into_iter().flatten().filter(solving).cloned().collect();
+        let solvers = paths.into_iter().flatten().filter(|path| is_solver_path(path));
         if let Some(paths) = own.pointer_mut("/http/paths").and_then(Value::as_array_mut) {
-            paths.splice(0..0, solvers);
+            paths.splice(0..0, solvers.cloned());
         }
     }
 }
@@ -125,6 +124,7 @@ pub fn keep_acme_solver(body: &mut Value, live: &Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     fn rules(paths: &[(&str, &str)]) -> Value {
         let rules: Vec<Value> = paths

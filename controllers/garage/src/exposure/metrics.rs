@@ -8,14 +8,13 @@ use prometheus_client::{
 use reconcile_kit::{
     cache::{Change, Listener},
     metrics::Metrics,
-    status::condition::find,
 };
 use routewright_crds::GarageBucket;
 
-use crate::exposure::{
+use super::{
     ExposureKind,
-    resolve::{Selection, selection},
-    status::{CONDITION, Reason},
+    condition::{Reason, find_condition},
+    selection::Selection,
 };
 
 /// Labels of the gauge.
@@ -36,7 +35,7 @@ const PENDING: &str = "Pending";
 const OTHER: &str = "Other";
 
 impl Exposures {
-    /// Registers the gauge with every series at 0, so that one that never was can be told from one that is not read.
+    /// Registers the gauge with every series at 0, so that a count of zero differs from a failed scrape.
     pub fn new(metrics: &Metrics) -> Self {
         let this = Self(Family::default());
         metrics.register(|r| {
@@ -84,21 +83,13 @@ impl Exposures {
     }
 }
 
-/// Where a bucket is counted, if at all: it must ask for exactly one kind.
+/// Returns the series that counts a bucket, if the bucket asks for exactly one kind.
 fn label(bucket: &GarageBucket) -> Option<Label> {
-    let Selection::Kind(kind) = selection(bucket) else {
-        return None;
-    };
-    let conditions = bucket.status.as_ref().and_then(|s| s.conditions.as_deref());
-    let reason = match find(conditions.unwrap_or_default(), CONDITION) {
-        None => PENDING,
-        Some(condition) => Reason::ALL
-            .iter()
-            .map(|reason| reason.as_str())
-            .find(|reason| *reason == condition.reason)
-            // A reason that another controller wrote must not become a label.
-            .unwrap_or(OTHER),
-    };
+    let kind = Selection::of(bucket).kind?;
+    // A reason that another controller wrote must not become a label.
+    let reason = find_condition(bucket).map_or(PENDING, |live| {
+        Reason::parse(&live.reason).map_or(OTHER, Reason::as_str)
+    });
     Some(Label {
         kind: kind.as_str(),
         reason,
@@ -108,6 +99,7 @@ fn label(bucket: &GarageBucket) -> Option<Label> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exposure::condition::CONDITION;
     use serde_json::{Value, from_value, json};
     use std::sync::Arc;
 

@@ -1,51 +1,34 @@
-//! Website exposure: from a bucket and what is known around it to one Ingress or HTTPRoute, and back from that object
-//! to what can be said about it.
+//! Website exposure: turns a bucket into one Ingress or HTTPRoute, and that object's state into the bucket's status.
 //!
-//! Everything here is pure: values in, values out, no client, no clock. Read in this order: [`resolve`] decides,
-//! [`hostname`], [`cluster`], [`grant`] and [`guards`] are the questions it asks, [`ingress`] and [`httproute`] write the decision
-//! down as an object, [`readiness`] and [`class`] read the live object.
+//! A reconcile passes through these files in order. All of them are pure.
+//!
+//! 1. [`selection`] reads which exposure the bucket asks for.
+//! 2. [`plan`] looks up cluster and grants; `validate` and `resolve` yield a `resolved` or a `blocked` exposure.
+//! 3. `ingress` or `httproute` builds the child, and the framework applies it.
+//! 4. [`status`] reports on the live child, with the help of [`class`] and `readiness`.
+//!
+//! State lives in `caches`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
 
-pub mod caches;
+mod blocked;
+mod caches;
+mod child;
 pub mod class;
-pub mod cluster;
+pub mod condition;
 pub mod controllers;
-pub mod grant;
-pub mod guards;
 pub mod hostname;
-pub mod httproute;
-pub mod ingress;
+mod httproute;
+mod ingress;
 pub mod lookup;
 pub mod metrics;
 pub mod names;
-pub mod pace;
+mod pace;
 pub mod plan;
-pub mod readiness;
-pub mod resolve;
-pub mod sharing;
+mod readiness;
+mod resolve;
+mod resolved;
+pub mod selection;
+mod sharing;
 pub mod status;
+mod validate;
 
-use reconcile_kit::ApiKind;
-
-/// The kind that exposes a website.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ExposureKind {
-    /// `networking.k8s.io/v1` Ingress.
-    Ingress,
-    /// `gateway.networking.k8s.io/v1` HTTPRoute.
-    HttpRoute,
-}
-
-impl ExposureKind {
-    /// Spelling of the API: `Ingress`, `HTTPRoute`.
-    pub fn as_str(self) -> &'static str {
-        self.api().kind
-    }
-
-    /// Group, version, kind and plural.
-    pub const fn api(self) -> ApiKind {
-        match self {
-            Self::Ingress => ApiKind::new("networking.k8s.io", "v1", "Ingress", "ingresses"),
-            Self::HttpRoute => ApiKind::new("gateway.networking.k8s.io", "v1", "HTTPRoute", "httproutes"),
-        }
-    }
-}
+pub use crate::facts::kind::ExposureKind;

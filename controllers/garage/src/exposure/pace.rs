@@ -7,7 +7,7 @@ use reconcile_kit::PerObject;
 use tokio::time::Instant;
 
 /// Addresses that are shown change at most this often.
-pub const INTERVAL: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(60);
 
 /// The addresses shown last, by namespace and name of the bucket. A bucket without addresses has no entry.
 #[derive(Debug, Default)]

@@ -1,21 +1,37 @@
 //! What each controller plans and says, told as tables and properties: every cell of flag × API × kind selected, for
 //! both controllers, behind the same gates as in the running operator; and the invariants of the contract.
 
-use std::sync::Mutex;
+use std::{collections::BTreeMap, sync::Mutex};
 
 use proptest::prelude::*;
 use reconcile_kit::{
-    ChildState, HoldReason, Outcome, StatusField,
+    ApiKind, Child, ChildPlan, ChildState, Children, ErrorClass, HoldReason, Outcome, Report, Request,
+    StatusField, Verdict,
+    cache::{ApiState, presence::PresenceSnapshot},
     children::state::SettledChild,
     layers::{plan::PlanService, requirements::RequirementsLayer},
 };
-use serde_json::from_value;
+use routewright_crds::{GarageCluster, GarageReferenceGrant};
+use serde_json::{Value, from_value, json};
 use tower::{ServiceBuilder, ServiceExt};
 
-use super::{
-    super::{cluster, hostname},
-    *,
+use super::*;
+use crate::{
+    exposure::{condition, controllers::*, hostname, status},
+    facts::{FoundCluster, cluster},
 };
+
+fn report_verdict(
+    kind: ExposureKind,
+    bucket: &GarageBucket,
+    verdict: &Verdict<ExposurePlan>,
+    children: &Children,
+) -> Report {
+    match verdict {
+        Verdict::Hold(reason) => status::report_hold(kind, bucket, reason),
+        Verdict::Planned(plan) => status::report(kind, bucket, plan, children),
+    }
+}
 
 // ---- a world of plain values ----------------------------------------------------------------------------------------
 
@@ -67,13 +83,20 @@ impl Facts for World {
         self.note("labels");
         self.labels.clone()
     }
+}
+
+impl ExposureFacts for World {
+    fn garage(&self) -> &dyn Facts {
+        self
+    }
+
     fn ingress_classes(&self) -> IngressClasses {
         self.classes.clone()
     }
     fn child(&self, _: ExposureKind, _: &str, _: &str) -> Option<Arc<Child>> {
         self.child.clone()
     }
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
+    fn find_refusal(&self, _: ExposureKind, _: &str) -> Option<String> {
         self.refused.clone()
     }
 }
@@ -135,7 +158,7 @@ fn gated<E: Exposer>(
     flag: bool,
     api: ApiState,
     world: &World,
-) -> Result<Plan<Finding>, ReconcileError> {
+) -> Result<Plan<ExposurePlan>, ReconcileError> {
     let api = if flag { api } else { ApiState::Served };
     let presence: Arc<dyn PresenceSnapshot> = Arc::new(move |_: &ApiKind| api);
     let planner = Arc::new(ExposureController::<E>::new(
@@ -157,7 +180,7 @@ fn gated<E: Exposer>(
 }
 
 /// Children as they stand when everything went well.
-fn applied(plan: &Plan<Finding>) -> Children {
+fn applied(plan: &Plan<ExposurePlan>) -> Children {
     let children = plan.children.iter().map(|child| match child {
         ChildPlan::Want(desired) => SettledChild {
             kind: desired.kind,
@@ -183,7 +206,7 @@ fn applied(plan: &Plan<Finding>) -> Children {
 }
 
 /// `want Ingress`, `remove HTTPRoute`, `–`.
-fn children_of(plan: &Plan<Finding>) -> String {
+fn children_of(plan: &Plan<ExposurePlan>) -> String {
     let children = plan.children.iter().map(|child| match child {
         ChildPlan::Want(desired) => format!("want {}", desired.kind.kind),
         ChildPlan::Gone { kind, .. } => format!("remove {}", kind.kind),
@@ -224,7 +247,7 @@ fn cell<E: Exposer>(bucket: &GarageBucket, flag: bool, api: ApiState) -> (String
     match gated::<E>(bucket, flag, api, &World::running()) {
         Err(error) => (format!("looks again ({})", error.class.label()), None),
         Ok(plan) => {
-            let report = status::report(E::KIND, bucket, &plan.verdict, &applied(&plan));
+            let report = report_verdict(E::KIND, bucket, &plan.verdict, &applied(&plan));
             (
                 format!("{} | {}", children_of(&plan), said(&report)),
                 Some(report),
@@ -370,7 +393,7 @@ fn exactly_one_controller_speaks() {
 
 // ---- removal --------------------------------------------------------------------------------------------------------
 
-fn plan_of(kind: ExposureKind, bucket: &GarageBucket, reach: Reach, world: &World) -> Plan<Finding> {
+fn plan_of(kind: ExposureKind, bucket: &GarageBucket, reach: Reach, world: &World) -> Plan<ExposurePlan> {
     plan(kind, bucket, reach, world).unwrap()
 }
 
@@ -426,7 +449,7 @@ fn a_child_that_nobody_may_look_at_stays_and_is_named() {
         let bucket = exposed_before(kind, exposure);
         let plan = plan_of(kind, &bucket, Reach::FlagOff, &World::running());
         assert_eq!(plan.children, []);
-        let report = status::report(kind, &bucket, &plan.verdict, &Children::default());
+        let report = report_verdict(kind, &bucket, &plan.verdict, &Children::default());
         let notes: Vec<_> = report
             .notes
             .iter()
@@ -445,7 +468,7 @@ fn a_kind_that_is_not_served_has_left_nothing_behind() {
         Reach::NotServed,
         &World::running(),
     );
-    assert_eq!(plan, Plan::new(Finding::Aside { leftover: None }));
+    assert_eq!(plan, Plan::new(ExposurePlan::Aside { leftover: None }));
 }
 
 #[test]
@@ -591,7 +614,7 @@ fn what_goes_on_being_served_is_read_from_our_own_child_only() {
             ..World::running()
         };
         match plan_of(kind, bucket, Reach::Full, &world).verdict {
-            Verdict::Planned(Finding::Blocked { serving, .. }) => serving,
+            Verdict::Planned(ExposurePlan::Blocked { serving, .. }) => serving,
             other => panic!("{other:?}"),
         }
     };
@@ -673,7 +696,7 @@ prop_compose! {
         hostnames in prop::collection::vec(any_name(), 0..3),
         alias in prop::option::weighted(0.9, any_name()),
         before in 0..3usize,
-        condition in prop::option::of(prop::sample::select(status::Reason::ALL.to_vec())),
+        condition in prop::option::of(prop::sample::select(condition::Reason::ALL.to_vec())),
         marks in (any::<bool>(), 0..8u8, 0..8u8, 0..8u8),
         cluster in 0..9usize,
         (granted, flag, refused) in (any::<bool>(), prop::bool::weighted(0.8), prop::bool::weighted(0.1)),
@@ -693,7 +716,7 @@ prop_compose! {
         let status = bucket.status.as_mut().unwrap();
         status.global_alias = alias;
         status.conditions = condition.map(|reason| vec![from_value(json!({
-            "type": "WebsiteExposed", "status": if reason == status::Reason::Exposed { "True" } else { "False" },
+            "type": "WebsiteExposed", "status": if reason == condition::Reason::Exposed { "True" } else { "False" },
             "reason": reason.as_str(), "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
         })).unwrap()]);
         bucket.spec.website.as_mut().unwrap().enabled = Some(website > 0);
@@ -733,7 +756,7 @@ impl Case {
         }
     }
 
-    fn run<E: Exposer>(&self) -> (Option<Plan<Finding>>, Report) {
+    fn run<E: Exposer>(&self) -> (Option<Plan<ExposurePlan>>, Report) {
         match gated::<E>(&self.bucket, self.flag, self.api, &self.world()) {
             Err(error) => (None, status::report_error(E::KIND, &self.bucket, &error)),
             Ok(plan) => {
@@ -741,7 +764,7 @@ impl Case {
                 for child in &mut children.0 {
                     child.state = self.state.clone();
                 }
-                let report = status::report(E::KIND, &self.bucket, &plan.verdict, &children);
+                let report = report_verdict(E::KIND, &self.bucket, &plan.verdict, &children);
                 (Some(plan), report)
             }
         }
@@ -791,14 +814,14 @@ proptest! {
             let (plan, report) = run(&case);
             prop_assert_eq!(&run(&case).1, &report);
             prop_assert!(report.conditions.len() <= 1);
-            prop_assert!(report.conditions.iter().all(|c| c.type_ == status::CONDITION));
-            prop_assert!(report.fields.len() <= 1 && report.fields.iter().all(|(name, _)| *name == status::FIELD));
+            prop_assert!(report.conditions.iter().all(|c| c.type_ == condition::CONDITION));
+            prop_assert!(report.fields.len() <= 1 && report.fields.iter().all(|(name, _)| *name == condition::FIELD));
             let whole = format!("{report:?}");
             prop_assert!(!whole.contains("websiteUrl"));
             if report.untouched {
                 prop_assert!(report.conditions.is_empty() && report.fields.is_empty());
             } else {
-                prop_assert!(speaks(kind, &case.bucket));
+                prop_assert!(Selection::of(&case.bucket).reporter() == kind);
             }
             for condition in &report.conditions {
                 prop_assert_eq!(condition.status.as_str() == "True", condition.reason == "Exposed");
@@ -883,7 +906,7 @@ fn the_generator_reaches_every_kind_of_plan() {
         for plan in [case.run::<IngressExposer>().0, case.run::<HttpRouteExposer>().0] {
             let key = plan.map_or("error".to_owned(), |plan| match plan.verdict {
                 Verdict::Hold(_) => "hold".to_owned(),
-                Verdict::Planned(Finding::Blocked { blocked, .. }) => format!("{blocked:?}")
+                Verdict::Planned(ExposurePlan::Blocked { blocked, .. }) => format!("{blocked:?}")
                     .split([' ', '('])
                     .next()
                     .unwrap()

@@ -1,31 +1,27 @@
 //! Whether the Gateways serve an HTTPRoute, from the route's own status. Reads untyped JSON: entries of other
 //! controllers may hold anything, and must never make the rest unreadable.
 
-use std::fmt;
-
 use reconcile_kit::error::{bounded, condition_text};
 use routewright_crds::ExposureParentStatus;
 use serde_json::Value;
 
-use super::resolve::Parent;
-
-const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
+use super::resolved::{GATEWAY_GROUP, Parent};
 
 /// Whether every parent serves the route.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Readiness {
+pub(super) struct Readiness {
     /// One for each wanted parent, in the same order.
     pub parents: Vec<ParentReadiness>,
 }
 
 impl Readiness {
     /// Every parent serves the route. Not without any parent.
-    pub fn ready(&self) -> bool {
+    pub(super) fn ready(&self) -> bool {
         !self.parents.is_empty() && self.parents.iter().all(|parent| parent.ready)
     }
 
-    /// What is missing, parent by parent; empty when ready. Stable as long as the status is.
-    pub fn message(&self) -> String {
+    /// The unmet conditions, parent by parent; empty when ready. Stable as long as the status is.
+    pub(super) fn message(&self) -> String {
         let missing: Vec<String> = self
             .parents
             .iter()
@@ -36,15 +32,14 @@ impl Readiness {
     }
 
     /// Entries for `status.websiteExposure.parents`.
-    pub fn status(&self) -> Vec<ExposureParentStatus> {
+    pub(super) fn status(&self) -> Vec<ExposureParentStatus> {
         self.parents.iter().map(ParentReadiness::status).collect()
     }
 }
 
 /// Whether one parent serves the route.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParentReadiness {
-    /// The parent.
+pub(super) struct ParentReadiness {
     pub parent: Parent,
     /// Accepted is True for this generation of the route, in the entry that decided.
     pub accepted: bool,
@@ -52,7 +47,7 @@ pub struct ParentReadiness {
     pub resolved_refs: bool,
     /// Some controller serves the route and none refuses it. This is the value that decides.
     pub ready: bool,
-    /// What is missing; empty when ready.
+    /// The unmet conditions; empty when ready.
     pub message: String,
 }
 
@@ -73,25 +68,11 @@ impl ParentReadiness {
     }
 }
 
-impl fmt::Display for Parent {
-    /// `Gateway ns/name, listener https, port 443`
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)?;
-        if let Some(section) = &self.section_name {
-            write!(f, ", listener {section}")?;
-        }
-        if let Some(port) = self.port {
-            write!(f, ", port {port}")?;
-        }
-        Ok(())
-    }
-}
-
 /// Reads the readiness of a live HTTPRoute for the parents that it should have.
 ///
 /// A parent serves the route when a controller says Accepted and ResolvedRefs True for the route's present generation,
 /// and no controller refuses it. A condition without observedGeneration may be about an older route and counts as such.
-pub fn readiness(live: &Value, wanted: &[Parent]) -> Readiness {
+pub(super) fn readiness(live: &Value, wanted: &[Parent]) -> Readiness {
     let generation = live.pointer("/metadata/generation").and_then(Value::as_i64);
     let namespace = live
         .pointer("/metadata/namespace")
@@ -104,7 +85,7 @@ pub fn readiness(live: &Value, wanted: &[Parent]) -> Readiness {
     let parents = wanted
         .iter()
         .map(|parent| {
-            let verdicts: Vec<Verdict> = entries
+            let verdicts: Vec<ParentVerdict> = entries
                 .iter()
                 .filter(|entry| {
                     entry
@@ -113,23 +94,23 @@ pub fn readiness(live: &Value, wanted: &[Parent]) -> Readiness {
                 })
                 .filter_map(|entry| judge(entry, generation))
                 .collect();
-            one_parent(parent, &verdicts)
+            combine_verdicts(parent, &verdicts)
         })
         .collect();
     Readiness { parents }
 }
 
-/// What one controller says about one parent.
-struct Verdict {
+/// The verdict of one controller on one parent.
+struct ParentVerdict {
     accepted: bool,
     resolved_refs: bool,
-    /// Says no, for this generation.
+    /// The controller refuses this generation.
     refuses: bool,
-    /// What is missing; empty: it serves the route.
+    /// The unmet conditions; empty: it serves the route.
     missing: String,
 }
 
-fn one_parent(parent: &Parent, verdicts: &[Verdict]) -> ParentReadiness {
+fn combine_verdicts(parent: &Parent, verdicts: &[ParentVerdict]) -> ParentReadiness {
     let refusal = verdicts.iter().find(|verdict| verdict.refuses);
     let serving = verdicts.iter().find(|verdict| verdict.missing.is_empty());
     let (ready, decided) = match (refusal, serving) {
@@ -140,7 +121,7 @@ fn one_parent(parent: &Parent, verdicts: &[Verdict]) -> ParentReadiness {
     let message = match decided {
         None => "no controller has reported on it yet: does it exist, and does its GatewayClass have a controller?".to_owned(),
         Some(_) if ready => String::new(),
-        // All who are not content: with several controllers the first alone could mislead.
+        // Lists every unmet condition: with several controllers the first alone could mislead.
         Some(_) => {
             let missing: Vec<&str> =
                 verdicts.iter().map(|v| v.missing.as_str()).filter(|missing| !missing.is_empty()).collect();
@@ -168,9 +149,9 @@ fn refers_to(reference: &Value, route_namespace: &str, parent: &Parent) -> bool 
         && reference.get("port").and_then(Value::as_i64) == parent.port.map(i64::from)
 }
 
-/// How a condition stands, for the present generation of the route.
+/// The state of a condition for the present generation of the route.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
+enum ConditionState {
     Absent,
     True,
     False,
@@ -182,8 +163,8 @@ enum State {
     Undated,
 }
 
-/// What a controller says, or `None` if the entry is not about acceptance (controllers of policies write such ones).
-fn judge(entry: &Value, generation: Option<i64>) -> Option<Verdict> {
+/// Returns the verdict of a status entry, or `None` if the entry is not about acceptance (controllers of policies write such ones).
+fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
     let conditions = entry
         .get("conditions")
         .and_then(Value::as_array)
@@ -206,16 +187,18 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<Verdict> {
         ("Accepted", Some(accepted), is_accepted),
         ("ResolvedRefs", resolved_refs, is_resolved),
     ] {
-        refuses |= state == State::False;
+        refuses |= state == ConditionState::False;
         match state {
-            State::True => {}
-            State::Absent => missing.push(format!("{name} is not reported yet")),
-            State::Older => missing.push(format!("{name} is about an older generation of the route")),
-            State::Undated => missing.push(format!(
+            ConditionState::True => {}
+            ConditionState::Absent => missing.push(format!("{name} is not reported yet")),
+            ConditionState::Older => {
+                missing.push(format!("{name} is about an older generation of the route"))
+            }
+            ConditionState::Undated => missing.push(format!(
                 "{name} has no observedGeneration, so it may be about an older generation of the route"
             )),
-            State::False => missing.push(describe(name, "False", condition)),
-            State::Unknown => missing.push(describe(name, "not True", condition)),
+            ConditionState::False => missing.push(describe(name, "False", condition)),
+            ConditionState::Unknown => missing.push(describe(name, "not True", condition)),
         }
     }
     // Not every Gateway knows Ready; one that does must say True, for whichever generation.
@@ -233,25 +216,25 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<Verdict> {
         refuses = true;
         missing.push(describe("PartiallyInvalid", "True", partially_invalid));
     }
-    Some(Verdict {
-        accepted: is_accepted == State::True,
-        resolved_refs: is_resolved == State::True,
+    Some(ParentVerdict {
+        accepted: is_accepted == ConditionState::True,
+        resolved_refs: is_resolved == ConditionState::True,
         refuses,
         missing: missing.join(", "),
     })
 }
 
-fn state(condition: Option<&Value>, generation: Option<i64>) -> State {
+fn state(condition: Option<&Value>, generation: Option<i64>) -> ConditionState {
     let Some(condition) = condition else {
-        return State::Absent;
+        return ConditionState::Absent;
     };
     match condition.get("observedGeneration").and_then(Value::as_i64) {
-        None => State::Undated,
-        Some(observed) if Some(observed) != generation => State::Older,
+        None => ConditionState::Undated,
+        Some(observed) if Some(observed) != generation => ConditionState::Older,
         Some(_) => match status_of(condition) {
-            "True" => State::True,
-            "False" => State::False,
-            _ => State::Unknown,
+            "True" => ConditionState::True,
+            "False" => ConditionState::False,
+            _ => ConditionState::Unknown,
         },
     }
 }

@@ -1,9 +1,39 @@
 //! Test cases for the decision: a bucket and its cluster yield an exposure or a message.
 
 use super::*;
-use crate::exposure::guards::UNLIMITED;
+use crate::{
+    exposure::{
+        ExposureKind, blocked::*, child::build_desired, condition::Reason, resolved::*, selection::Selection,
+    },
+    facts::{guards::UNLIMITED, reference::needs_namespace_labels},
+};
 use proptest::prelude::*;
-use serde_json::from_value;
+use serde_json::{Value, from_value, json};
+use std::time::Duration;
+
+fn resolve(inputs: &Inputs<'_>) -> Result<Resolved, Blocked> {
+    super::resolve(&Selection::of(inputs.bucket).wanted?, inputs)
+}
+
+fn found(cluster: &GarageCluster) -> FoundCluster {
+    FoundCluster::Found(cluster.clone().into())
+}
+
+impl Resolved {
+    /// The desired child as one manifest.
+    fn body(&self) -> Value {
+        let desired = build_desired(self);
+        let mut body = desired.body;
+        body["apiVersion"] = json!(format!("{}/{}", desired.kind.group, desired.kind.version));
+        body["kind"] = json!(desired.kind.kind);
+        body["metadata"] =
+            json!({ "name": desired.name, "namespace": desired.namespace, "labels": desired.labels });
+        if !desired.annotations.is_empty() {
+            body["metadata"]["annotations"] = json!(desired.annotations);
+        }
+        body
+    }
+}
 
 /// A bucket `sites/blog` of cluster `garage`, created in Garage with alias `blog`, website on, with this exposure.
 fn bucket_json(exposure: Value) -> Value {
@@ -63,12 +93,12 @@ fn storage() -> GarageCluster {
 }
 
 fn decide(bucket: &GarageBucket, cluster: &GarageCluster) -> Result<Resolved, Blocked> {
-    decide_with(bucket, ClusterLookup::Found(cluster), &[])
+    decide_with(bucket, found(cluster), &[])
 }
 
 fn decide_with(
     bucket: &GarageBucket,
-    cluster: ClusterLookup<'_>,
+    cluster: FoundCluster,
     grants: &[&GarageReferenceGrant],
 ) -> Result<Resolved, Blocked> {
     resolve(&Inputs {
@@ -317,7 +347,7 @@ fn the_backend_follows_tiers_namespace_and_port() {
     let backend = |cluster: GarageCluster| {
         let namespace = cluster.metadata.namespace.clone().unwrap();
         let bucket = changed(gateway(), "/spec/clusterRef/namespace", json!(namespace));
-        decide_with(&bucket, ClusterLookup::Found(&cluster), &[&grant()])
+        decide_with(&bucket, found(&cluster), &[&grant()])
             .unwrap()
             .backend
     };
@@ -352,7 +382,7 @@ fn the_namespace_of_a_backend_is_the_buckets_by_default_and_left_out_when_equal(
             json!("storage"),
         );
         let cluster = cluster_in("storage", json!({ "storage": {} }));
-        decide_with(&bucket, ClusterLookup::Found(&cluster), &[&grant()])
+        decide_with(&bucket, found(&cluster), &[&grant()])
             .unwrap()
             .backend
     };
@@ -401,7 +431,7 @@ const NOTHING_TO_DO: Effect = Effect {
 };
 
 const FAILED: Effect = Effect {
-    condition: ConditionEffect::False(BlockedReason::ReconcileFailed),
+    condition: ConditionEffect::False(Reason::ReconcileFailed),
     child: ChildEffect::Kept,
     status: StatusEffect::Kept,
     retry: Some(Duration::from_secs(300)),
@@ -429,7 +459,7 @@ fn without_bucket_id_nothing_is_touched() {
 #[test]
 fn unset_removes_object_condition_and_status() {
     let bucket = changed(gateway(), "/spec/websiteExposure", Value::Null);
-    assert_eq!(selection(&bucket), Selection::Unset);
+    assert_eq!(Selection::of(&bucket).wanted.err(), Some(Blocked::Unset));
     let blocked = decide(&bucket, &storage()).unwrap_err();
     assert_eq!(blocked, Blocked::Unset);
     assert_eq!(
@@ -485,8 +515,8 @@ fn both_kinds_or_none_is_refused() {
     let both = bucket(with(gateway(), "ingress", json!({})));
     let neither = bucket(json!({}));
     assert_eq!(
-        (selection(&both), selection(&neither)),
-        (Selection::Both, Selection::Neither)
+        [&both, &neither].map(|bucket| Selection::of(bucket).wanted.err()),
+        [true, false].map(|both| Some(Blocked::Ambiguous { both }))
     );
     for (bucket, text) in [
         (both, "sets both ingress and gateway"),
@@ -501,12 +531,12 @@ fn both_kinds_or_none_is_refused() {
 #[test]
 fn selection_needs_the_spec_alone() {
     assert_eq!(
-        selection(&bucket(gateway())),
-        Selection::Kind(ExposureKind::HttpRoute)
+        Selection::of(&bucket(gateway())).kind,
+        Some(ExposureKind::HttpRoute)
     );
     assert_eq!(
-        selection(&bucket(json!({ "ingress": {} }))),
-        Selection::Kind(ExposureKind::Ingress)
+        Selection::of(&bucket(json!({ "ingress": {} }))).kind,
+        Some(ExposureKind::Ingress)
     );
 }
 
@@ -560,26 +590,23 @@ fn a_cluster_that_cannot_be_used_now_keeps_everything_as_it_is() {
     fresh.status = None;
     for (cluster, text) in [
         (
-            ClusterLookup::NotServed,
+            FoundCluster::NotServed,
             "the API server does not serve GarageCluster v1beta2: install its CRD",
         ),
-        (None.into(), "not found: create it or correct spec.clusterRef"),
-        (Some(&deleting).into(), "is being deleted"),
         (
-            Some(&degraded).into(),
-            "status.phase is Degraded: waiting for Running",
+            FoundCluster::Missing,
+            "not found: create it or correct spec.clusterRef",
         ),
-        (
-            Some(&fresh).into(),
-            "status.phase is not set: waiting for Running",
-        ),
+        (found(&deleting), "is being deleted"),
+        (found(&degraded), "status.phase is Degraded: waiting for Running"),
+        (found(&fresh), "status.phase is not set: waiting for Running"),
     ] {
         let blocked = decide_with(&bucket(gateway()), cluster, &[]).unwrap_err();
         assert_eq!(blocked.to_string(), format!("GarageCluster sites/garage: {text}"));
         assert_eq!(
             blocked.effect(),
             Effect {
-                condition: ConditionEffect::FalseUnlessPresent(BlockedReason::ReconcileFailed),
+                condition: ConditionEffect::FalseUnlessPresent(Reason::ReconcileFailed),
                 child: ChildEffect::Kept,
                 status: StatusEffect::Kept,
                 retry: Some(Duration::from_secs(60)),
@@ -592,7 +619,7 @@ fn a_cluster_that_cannot_be_used_now_keeps_everything_as_it_is() {
 fn without_a_grant_nothing_is_told_about_the_cluster() {
     let bucket = changed(gateway(), "/spec/clusterRef/namespace", json!("storage"));
     let cluster = cluster_in("storage", json!({ "storage": {} }));
-    for lookup in [ClusterLookup::Found(&cluster), ClusterLookup::Missing] {
+    for lookup in [found(&cluster), FoundCluster::Missing] {
         let blocked = decide_with(&bucket, lookup, &[]).unwrap_err();
         assert!(matches!(blocked, Blocked::GrantDenied(_)));
         assert_eq!(blocked.effect(), FAILED);
@@ -603,7 +630,7 @@ fn without_a_grant_nothing_is_told_about_the_cluster() {
             "{blocked}"
         );
     }
-    assert!(decide_with(&bucket, ClusterLookup::Found(&cluster), &[&grant()]).is_ok());
+    assert!(decide_with(&bucket, found(&cluster), &[&grant()]).is_ok());
 }
 
 #[test]
@@ -619,7 +646,7 @@ fn a_grant_by_label_needs_the_labels_of_the_namespace() {
     let labels = BTreeMap::from([("team".to_owned(), "web".to_owned())]);
     let mut inputs = Inputs {
         bucket: &bucket,
-        cluster: ClusterLookup::Found(&cluster),
+        cluster: found(&cluster),
         grants: vec![&by_label],
         unseen_grants: None,
         namespace_labels: Some(&labels),
@@ -652,7 +679,7 @@ fn without_an_alias_even_listed_hostnames_wait() {
             assert_eq!(
                 blocked.effect(),
                 Effect {
-                    condition: ConditionEffect::False(BlockedReason::WaitingForAlias),
+                    condition: ConditionEffect::False(Reason::WaitingForAlias),
                     child: ChildEffect::Kept,
                     status: StatusEffect::TypeAndName,
                     retry: Some(Duration::from_secs(60)),
@@ -711,7 +738,7 @@ fn an_ingress_cannot_reach_a_cluster_of_another_namespace() {
     for exposure in exposures {
         let bucket = changed(exposure, "/spec/clusterRef/namespace", json!("storage"));
         let cluster = cluster_in("storage", json!({ "storage": {} }));
-        let (field, message) = refusal(decide_with(&bucket, ClusterLookup::Found(&cluster), &[&grant()]));
+        let (field, message) = refusal(decide_with(&bucket, found(&cluster), &[&grant()]));
         assert_eq!(field, "spec.clusterRef.namespace");
         assert!(message.contains("use spec.websiteExposure.gateway"), "{message}");
     }
@@ -857,7 +884,7 @@ fn a_label_that_is_not_allowed_is_refused_by_its_key() {
         let cluster = storage();
         resolve(&Inputs {
             bucket: &bucket,
-            cluster: ClusterLookup::Found(&cluster),
+            cluster: found(&cluster),
             grants: Vec::new(),
             unseen_grants: None,
             namespace_labels: None,
@@ -879,7 +906,7 @@ fn where_nothing_of_a_namespace_is_seen_no_grant_is_asked_for() {
     let not_watched = Unseen::NotWatched {
         namespace: "storage".into(),
     };
-    let blocked = decide_with(&bucket, ClusterLookup::Unseen(&not_watched), &[]).unwrap_err();
+    let blocked = decide_with(&bucket, FoundCluster::Unseen(not_watched), &[]).unwrap_err();
     assert_eq!(
         blocked.to_string(),
         "GarageCluster storage/garage: namespace storage is not watched: add it to --watch-namespaces (chart value \
@@ -889,9 +916,9 @@ fn where_nothing_of_a_namespace_is_seen_no_grant_is_asked_for() {
     let bad = Unseen::Undecodable {
         error: "spec.webApi: no".into(),
     };
-    let denied = decide_with(&bucket, ClusterLookup::Unseen(&bad), &[]).unwrap_err();
+    let denied = decide_with(&bucket, FoundCluster::Unseen(bad.clone()), &[]).unwrap_err();
     assert!(matches!(denied, Blocked::GrantDenied(_)));
-    let told = decide_with(&bucket, ClusterLookup::Unseen(&bad), &[&grant()]).unwrap_err();
+    let told = decide_with(&bucket, FoundCluster::Unseen(bad.clone()), &[&grant()]).unwrap_err();
     assert!(
         told.to_string().contains("a field does not fit: spec.webApi: no"),
         "{told}"
@@ -900,7 +927,7 @@ fn where_nothing_of_a_namespace_is_seen_no_grant_is_asked_for() {
     let cluster = cluster_in("storage", json!({ "storage": {} }));
     let inputs = Inputs {
         bucket: &bucket,
-        cluster: ClusterLookup::Found(&cluster),
+        cluster: found(&cluster),
         grants: Vec::new(),
         unseen_grants: Some(Unseen::Undecodable {
             error: "buckets: spec.from: no".into(),
@@ -1023,12 +1050,12 @@ fn a_handle_needs_a_backend_and_for_most_hostnames_a_root_domain() {
 fn what_the_bucket_says_by_itself_comes_before_the_cluster() {
     let bucket = bucket(with(gateway(), "hostnames", json!(["A.net"])));
     assert!(matches!(
-        decide_with(&bucket, ClusterLookup::Missing, &[]),
+        decide_with(&bucket, FoundCluster::Missing, &[]),
         Err(Blocked::Invalid(_))
     ));
     let off = changed(gateway(), "/spec/website/enabled", json!(false));
     assert_eq!(
-        decide_with(&off, ClusterLookup::Missing, &[]),
+        decide_with(&off, FoundCluster::Missing, &[]),
         Err(Blocked::WebsiteOff)
     );
 }
@@ -1125,7 +1152,7 @@ proptest! {
     #[test]
     fn invariants_hold_for_whatever_is_generated((bucket, cluster, grants) in inputs()) {
         let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
-        let Ok(resolved) = decide_with(&bucket, ClusterLookup::Found(&cluster), &grants) else { return Ok(()) };
+        let Ok(resolved) = decide_with(&bucket, found(&cluster), &grants) else { return Ok(()) };
         let body = resolved.body();
         let exposure = bucket.spec.website_exposure.as_ref().unwrap();
         let alias = bucket.status.as_ref().unwrap().global_alias.clone().unwrap();
@@ -1180,7 +1207,7 @@ proptest! {
     #[test]
     fn decisions_and_messages_are_stable((bucket, cluster, grants) in inputs()) {
         let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
-        let decide = || decide_with(&bucket, ClusterLookup::Found(&cluster), &grants);
+        let decide = || decide_with(&bucket, found(&cluster), &grants);
         match (decide(), decide()) {
             (Ok(one), Ok(two)) => prop_assert_eq!(one.body().to_string(), two.body().to_string()),
             (Err(one), Err(two)) => {
@@ -1210,7 +1237,7 @@ proptest! {
             Ok(())
         }
         let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
-        if let Ok(resolved) = decide_with(&bucket, ClusterLookup::Found(&cluster), &grants) {
+        if let Ok(resolved) = decide_with(&bucket, found(&cluster), &grants) {
             walk(&resolved.body(), "")?;
         }
     }
@@ -1225,7 +1252,7 @@ fn the_generator_produces_both_kinds_and_rewrites() {
     for _ in 0..2000 {
         let (bucket, cluster, grants) = inputs().new_tree(&mut runner).unwrap().current();
         let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
-        match decide_with(&bucket, ClusterLookup::Found(&cluster), &grants).map(|resolved| resolved.via) {
+        match decide_with(&bucket, found(&cluster), &grants).map(|resolved| resolved.via) {
             Ok(Via::Ingress(_)) => ingresses += 1,
             Ok(Via::HttpRoute(settings)) => {
                 routes += 1;
@@ -1246,7 +1273,7 @@ fn limited(bucket: &GarageBucket, guards: &Guards) -> Result<Resolved, Blocked> 
     let cluster = storage();
     resolve(&Inputs {
         bucket,
-        cluster: ClusterLookup::Found(&cluster),
+        cluster: found(&cluster),
         grants: Vec::new(),
         unseen_grants: None,
         namespace_labels: None,

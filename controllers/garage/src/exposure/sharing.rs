@@ -1,63 +1,55 @@
 //! Finds buckets that expose the same hostname. Indexes the hostnames in their status and follows the changes of the bucket
-//! cache. Pure; the caller decides which buckets to notify.
+//! cache. Sends no request.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
-use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kube::runtime::reflector::ObjectRef;
+use parking_lot::Mutex;
 use reconcile_kit::{
     cache::{Change, Listener},
     run::WorkQueue,
 };
 use routewright_crds::GarageBucket;
 
+use crate::facts::reference::{name_of, namespace_of};
+
 /// A bucket in the index. The order is by age; buckets of one second are ordered by name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Exposing {
-    /// Seconds since 1970 of its creation.
+struct IndexedBucket {
+    /// The creation time in seconds since 1970.
     created: i64,
-    /// Namespace.
-    pub namespace: Arc<str>,
-    /// Name.
-    pub name: Arc<str>,
+    /// Namespace and name in one allocation. The space between them sorts before every character of a name.
+    key: Box<str>,
 }
 
-impl Exposing {
-    /// The place of a bucket in the order.
-    pub fn of(bucket: &GarageBucket) -> Self {
+impl IndexedBucket {
+    fn of(bucket: &GarageBucket) -> Self {
+        let metadata = &bucket.metadata;
+        let created = metadata.creation_timestamp.as_ref();
         Self {
-            created: bucket
-                .metadata
-                .creation_timestamp
-                .as_ref()
-                .map_or(i64::MAX, |at| at.0.as_second()),
-            namespace: bucket.namespace().unwrap_or_default().into(),
-            name: bucket.name_any().into(),
+            created: created.map_or(i64::MAX, |at| at.0.as_second()),
+            key: [namespace_of(metadata), name_of(metadata)].join(" ").into(),
         }
+    }
+
+    fn split_key(&self) -> (&str, &str) {
+        self.key.split_once(' ').unwrap_or_default()
     }
 }
 
 /// A hostname that an older bucket exposes too.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shared {
-    /// The hostname.
+pub struct SharedHostname {
     pub hostname: String,
     /// Namespace of the older bucket.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
-impl Shared {
+impl SharedHostname {
     /// The message for a bucket of `namespace`. It does not name a bucket of another namespace: any hostname can be tried.
-    pub fn tell(&self, namespace: &str) -> String {
-        let Self {
-            hostname,
-            namespace: there,
-            name,
-        } = self;
+    pub fn describe(&self, namespace: &str) -> String {
+        let (hostname, there, name) = (&self.hostname, &self.namespace, &self.name);
         if there == namespace {
             format!("{hostname} is also exposed by GarageBucket {there}/{name}, which is older")
         } else {
@@ -66,35 +58,31 @@ impl Shared {
     }
 }
 
-/// Hostname → buckets, the oldest first.
+/// Pairs of hostname and bucket, the oldest bucket first. Most hostnames have one bucket, so a list for each would waste memory.
 #[derive(Debug, Default)]
-pub struct Index(HashMap<Box<str>, Vec<Exposing>>);
+struct HostnameIndex(BTreeSet<(Box<str>, IndexedBucket)>);
 
-impl Index {
-    /// Takes the step from what a bucket exposed to what it exposes. Returns the buckets to look at again: of each
-    /// hostname that came or went, the next younger one, as it names the next older one and no other. So a change costs
-    /// one look per hostname, however many buckets share it.
-    pub fn step(&mut self, bucket: &Exposing, old: &[String], new: &[String]) -> Vec<Exposing> {
+impl HostnameIndex {
+    /// Replaces the hostnames of a bucket. Returns the buckets to requeue: for each changed hostname the next younger one,
+    /// because a message names only the next older one. So a change costs one reconcile per hostname.
+    fn replace_hostnames(
+        &mut self,
+        bucket: &IndexedBucket,
+        old: &[String],
+        new: &[String],
+    ) -> Vec<IndexedBucket> {
         let mut concerned = Vec::new();
-        for host in old.iter().filter(|host| !new.contains(host)) {
-            let Some(list) = self.0.get_mut(host.as_str()) else {
-                continue;
+        for host in old.iter().chain(new) {
+            let entry = (host.as_str().into(), bucket.clone());
+            let has_changed = match new.contains(host) {
+                true => !old.contains(host) && self.0.insert(entry.clone()),
+                false => self.0.remove(&entry),
             };
-            if let Ok(at) = list.binary_search(bucket) {
-                list.remove(at);
-                concerned.extend(list.get(at).cloned());
-            }
-            if list.is_empty() {
-                self.0.remove(host.as_str());
-            }
-        }
-        for host in new.iter().filter(|host| !old.contains(host)) {
-            let list = self.0.entry(host.as_str().into()).or_default();
-            if let Err(at) = list.binary_search(bucket) {
-                // Most hostnames have one bucket.
-                list.reserve_exact(1);
-                list.insert(at, bucket.clone());
-                concerned.extend(list.get(at + 1).cloned());
+            if has_changed
+                && let Some((other_host, younger)) = self.0.range(&entry..).find(|other| **other != entry)
+                && **other_host == **host
+            {
+                concerned.push(younger.clone());
             }
         }
         concerned.sort();
@@ -102,17 +90,16 @@ impl Index {
         concerned
     }
 
-    /// Of these hostnames, which would be exposed by this bucket: those that an older one exposes, with the next older
-    /// one of each.
-    pub fn older(&self, bucket: &Exposing, hostnames: &[String]) -> Vec<Shared> {
+    /// Returns the next older bucket for each of these hostnames that has one.
+    fn find_older(&self, bucket: &IndexedBucket, hostnames: &[String]) -> Vec<SharedHostname> {
         let shared = |host: &String| {
-            let list = self.0.get(host.as_str())?;
-            let before = list.partition_point(|other| other < bucket).checked_sub(1)?;
-            let other = list.get(before)?;
-            Some(Shared {
+            let entry = (Box::from(host.as_str()), bucket.clone());
+            let (other_host, older) = self.0.range(..entry).next_back()?;
+            let (namespace, name) = older.split_key();
+            (**other_host == **host).then(|| SharedHostname {
                 hostname: host.clone(),
-                namespace: other.namespace.to_string(),
-                name: other.name.to_string(),
+                namespace: namespace.to_owned(),
+                name: name.to_owned(),
             })
         };
         hostnames.iter().filter_map(shared).collect()
@@ -130,17 +117,15 @@ fn exposed(bucket: &GarageBucket) -> &[String] {
 
 /// The index of a process, shared by both controllers.
 #[derive(Clone, Debug, Default)]
-pub struct SharedIndex(Arc<Mutex<Index>>);
+pub(super) struct SharedIndex(Arc<Mutex<HostnameIndex>>);
 
 impl SharedIndex {
-    /// See [`Index::older`].
-    pub fn older(&self, bucket: &GarageBucket, hostnames: &[String]) -> Vec<Shared> {
-        let index = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        index.older(&Exposing::of(bucket), hostnames)
+    pub(super) fn find_older(&self, bucket: &GarageBucket, hostnames: &[String]) -> Vec<SharedHostname> {
+        self.0.lock().find_older(&IndexedBucket::of(bucket), hostnames)
     }
 
     /// Updates the index and enqueues the buckets that a change affects.
-    pub fn follow(&self, triggers: Vec<WorkQueue<GarageBucket>>) -> Listener<GarageBucket> {
+    pub(super) fn follow(&self, queues: Vec<WorkQueue<GarageBucket>>) -> Listener<GarageBucket> {
         let this = self.clone();
         Box::new(move |change| {
             let (bucket, old, new): (_, &[String], &[String]) = match change {
@@ -149,21 +134,18 @@ impl SharedIndex {
                 }
                 Change::Deleted { old } => (old, exposed(old), &[]),
                 Change::Ready => return,
-                Change::Stopped => {
-                    this.0.lock().unwrap_or_else(PoisonError::into_inner).0.clear();
-                    return;
-                }
+                Change::Stopped => return this.0.lock().0.clear(),
             };
             if old == new {
                 return;
             }
-            let concerned = {
-                let mut index = this.0.lock().unwrap_or_else(PoisonError::into_inner);
-                index.step(&Exposing::of(bucket), old, new)
-            };
-            for other in concerned {
-                for triggers in &triggers {
-                    triggers.push(ObjectRef::new(&other.name).within(&other.namespace));
+            let concerned = this
+                .0
+                .lock()
+                .replace_hostnames(&IndexedBucket::of(bucket), old, new);
+            for (namespace, name) in concerned.iter().map(IndexedBucket::split_key) {
+                for queue in &queues {
+                    queue.push(ObjectRef::new(name).within(namespace));
                 }
             }
         })
@@ -174,12 +156,12 @@ impl SharedIndex {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::HashMap;
 
-    fn at(created: i64, name: &str) -> Exposing {
-        Exposing {
+    fn at(created: i64, name: &str) -> IndexedBucket {
+        IndexedBucket {
             created,
-            namespace: "sites".into(),
-            name: name.into(),
+            key: format!("sites {name}").into(),
         }
     }
 
@@ -187,29 +169,29 @@ mod tests {
         words.iter().map(|word| (*word).to_owned()).collect()
     }
 
-    fn names(list: &[Exposing]) -> Vec<&str> {
-        list.iter().map(|one| &*one.name).collect()
+    fn names(list: &[IndexedBucket]) -> Vec<&str> {
+        list.iter().map(|one| one.split_key().1).collect()
     }
 
     #[test]
     fn the_younger_one_is_told_of_the_older_one_whichever_came_first_into_the_index() {
         let www = hosts(&["www.example.com"]);
         let (old, young) = (at(1, "old"), at(2, "young"));
-        let mut index = Index::default();
+        let mut index = HostnameIndex::default();
         // given: the younger bucket is exposed first
-        assert_eq!(names(&index.step(&young, &[], &www)), [""; 0]);
-        assert_eq!(index.older(&young, &www), []);
+        assert_eq!(names(&index.replace_hostnames(&young, &[], &www)), [""; 0]);
+        assert_eq!(index.find_older(&young, &www), []);
         // when: the older one follows, then: the younger one is looked at again and told
-        assert_eq!(names(&index.step(&old, &[], &www)), ["young"]);
+        assert_eq!(names(&index.replace_hostnames(&old, &[], &www)), ["young"]);
         assert_eq!(
-            index.older(&young, &www)[0].tell("sites"),
+            index.find_older(&young, &www)[0].describe("sites"),
             "www.example.com is also exposed by GarageBucket sites/old, which is older"
         );
-        assert_eq!(index.older(&old, &www), []);
+        assert_eq!(index.find_older(&old, &www), []);
         // when: the older one gives the hostname up, then: the younger one is looked at again and is alone
-        assert_eq!(names(&index.step(&old, &www, &[])), ["young"]);
-        assert_eq!(index.older(&young, &www), []);
-        index.step(&young, &www, &[]);
+        assert_eq!(names(&index.replace_hostnames(&old, &www, &[])), ["young"]);
+        assert_eq!(index.find_older(&young, &www), []);
+        index.replace_hostnames(&young, &www, &[]);
         assert!(
             index.0.is_empty(),
             "nothing is kept of hostnames that no bucket exposes"
@@ -219,11 +201,11 @@ mod tests {
     #[test]
     fn buckets_of_the_same_second_are_told_apart_by_name() {
         let www = hosts(&["www.example.com"]);
-        let mut index = Index::default();
-        index.step(&at(1, "a"), &[], &www);
-        index.step(&at(1, "b"), &[], &www);
-        assert_eq!(index.older(&at(1, "a"), &www), []);
-        assert_eq!(index.older(&at(1, "b"), &www)[0].name, "a");
+        let mut index = HostnameIndex::default();
+        index.replace_hostnames(&at(1, "a"), &[], &www);
+        index.replace_hostnames(&at(1, "b"), &[], &www);
+        assert_eq!(index.find_older(&at(1, "a"), &www), []);
+        assert_eq!(index.find_older(&at(1, "b"), &www)[0].name, "a");
     }
 
     proptest! {
@@ -234,18 +216,18 @@ mod tests {
             let chosen = |bits: u8| -> Vec<String> {
                 all.iter().enumerate().filter(|(i, _)| bits & (1 << i) != 0).map(|(_, h)| h.clone()).collect()
             };
-            let mut index = Index::default();
+            let mut index = HostnameIndex::default();
             let mut exposes: HashMap<i64, Vec<String>> = HashMap::new();
             for (who, bits) in steps {
-                let told = |index: &Index, exposes: &HashMap<i64, Vec<String>>| -> HashMap<i64, Vec<Shared>> {
+                let told = |index: &HostnameIndex, exposes: &HashMap<i64, Vec<String>>| -> HashMap<i64, Vec<SharedHostname>> {
                     (0..5).map(|b| {
                         let own = exposes.get(&b).cloned().unwrap_or_default();
-                        (b, index.older(&at(b, &b.to_string()), &own))
+                        (b, index.find_older(&at(b, &b.to_string()), &own))
                     }).collect()
                 };
                 let before = told(&index, &exposes);
                 let (old, new) = (exposes.get(&who).cloned().unwrap_or_default(), chosen(bits));
-                let again = index.step(&at(who, &who.to_string()), &old, &new);
+                let again = index.replace_hostnames(&at(who, &who.to_string()), &old, &new);
                 exposes.insert(who, new);
                 let after = told(&index, &exposes);
                 for b in (0..5).filter(|b| *b != who && before[b] != after[b]) {

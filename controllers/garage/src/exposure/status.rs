@@ -1,112 +1,34 @@
 //! Builds the report of an exposure controller: the condition `WebsiteExposed`, `status.websiteExposure`, events, and when
-//! to requeue. A pure function of a bucket, a finding and the settled children.
-
-use std::{fmt, time::Duration};
+//! to requeue. A pure function of a bucket, a plan and the settled children.
 
 use kube::ResourceExt;
 use reconcile_kit::{
     Child, ChildState, Children, Condition, ConditionStatus, ErrorClass, HoldReason, Outcome, ReconcileError,
-    Report, StatusField, Verdict,
-    children::state::SettledChild,
-    status::{StatusContract, StatusMode, condition::find},
+    Report, StatusField, children::state::SettledChild,
 };
 use routewright_crds::{GarageBucket, WebsiteExposureStatus};
 use serde_json::{Value, json};
 
 use super::{
     ExposureKind,
+    blocked::{Blocked, ConditionEffect, StatusEffect},
+    child::{ChildRef, hostnames_of},
     class::{ClassState, IngressClasses},
+    condition::{CONDITION, FIELD, LONG_RETRY, Reason, SHORT_RETRY, find_condition, recorded_kind},
     ingress::addresses,
     names::child_name,
-    plan::{Finding, hostnames_of, speaks},
+    plan::ExposurePlan,
     readiness::readiness,
-    resolve::{
-        Blocked, BlockedReason, ConditionEffect, Resolved, Selection, StatusEffect, Via, selection, set_aside,
-    },
-    sharing::Shared,
+    resolved::{Resolved, Via},
+    selection::Selection,
+    sharing::SharedHostname,
 };
-
-/// The condition type.
-pub const CONDITION: &str = "WebsiteExposed";
-
-/// The status field.
-pub const FIELD: &str = "websiteExposure";
-
-/// What both exposure controllers own in a bucket's status, under one field manager.
-pub const CONTRACT: StatusContract = StatusContract {
-    manager: "routewright-website-exposure",
-    conditions: &[CONDITION],
-    fields: &[FIELD],
-    mode: StatusMode::Apply,
-};
-
-const SHORT: Duration = Duration::from_secs(60);
-const LONG: Duration = Duration::from_secs(300);
-
-/// Reasons of `WebsiteExposed`, in their published spelling.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Reason {
-    /// The object stands; for an HTTPRoute every parent serves it too.
-    Exposed,
-    /// The object stands, and the Gateway (or its own end) is waited for.
-    NotReady,
-    /// Garage has not recorded the bucket's alias yet.
-    WaitingForAlias,
-    /// An Ingress is wanted and `--enable-ingress` is off.
-    IngressDisabled,
-    /// An HTTPRoute is wanted and `--enable-gateway-api` is off or the Gateway API is not served.
-    GatewayAPIUnavailable,
-    /// Anything else; the message says what.
-    ReconcileFailed,
-}
-
-impl Reason {
-    /// All reasons, for docs and tests.
-    pub const ALL: [Self; 6] = [
-        Self::Exposed,
-        Self::NotReady,
-        Self::WaitingForAlias,
-        Self::IngressDisabled,
-        Self::GatewayAPIUnavailable,
-        Self::ReconcileFailed,
-    ];
-
-    /// The published spelling.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Exposed => "Exposed",
-            Self::NotReady => "NotReady",
-            Self::WaitingForAlias => "WaitingForAlias",
-            Self::IngressDisabled => "IngressDisabled",
-            Self::GatewayAPIUnavailable => "GatewayAPIUnavailable",
-            Self::ReconcileFailed => "ReconcileFailed",
-        }
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|reason| reason.as_str() == text)
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
 
 fn condition(reason: Reason, message: impl Into<String>) -> Condition {
     Condition::new(CONDITION, reason == Reason::Exposed, reason.as_str(), message)
 }
 
-/// The kind that status says was exposed last.
-pub fn recorded(bucket: &GarageBucket) -> Option<ExposureKind> {
-    let exposure = bucket.status.as_ref()?.website_exposure.as_ref()?;
-    [ExposureKind::Ingress, ExposureKind::HttpRoute]
-        .into_iter()
-        .find(|kind| exposure.type_.as_deref() == Some(kind.as_str()) && exposure.name.is_some())
-}
-
-fn set(status: WebsiteExposureStatus) -> StatusField {
+fn set_status(status: WebsiteExposureStatus) -> StatusField {
     StatusField::Set(json!(status))
 }
 
@@ -117,89 +39,68 @@ fn type_only(kind: ExposureKind) -> WebsiteExposureStatus {
     }
 }
 
-/// Type, and the name only where the bucket's child `stands` or existed when it was last seen: a later removal looks for
+/// Type, and the name only where the bucket's child `exists` or existed when it was last seen: a later removal looks for
 /// the name on record, and `LeftBehind` names it.
-fn type_and_known_name(kind: ExposureKind, bucket: &GarageBucket, stands: bool) -> WebsiteExposureStatus {
+fn type_and_known_name(kind: ExposureKind, bucket: &GarageBucket, exists: bool) -> WebsiteExposureStatus {
     WebsiteExposureStatus {
-        name: (stands || recorded(bucket) == Some(kind)).then(|| child_name(&bucket.name_any())),
+        name: (exists || recorded_kind(bucket) == Some(kind)).then(|| child_name(&bucket.name_any())),
         ..type_only(kind)
     }
 }
 
-/// What the controller of `kind` says.
-pub fn report(
-    kind: ExposureKind,
-    bucket: &GarageBucket,
-    verdict: &Verdict<Finding>,
-    children: &Children,
-) -> Report {
-    match verdict {
-        Verdict::Hold(reason) => held(kind, bucket, reason),
-        Verdict::Planned(finding) => match finding {
-            Finding::Silent => Report::untouched(Outcome::Done),
-            Finding::Aside { leftover } => with_removal(
-                kind,
-                Report::untouched(Outcome::Done),
-                leftover.as_deref(),
-                children,
-            ),
-            Finding::Unset { leftover } => {
-                let report = Report::new(Outcome::Done).field(FIELD, StatusField::Clear);
-                with_removal(kind, report, leftover.as_deref(), children)
-            }
-            Finding::Blocked { blocked, serving } => {
-                let removal = with_removal(
-                    kind,
-                    blocked_report(kind, bucket, blocked, serving),
-                    None,
-                    children,
-                );
-                failed_removal(kind, bucket, removal, children)
-            }
-            Finding::Exposed {
-                resolved,
-                classes,
-                shared,
-                held,
-            } => {
-                let report = exposed(kind, bucket, resolved, classes, held.as_deref(), children);
-                also_shared(report, shared, &resolved.namespace)
-            }
-        },
+/// Reports a plan that the framework carried out.
+pub fn report(kind: ExposureKind, bucket: &GarageBucket, plan: &ExposurePlan, children: &Children) -> Report {
+    let untouched = Report::untouched(Outcome::Done);
+    match plan {
+        ExposurePlan::Silent => untouched,
+        ExposurePlan::Aside { leftover } => note_removal(kind, untouched, leftover.as_deref(), children),
+        ExposurePlan::Unset { leftover } => {
+            let report = Report::new(Outcome::Done).field(FIELD, StatusField::Clear);
+            note_removal(kind, report, leftover.as_deref(), children)
+        }
+        ExposurePlan::Blocked { blocked, serving } => {
+            let report = report_blocked(kind, bucket, blocked, serving);
+            record_failed_removal(kind, bucket, note_removal(kind, report, None, children), children)
+        }
+        ExposurePlan::Exposed {
+            resolved,
+            classes,
+            shared,
+            held,
+        } => {
+            let report = report_exposed(kind, bucket, resolved, classes, held.as_deref(), children);
+            note_shared(report, shared, &resolved.namespace)
+        }
     }
 }
 
-/// What the controller of `kind` says when its reconcile failed; Policy decides the retry.
-pub fn report_error(kind: ExposureKind, bucket: &GarageBucket, error: &ReconcileError) -> Report {
-    let untouched = Report::untouched(Outcome::Done);
-    if set_aside(bucket).is_some() {
+/// Reports a failed reconcile. The retry layer decides when to retry.
+pub(super) fn report_error(kind: ExposureKind, bucket: &GarageBucket, error: &ReconcileError) -> Report {
+    let (selection, untouched) = (Selection::of(bucket), Report::untouched(Outcome::Done));
+    if let Err(Blocked::Deleting | Blocked::NoBucket | Blocked::Paused) = selection.wanted {
         return untouched;
     }
-    if !speaks(kind, bucket) {
+    if selection.reporter() != kind || matches!(selection.wanted, Err(Blocked::Unset)) {
+        // This controller has no condition that could carry the message.
         return untouched.note(true, "CleanupFailed", error.message.clone());
     }
-    if selection(bucket) == Selection::Unset {
-        // There is no condition to say it on.
-        return untouched.note(true, "CleanupFailed", error.message.clone());
-    }
-    let report =
-        Report::new(Outcome::Done).condition(condition(Reason::ReconcileFailed, error.message.clone()));
-    match (error.class, selection(bucket)) {
-        (ErrorClass::Forbidden, Selection::Kind(_)) => {
-            report.field(FIELD, set(type_and_known_name(kind, bucket, false)))
+    let report = Report::new(Outcome::Done).condition(condition(Reason::ReconcileFailed, &error.message));
+    match (error.class, selection.kind) {
+        (ErrorClass::Forbidden, Some(_)) => {
+            report.field(FIELD, set_status(type_and_known_name(kind, bucket, false)))
         }
         _ => report,
     }
 }
 
-/// A flag is off or an API is not served.
-fn held(kind: ExposureKind, bucket: &GarageBucket, reason: &HoldReason) -> Report {
+/// Reports that a flag is off or an API is not served.
+pub(super) fn report_hold(kind: ExposureKind, bucket: &GarageBucket, reason: &HoldReason) -> Report {
     let (reason, message) = match (kind, reason) {
-        // Not known yet: nothing may be concluded. The answer triggers.
+        // Not known yet: nothing may be concluded. Discovery enqueues the bucket.
         (_, HoldReason::ApiUnknown(_)) => {
             return Report::untouched(Outcome::Waiting {
                 reason: "api presence",
-                retry: SHORT,
+                retry: SHORT_RETRY,
             });
         }
         (_, HoldReason::Terminating) => return Report::untouched(Outcome::Done),
@@ -223,13 +124,13 @@ fn held(kind: ExposureKind, bucket: &GarageBucket, reason: &HoldReason) -> Repor
              operator notices without a restart",
         ),
     };
-    Report::new(Outcome::RequeueAfter(LONG))
+    Report::new(Outcome::RequeueAfter(LONG_RETRY))
         .condition(condition(reason, message))
-        .field(FIELD, set(type_and_known_name(kind, bucket, false)))
+        .field(FIELD, set_status(type_and_known_name(kind, bucket, false)))
 }
 
-/// Adds what there is to say about a child that is not wanted.
-fn with_removal(kind: ExposureKind, report: Report, leftover: Option<&str>, children: &Children) -> Report {
+/// Adds the events about an unwanted child.
+fn note_removal(kind: ExposureKind, report: Report, leftover: Option<&str>, children: &Children) -> Report {
     let report = match leftover {
         Some(object) => {
             let flag = match kind {
@@ -256,15 +157,20 @@ fn with_removal(kind: ExposureKind, report: Report, leftover: Option<&str>, chil
         })
 }
 
-/// A removal that the condition itself has to tell of.
-fn failed_removal(kind: ExposureKind, bucket: &GarageBucket, report: Report, children: &Children) -> Report {
+/// Keeps the child in the status if its removal failed.
+fn record_failed_removal(
+    kind: ExposureKind,
+    bucket: &GarageBucket,
+    report: Report,
+    children: &Children,
+) -> Report {
     let mut all = children.0.iter();
     match all.find(|child| matches!(child.state, ChildState::Failed(..))) {
-        // The name stays on record, so that what is still there is looked for.
+        // The name stays on record, so that the next reconcile looks for the child.
         Some(child) => {
             let block = type_and_known_name(kind, bucket, child.live.is_some());
             Report {
-                fields: vec![(FIELD, set(block))],
+                fields: vec![(FIELD, set_status(block))],
                 ..report
             }
         }
@@ -272,7 +178,7 @@ fn failed_removal(kind: ExposureKind, bucket: &GarageBucket, report: Report, chi
     }
 }
 
-fn blocked_report(
+fn report_blocked(
     kind: ExposureKind,
     bucket: &GarageBucket,
     blocked: &Blocked,
@@ -281,80 +187,61 @@ fn blocked_report(
     let effect = blocked.effect();
     let mut message = blocked.to_string();
     if !serving.is_empty() {
-        message.push_str(&format!(
-            "; until then {} {}/{} goes on serving {}",
-            kind.as_str(),
-            bucket.namespace().unwrap_or_default(),
-            child_name(&bucket.name_any()),
-            serving.join(", ")
-        ));
+        let (child, hosts) = (ChildRef::new(kind, bucket), serving.join(", "));
+        message.push_str(&format!("; until then {child} goes on serving {hosts}"));
     }
-    let outcome = match effect.retry {
-        None => Outcome::Done,
-        Some(retry) => match blocked {
-            Blocked::WaitingForAlias => Outcome::Waiting {
-                reason: "alias",
-                retry,
-            },
-            Blocked::ClusterUnavailable { .. } => Outcome::Waiting {
-                reason: "cluster",
-                retry,
-            },
-            _ => Outcome::RequeueAfter(retry),
-        },
-    };
-    let live = bucket
-        .status
-        .as_ref()
-        .and_then(|s| find(s.conditions.as_deref().unwrap_or_default(), CONDITION));
-    let with = |reason: BlockedReason| {
-        let reason = match reason {
-            BlockedReason::ReconcileFailed => Reason::ReconcileFailed,
-            BlockedReason::WaitingForAlias => Reason::WaitingForAlias,
-        };
-        Some(condition(reason, message.clone()))
-    };
-    let (kept, said) = match effect.condition {
+    let wait_for = |reason, retry| Outcome::Waiting { reason, retry };
+    let outcome = effect.retry.map_or(Outcome::Done, |retry| match blocked {
+        Blocked::WaitingForAlias => wait_for("alias", retry),
+        Blocked::ClusterUnavailable { .. } => wait_for("cluster", retry),
+        _ => Outcome::RequeueAfter(retry),
+    });
+    let live = find_condition(bucket);
+    let has_child =
+        live.is_some_and(|live| implies_child(&live.reason)) && recorded_kind(bucket) == Some(kind);
+    let (kept, changed) = match effect.condition {
         ConditionEffect::Untouched => (true, None),
         ConditionEffect::Removed => (false, None),
-        ConditionEffect::False(reason) => (false, with(reason)),
-        // What stands goes on standing while the cluster is away. Any other word would grow old: about a flag that is
+        ConditionEffect::False(reason) => (false, Some(condition(reason, message))),
+        // An existing child keeps serving while the cluster is away. Any other condition would go stale: about a flag that is
         // on by now, the other kind, or what was wrong with the cluster before.
-        ConditionEffect::FalseUnlessPresent(_) if live.is_some() && stands(kind, bucket) => (true, None),
-        ConditionEffect::FalseUnlessPresent(reason) => (false, with(reason)),
+        ConditionEffect::FalseUnlessPresent(_) if has_child => (true, None),
+        ConditionEffect::FalseUnlessPresent(reason) => (false, Some(condition(reason, message))),
         ConditionEffect::MessageOnly => match live {
-            Some(live) => (false, Some(reworded(live, message.clone()))),
+            Some(live) => (false, Some(replace_message(live, message))),
             None => (true, None),
         },
     };
     let mut report = Report::new(outcome);
     report.keep_conditions = kept;
-    report.conditions.extend(said);
+    report.conditions.extend(changed);
     match effect.status {
         // No kind is selected, so no child is removed: the record stays for the day when one is.
         StatusEffect::Kept if matches!(blocked, Blocked::Ambiguous { .. }) => report,
-        // What is on record of the other kind is being removed.
-        StatusEffect::Kept if !kept && recorded(bucket).is_some_and(|other| other != kind) => {
-            report.field(FIELD, set(type_only(kind)))
+        // The recorded child of the other kind is being removed.
+        StatusEffect::Kept if !kept && recorded_kind(bucket).is_some_and(|other| other != kind) => {
+            report.field(FIELD, set_status(type_only(kind)))
         }
         StatusEffect::Kept => report,
         StatusEffect::Cleared => report.field(FIELD, StatusField::Clear),
-        StatusEffect::TypeOnly => report.field(FIELD, set(type_only(kind))),
-        StatusEffect::TypeAndName => {
-            report.field(FIELD, set(type_and_known_name(kind, bucket, !serving.is_empty())))
-        }
+        StatusEffect::TypeOnly => report.field(FIELD, set_status(type_only(kind))),
+        StatusEffect::TypeAndName => report.field(
+            FIELD,
+            set_status(type_and_known_name(kind, bucket, !serving.is_empty())),
+        ),
     }
 }
 
-/// Whether condition and status tell of an object of this kind that stands.
-fn stands(kind: ExposureKind, bucket: &GarageBucket) -> bool {
-    let conditions = bucket.status.as_ref().and_then(|s| s.conditions.as_deref());
-    let reason = find(conditions.unwrap_or_default(), CONDITION).and_then(|c| Reason::parse(&c.reason));
-    matches!(reason, Some(Reason::Exposed | Reason::NotReady)) && recorded(bucket) == Some(kind)
+/// Whether a condition with this reason describes an existing child.
+fn implies_child(reason: &str) -> bool {
+    matches!(Reason::parse(reason), Some(Reason::Exposed | Reason::NotReady))
 }
 
 /// The live condition with another message.
-fn reworded(live: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition, message: String) -> Condition {
+fn replace_message(
+    live: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition,
+    message: String,
+) -> Condition {
     let status = match live.status.as_str() {
         "True" => ConditionStatus::True,
         "False" => ConditionStatus::False,
@@ -364,7 +251,7 @@ fn reworded(live: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition, me
     Condition::new(CONDITION, status, reason.as_str(), message)
 }
 
-fn exposed(
+fn report_exposed(
     kind: ExposureKind,
     bucket: &GarageBucket,
     resolved: &Resolved,
@@ -383,10 +270,10 @@ fn exposed(
             );
             Report::new(Outcome::Done)
                 .condition(condition(Reason::NotReady, message))
-                .field(FIELD, set(type_only(kind)))
+                .field(FIELD, set_status(type_only(kind)))
         }
         ChildState::Unchanged | ChildState::Created | ChildState::Updated | ChildState::Contested { .. } => {
-            standing(kind, resolved, classes, held, child)
+            report_applied(kind, resolved, classes, held, child)
         }
         ChildState::Foreign { owner } => {
             let message = format!(
@@ -394,23 +281,23 @@ fn exposed(
                  rename it, or, if it has no controller, hand it over with the annotation routewright.dev/adopt set to \
                  the bucket's uid"
             );
-            Report::new(Outcome::RequeueAfter(LONG))
+            Report::new(Outcome::RequeueAfter(LONG_RETRY))
                 .condition(condition(Reason::ReconcileFailed, message))
-                .field(FIELD, set(type_only(kind)))
+                .field(FIELD, set_status(type_only(kind)))
         }
         ChildState::Waiting => {
             let live = child.live.as_deref();
             let message = format!(
                 "{resolved} is being deleted and held back by {}: it is created anew once it is gone",
-                finalizers(live)
+                describe_finalizers(live)
             );
-            let status = seen(kind, resolved, held, live);
+            let status = build_status(kind, resolved, held, live);
             Report::new(Outcome::Waiting {
                 reason: "terminating child",
-                retry: SHORT,
+                retry: SHORT_RETRY,
             })
             .condition(condition(Reason::NotReady, message))
-            .field(FIELD, set(status))
+            .field(FIELD, set_status(status))
         }
         ChildState::Failed(class, message) => {
             let report =
@@ -418,7 +305,7 @@ fn exposed(
             match class {
                 ErrorClass::Forbidden => {
                     let block = type_and_known_name(kind, bucket, child.live.is_some());
-                    report.field(FIELD, set(block))
+                    report.field(FIELD, set_status(block))
                 }
                 _ => report,
             }
@@ -427,8 +314,8 @@ fn exposed(
     }
 }
 
-/// Who keeps an object that is being deleted: `the finalizer a` or `the finalizers a, b`.
-fn finalizers(live: Option<&Child>) -> String {
+/// Names the finalizers of an object that is being deleted: `the finalizer a` or `the finalizers a, b`.
+fn describe_finalizers(live: Option<&Child>) -> String {
     let list = live.and_then(|live| live.metadata.finalizers.as_deref());
     match list.unwrap_or_default() {
         [] => "a finalizer".to_owned(),
@@ -438,25 +325,24 @@ fn finalizers(live: Option<&Child>) -> String {
 }
 
 /// Adds that an older bucket exposes the same hostname: which of the two is served is the controller's choice. On the
-/// condition too, so that it is seen for as long as it lasts, and told once however often the operator starts.
-fn also_shared(mut report: Report, shared: &[Shared], namespace: &str) -> Report {
-    let said = shared
+/// condition too, so that it is seen for as long as it lasts, and the event is sent once however often the operator starts.
+fn note_shared(mut report: Report, shared: &[SharedHostname], namespace: &str) -> Report {
+    let message = shared
         .iter()
-        .map(|shared| shared.tell(namespace))
+        .map(|shared| shared.describe(namespace))
         .collect::<Vec<_>>()
         .join(", ");
-    let stands = |reason| matches!(Reason::parse(reason), Some(Reason::Exposed | Reason::NotReady));
     match report.conditions.first_mut() {
-        Some(condition) if !said.is_empty() && stands(condition.reason) => {
-            condition.message = format!("{}; {said}", condition.message);
-            report.note(true, "HostnameShared", said)
+        Some(condition) if !message.is_empty() && implies_child(condition.reason) => {
+            condition.message = format!("{}; {message}", condition.message);
+            report.note(true, "HostnameShared", message)
         }
         _ => report,
     }
 }
 
-/// The object stands as wanted: what it and its parents say.
-fn standing(
+/// Reports an applied child by its class or its parents.
+fn report_applied(
     kind: ExposureKind,
     resolved: &Resolved,
     classes: &IngressClasses,
@@ -466,12 +352,12 @@ fn standing(
     let live = child.live.as_deref();
     // A contested object changes back and forth: the event names that, and status follows neither side.
     let judged = live.filter(|_| !matches!(child.state, ChildState::Contested { .. }));
-    let mut block = seen(kind, resolved, held, live);
+    let mut block = build_status(kind, resolved, held, live);
     if judged.is_none() {
         block.hostnames = Some(resolved.hostnames.clone());
     }
-    let changed = changed_hosts(resolved, &block);
-    let mut report = Report::new(Outcome::Done).field(FIELD, set(block));
+    let changed = describe_changed_hosts(resolved, &block);
+    let mut report = Report::new(Outcome::Done).field(FIELD, set_status(block));
     match &resolved.via {
         Via::Ingress(settings) => {
             let state = ClassState::of(judged, settings.class.as_deref(), classes);
@@ -486,7 +372,7 @@ fn standing(
             report
         }
         Via::HttpRoute(settings) => {
-            let readiness = readiness(&whole(live), &settings.parents);
+            let readiness = readiness(&read_live(live), &settings.parents);
             if readiness.ready() {
                 let message = resolved.to_string() + &changed;
                 return report.condition(condition(Reason::Exposed, message));
@@ -497,16 +383,16 @@ fn standing(
             ));
             report.outcome = Outcome::Waiting {
                 reason: "route parents",
-                retry: SHORT,
+                retry: SHORT_RETRY,
             };
             report
         }
     }
 }
 
-/// What a message adds when the live object has other hostnames than those that were applied; empty if it has not.
+/// Returns the suffix for a message when the live object has other hostnames than those that were applied; empty if it has not.
 /// Admission may change an object while it is written, and nothing is written again over that.
-fn changed_hosts(resolved: &Resolved, block: &WebsiteExposureStatus) -> String {
+fn describe_changed_hosts(resolved: &Resolved, block: &WebsiteExposureStatus) -> String {
     let live = block.hostnames.as_deref().unwrap_or_default();
     let same = live.len() == resolved.hostnames.len() && resolved.hostnames.iter().all(|h| live.contains(h));
     if same {
@@ -519,14 +405,14 @@ fn changed_hosts(resolved: &Resolved, block: &WebsiteExposureStatus) -> String {
     )
 }
 
-/// Status of an object that stands.
-fn seen(
+/// Status of an object that exists.
+fn build_status(
     kind: ExposureKind,
     resolved: &Resolved,
     held: Option<&[String]>,
     live: Option<&Child>,
 ) -> WebsiteExposureStatus {
-    let whole = whole(live);
+    let whole = read_live(live);
     let (mut found, mut parents) = (None, None);
     match &resolved.via {
         Via::Ingress(_) => {
@@ -550,7 +436,7 @@ fn seen(
 }
 
 /// The live object with the metadata that readiness looks at.
-fn whole(live: Option<&Child>) -> Value {
+fn read_live(live: Option<&Child>) -> Value {
     let Some(live) = live else { return Value::Null };
     let mut object = live.rest();
     if let Some(map) = object.as_object_mut() {

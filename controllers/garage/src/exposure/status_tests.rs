@@ -4,12 +4,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::from_value;
 
-use super::{
-    super::class::KnownClass,
-    super::resolve::{
-        Backend, BackendPort, ClusterProblem, IngressSettings, InvalidField, Parent, RouteSettings,
-    },
-    *,
+use super::*;
+use crate::{
+    exposure::{blocked::InvalidField, class::KnownClass, condition::CONTRACT, resolved::*},
+    facts::FoundCluster,
 };
 
 const KINDS: [ExposureKind; 2] = [ExposureKind::Ingress, ExposureKind::HttpRoute];
@@ -72,7 +70,6 @@ fn resolved(kind: ExposureKind) -> Resolved {
     Resolved {
         namespace: "sites".into(),
         name: "blog-website".into(),
-        alias: "blog".into(),
         hostnames: vec!["blog.example.com".into()],
         backend: Backend {
             group: String::new(),
@@ -139,12 +136,17 @@ fn told(report: &Report) -> Vec<String> {
     lines
 }
 
-fn found(kind: ExposureKind, bucket: &GarageBucket, finding: Finding, children: &Children) -> Vec<String> {
-    told(&report(kind, bucket, &Verdict::Planned(finding), children))
+fn found(
+    kind: ExposureKind,
+    bucket: &GarageBucket,
+    finding: ExposurePlan,
+    children: &Children,
+) -> Vec<String> {
+    told(&report(kind, bucket, &finding, children))
 }
 
 fn blocked(kind: ExposureKind, bucket: &GarageBucket, blocked: Blocked) -> Vec<String> {
-    let finding = Finding::Blocked {
+    let finding = ExposurePlan::Blocked {
         blocked,
         serving: Vec::new(),
     };
@@ -152,7 +154,7 @@ fn blocked(kind: ExposureKind, bucket: &GarageBucket, blocked: Blocked) -> Vec<S
 }
 
 fn standing_as(kind: ExposureKind, state: ChildState, live: Option<Value>) -> Vec<String> {
-    let finding = Finding::Exposed {
+    let finding = ExposurePlan::Exposed {
         resolved: Box::new(resolved(kind)),
         classes: IngressClasses::Assumed,
         held: None,
@@ -167,7 +169,12 @@ fn standing_as(kind: ExposureKind, state: ChildState, live: Option<Value>) -> Ve
 fn row_no_bucket_yet_touches_nothing() {
     for kind in KINDS {
         assert_eq!(
-            found(kind, &exposed_bucket(kind), Finding::Silent, &Children::default()),
+            found(
+                kind,
+                &exposed_bucket(kind),
+                ExposurePlan::Silent,
+                &Children::default()
+            ),
             ["untouched"]
         );
     }
@@ -181,7 +188,7 @@ fn row_unset_removes_condition_and_status() {
         found(
             ExposureKind::Ingress,
             &bucket,
-            Finding::Unset { leftover: None },
+            ExposurePlan::Unset { leftover: None },
             &removed
         ),
         ["condition removed", "status cleared"]
@@ -191,7 +198,7 @@ fn row_unset_removes_condition_and_status() {
         found(
             ExposureKind::HttpRoute,
             &bucket,
-            Finding::Aside { leftover: None },
+            ExposurePlan::Aside { leftover: None },
             &removed
         ),
         ["untouched"],
@@ -201,14 +208,7 @@ fn row_unset_removes_condition_and_status() {
 
 #[test]
 fn row_a_flag_is_off_or_an_api_is_not_served() {
-    let held = |kind: ExposureKind, reason| {
-        told(&report(
-            kind,
-            &exposed_bucket(kind),
-            &Verdict::Hold(reason),
-            &Children::default(),
-        ))
-    };
+    let held = |kind: ExposureKind, reason| told(&report_hold(kind, &exposed_bucket(kind), &reason));
     let (ingress, route) = (ExposureKind::Ingress, ExposureKind::HttpRoute);
     assert_eq!(
         held(ingress, HoldReason::FeatureOff("enable-ingress")),
@@ -246,7 +246,14 @@ fn row_a_flag_is_off_or_an_api_is_not_served() {
     }
 }
 
-fn away(problem: ClusterProblem) -> Blocked {
+fn cluster(deleted_at: Option<&str>, phase: Option<&str>) -> FoundCluster {
+    let cluster =
+        json!({ "metadata": { "deletionTimestamp": deleted_at }, "spec": {}, "status": { "phase": phase } });
+    FoundCluster::Found(Arc::new(from_value(cluster).unwrap()))
+}
+
+fn away(cluster: FoundCluster) -> Blocked {
+    let problem = cluster.require_available().unwrap_err();
     Blocked::ClusterUnavailable {
         namespace: "sites".into(),
         name: "garage".into(),
@@ -258,21 +265,21 @@ fn away(problem: ClusterProblem) -> Blocked {
 fn row_the_cluster_is_away_keeps_what_stands() {
     let missing = "GarageCluster sites/garage: not found: create it or correct spec.clusterRef";
     for (problem, text) in [
-        (ClusterProblem::Missing, missing),
+        (FoundCluster::Missing, missing),
         (
-            ClusterProblem::Deleting,
+            cluster(Some("2026-01-01T00:00:00Z"), None),
             "GarageCluster sites/garage: is being deleted",
         ),
         (
-            ClusterProblem::NotRunning(Some("Pending".into())),
+            cluster(None, Some("Pending")),
             "GarageCluster sites/garage: status.phase is Pending: waiting for Running",
         ),
         (
-            ClusterProblem::NotRunning(None),
+            cluster(None, None),
             "GarageCluster sites/garage: status.phase is not set: waiting for Running",
         ),
         (
-            ClusterProblem::NotServed,
+            FoundCluster::NotServed,
             "GarageCluster sites/garage: the API server does not serve GarageCluster v1beta2: install its CRD",
         ),
     ] {
@@ -295,7 +302,7 @@ fn row_the_cluster_is_away_keeps_what_stands() {
 #[test]
 fn row_the_cluster_is_away_does_not_keep_words_that_are_over() {
     let kind = ExposureKind::HttpRoute;
-    let away = || away(ClusterProblem::Missing);
+    let away = || away(FoundCluster::Missing);
     let new = [
         "False/ReconcileFailed: GarageCluster sites/garage: not found: create it or correct spec.clusterRef",
         "again in 60 s",
@@ -341,7 +348,7 @@ fn row_no_alias_names_what_goes_on_being_served() {
                 "again in 60 s",
             ]
         );
-        let finding = Finding::Blocked {
+        let finding = ExposurePlan::Blocked {
             blocked: Blocked::WaitingForAlias,
             serving: vec!["a.x".into(), "b.x".into()],
         };
@@ -402,7 +409,7 @@ fn row_no_website_leaves_the_type() {
                 name: "garage".into(),
             },
         ] {
-            let finding = |blocked| Finding::Blocked {
+            let finding = |blocked| ExposurePlan::Blocked {
                 blocked,
                 serving: Vec::new(),
             };
@@ -505,7 +512,7 @@ fn a_failure_of_the_other_controller_is_an_event_and_no_condition() {
         found(
             ExposureKind::HttpRoute,
             &bucket,
-            Finding::Aside { leftover: None },
+            ExposurePlan::Aside { leftover: None },
             &failed
         ),
         ["untouched", "Warning CleanupFailed: delete: no right"]
@@ -520,7 +527,7 @@ fn a_failure_of_the_other_controller_is_an_event_and_no_condition() {
             found(
                 ExposureKind::HttpRoute,
                 &bucket,
-                Finding::Aside { leftover: None },
+                ExposurePlan::Aside { leftover: None },
                 &failed
             ),
             ["untouched"],
@@ -570,7 +577,7 @@ fn row_ok_tells_what_stands_and_looks_again_on_change_only() {
         ChildState::Updated,
         ChildState::Contested {
             manager: "kubectl".into(),
-            retry: LONG,
+            retry: LONG_RETRY,
         },
     ] {
         assert_eq!(
@@ -603,7 +610,7 @@ fn an_ingress_without_a_class_to_serve_it_is_exposed_and_says_so() {
             class: name.map(str::to_owned),
             tls_secret: None,
         });
-        let finding = Finding::Exposed {
+        let finding = ExposurePlan::Exposed {
             resolved: Box::new(resolved),
             classes: IngressClasses::Known(known.collect()),
             held: None,
@@ -681,7 +688,7 @@ fn reasons_are_spelled_as_published() {
 /// What is remembered as exposed needs a name: a status block that was cut down to its type tells of a removal.
 #[test]
 fn only_a_named_object_is_on_record() {
-    let record = |block: Value| recorded(&bucket(ExposureKind::Ingress, Value::Null, block));
+    let record = |block: Value| recorded_kind(&bucket(ExposureKind::Ingress, Value::Null, block));
     assert_eq!(
         record(json!({ "type": "Ingress", "name": "blog-website" })),
         Some(ExposureKind::Ingress)
@@ -706,14 +713,14 @@ fn the_contract_covers_one_condition_and_one_field() {
 
 #[test]
 fn a_hostname_of_an_older_bucket_is_said_for_as_long_as_the_object_stands() {
-    let shared = vec![Shared {
+    let shared = vec![SharedHostname {
         hostname: "www.example.org".into(),
         namespace: "shop".into(),
         name: "front".into(),
     }];
     for kind in KINDS {
         let say = |state| {
-            let finding = Finding::Exposed {
+            let finding = ExposurePlan::Exposed {
                 resolved: Box::new(resolved(kind)),
                 classes: IngressClasses::Assumed,
                 held: None,
@@ -753,7 +760,7 @@ fn hostnames_that_admission_changed_are_told_and_the_live_ones_are_shown() {
             ExposureKind::Ingress => json!({ "rules": [{ "host": host }, { "host": host }] }),
             ExposureKind::HttpRoute => json!({ "hostnames": [host] }),
         };
-        let finding = Finding::Exposed {
+        let finding = ExposurePlan::Exposed {
             resolved: Box::new(resolved(kind)),
             classes: IngressClasses::Assumed,
             held: None,

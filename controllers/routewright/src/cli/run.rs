@@ -12,10 +12,12 @@ use reconcile_kit::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Failure, connect, logging, namespaces::WatchNamespaces, parse_switch};
-use crate::app::{self, Options, Overrides};
-use crate::telemetry::traces::{Traces, environment};
+use crate::{
+    app::{self, Options, Overrides},
+    telemetry::traces::{Traces, environment},
+};
 use routewright_garage::admin::AdminHttp;
-use routewright_garage::exposure::guards::{self, Guards};
+use routewright_garage::facts::guards::{self, Guards};
 use routewright_tyk::{self as tyk, controllers, objects::Key};
 
 /// Flags of `run`.

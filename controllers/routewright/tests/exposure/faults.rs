@@ -16,10 +16,14 @@ use reconcile_kit::{
     status::writer::KubeStatusWriter,
 };
 use routewright_crds::{GarageBucket, GarageReferenceGrant};
-use routewright_garage::exposure::{
-    ExposureKind,
-    plan::{Exposer, ExposureController, Facts, FoundCluster, IngressExposer, NotReady},
-    status::CONTRACT,
+use routewright_garage::{
+    exposure::{
+        ExposureKind,
+        condition::CONTRACT,
+        controllers::{Exposer, ExposureController, IngressExposer},
+        lookup::ExposureFacts,
+    },
+    facts::{Facts, FoundCluster, NotReady},
 };
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -550,10 +554,17 @@ impl Facts for Broken {
     fn namespace_labels(&self, _: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {
         Ok(None)
     }
+}
+
+impl ExposureFacts for Broken {
+    fn garage(&self) -> &dyn Facts {
+        self
+    }
+
     fn child(&self, _: ExposureKind, _: &str, _: &str) -> Option<Arc<Child>> {
         None
     }
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
+    fn find_refusal(&self, _: ExposureKind, _: &str) -> Option<String> {
         None
     }
 }

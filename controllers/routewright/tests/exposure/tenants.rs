@@ -2,7 +2,7 @@
 //! share a hostname.
 
 use routewright::app::Options;
-use routewright_garage::exposure::guards::Guards;
+use routewright_garage::facts::guards::Guards;
 use serde_json::{Value, json};
 
 use super::support::*;

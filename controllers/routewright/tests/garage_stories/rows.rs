@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use reconcile_kit::{
-    Child, Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
+    Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
     status::condition::ConditionStatus,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
@@ -14,12 +14,7 @@ use routewright_garage::{
     bucket_controller::{self as bucket, BlockReason, DRIFT, plan, report},
     cluster_controller::{self as cluster, ClusterController},
     connect_only::{HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec, HandleVerdict, TokenRef},
-    exposure::{
-        ExposureKind,
-        guards::Guards,
-        lookup::Unseen,
-        plan::{Facts, FoundCluster, NotReady},
-    },
+    facts::{Facts, FoundCluster, NotReady, Unseen, guards::Guards},
 };
 use serde_json::{Value, from_value, json};
 
@@ -75,12 +70,6 @@ impl Facts for World {
     fn namespace_labels(&self, namespace: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {
         assert_eq!(namespace, "storage");
         Ok(self.labels.clone())
-    }
-    fn child(&self, _: ExposureKind, _: &str, _: &str) -> Option<Arc<Child>> {
-        None
-    }
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
-        None
     }
 }
 

@@ -17,8 +17,8 @@ use std::{
 };
 
 use fake_apiserver::{Answer, ApiServer, Call, Mark, ResourceDef, Verb};
-use reconcile_kit::Context;
 use reconcile_kit::{
+    Context,
     cache::Scope,
     metrics::Metrics,
     run::{
@@ -27,7 +27,7 @@ use reconcile_kit::{
     },
 };
 use routewright::app::{App, Options, Overrides};
-use routewright_garage::{admin_access::Access, exposure::guards::Guards};
+use routewright_garage::{admin_access::Access, facts::guards::Guards};
 use routewright_tyk::{
     client::{TykError, TykErrorClass},
     controllers::Reach,

@@ -10,13 +10,17 @@ use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant}
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use routewright_garage::exposure::{
-    ExposureKind,
-    class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
-    names::child_name,
-    plan::{Facts, Finding, FoundCluster, NotReady, Reach, plan, speaks},
-    resolve::cluster_of,
-    status,
+use routewright_garage::{
+    exposure::{
+        ExposureKind,
+        class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
+        lookup::ExposureFacts,
+        names::child_name,
+        plan::{ExposurePlan, Reach, plan},
+        selection::Selection,
+        status,
+    },
+    facts::{Facts, FoundCluster, NotReady, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 
@@ -44,7 +48,7 @@ pub(super) struct Exposed {
     pub(super) missing: Vec<String>,
     bucket: GarageBucket,
     kind: ExposureKind,
-    finding: Option<Finding>,
+    finding: Option<ExposurePlan>,
     foreign: Option<String>,
 }
 
@@ -154,11 +158,7 @@ impl Buckets {
             status.bucket_id = Some("0".repeat(64));
             status.global_alias = Some(alias);
         }
-        let kind = if speaks(ExposureKind::HttpRoute, &bucket) {
-            ExposureKind::HttpRoute
-        } else {
-            ExposureKind::Ingress
-        };
+        let kind = Selection::of(&bucket).reporter();
         let (namespace, name) = cluster_of(&bucket);
         let cluster = Key::new(namespace, name);
         let mut missing = Vec::new();
@@ -210,7 +210,7 @@ impl Buckets {
 
     /// What the controller would say, with the child as it would stand.
     pub(super) fn report(&self, exposed: &Exposed, live: Option<Value>) -> Option<Report> {
-        let finding = exposed.finding.clone()?;
+        let finding = exposed.finding.as_ref()?;
         let live = live.map(|live| self.admitted(exposed.kind, live));
         let child = live.and_then(|live| Child::from_value(live).ok()).map(Arc::new);
         let state = match &exposed.foreign {
@@ -227,7 +227,7 @@ impl Buckets {
         Some(status::report(
             exposed.kind,
             &exposed.bucket,
-            &Verdict::Planned(finding),
+            finding,
             &Children(vec![settled]),
         ))
     }
@@ -333,6 +333,12 @@ impl Facts for Manifests {
             [("kubernetes.io/metadata.name".to_owned(), namespace.to_owned())].into()
         })))
     }
+}
+
+impl ExposureFacts for Manifests {
+    fn garage(&self) -> &dyn Facts {
+        self
+    }
 
     fn ingress_classes(&self) -> IngressClasses {
         // Without any class in the input nothing is known about classes.
@@ -352,7 +358,7 @@ impl Facts for Manifests {
         Child::from_value(route.clone()).ok().map(Arc::new)
     }
 
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
+    fn find_refusal(&self, _: ExposureKind, _: &str) -> Option<String> {
         None
     }
 }

@@ -41,7 +41,7 @@ pub struct Denied {
 }
 
 impl Denied {
-    /// The same, told that some grants there cannot be seen.
+    /// Adds why some grants of the target's namespace cannot be seen.
     #[must_use]
     pub fn where_unseen(mut self: Box<Self>, unseen: Option<Unseen>) -> Box<Self> {
         self.unseen = unseen;
@@ -97,7 +97,7 @@ pub fn check<'a>(
         return Ok(());
     }
     let mut labels_unknown = false;
-    for from in relevant(reference, grants) {
+    for from in find_sources(reference, grants) {
         match (&from.namespace, &from.namespace_selector) {
             (Some(namespace), None) if namespace == reference.from_namespace => return Ok(()),
             (None, Some(selector)) => match namespace_labels {
@@ -130,7 +130,7 @@ pub fn depends_on_labels<'a>(
         return false;
     }
     let mut by_label = false;
-    for from in relevant(reference, grants) {
+    for from in find_sources(reference, grants) {
         match (&from.namespace, &from.namespace_selector) {
             (Some(namespace), None) if namespace == reference.from_namespace => return false,
             (None, Some(_)) => by_label = true,
@@ -150,7 +150,7 @@ pub fn has_selector(grant: &GarageReferenceGrant) -> bool {
 }
 
 /// Sources of the right kind in grants that cover the target.
-fn relevant<'a>(
+fn find_sources<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
 ) -> impl Iterator<Item = &'a GrantFrom> {

@@ -1,22 +1,22 @@
-//! What an installation lets its tenants ask for: hostnames, global aliases that are hostnames, annotations and labels.
-//! Off where a list is empty. Only the rules live here; `resolve` and the bucket controller
+//! The limits that an installation sets for tenants: hostnames, global aliases that are hostnames, annotations and labels.
+//! Off where a list is empty. Only the rules live here; exposure and the bucket controller
 //! name the field of the bucket that breaks one.
 
 use super::{
-    ExposureKind,
-    hostname::{HostnameProblem, check_hostname},
+    dns_name::{HostnameProblem, check_hostname},
+    kind::ExposureKind,
 };
 
-/// Limits of `--allowed-hostname-suffixes` and its sisters. An empty list limits nothing.
+/// The limits of the `--allowed-*` flags. An empty list limits nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Guards {
     /// DNS names; each allows itself and every name below it.
     pub hostname_suffixes: Vec<String>,
-    /// What the key of an annotation of an Ingress may begin with.
+    /// Allowed prefixes of annotation keys on an Ingress.
     pub ingress_annotation_prefixes: Vec<String>,
-    /// What the key of an annotation of an HTTPRoute may begin with.
+    /// Allowed prefixes of annotation keys on an HTTPRoute.
     pub httproute_annotation_prefixes: Vec<String>,
-    /// What the key of a label of either may begin with.
+    /// Allowed prefixes of label keys on both kinds.
     pub label_prefixes: Vec<String>,
 }
 
@@ -52,7 +52,7 @@ impl Guards {
         prefixes.is_empty() || prefixes.iter().any(|prefix| key.starts_with(prefix))
     }
 
-    /// What the key of an annotation may begin with; empty for anything.
+    /// Returns the allowed prefixes of annotation keys; an empty list allows every key.
     pub fn annotation_prefixes(&self, kind: ExposureKind) -> &[String] {
         match kind {
             ExposureKind::Ingress => &self.ingress_annotation_prefixes,
@@ -94,7 +94,7 @@ pub fn hostname_suffixes(list: &[String]) -> Result<Vec<String>, String> {
     entries(list).map(read).collect()
 }
 
-/// Reads `--allowed-ingress-annotation-prefixes` or one of its sisters.
+/// Reads `--allowed-ingress-annotation-prefixes` or another flag that lists key prefixes.
 ///
 /// # Errors
 /// The first entry that no key of an annotation or label can begin with.

@@ -1,12 +1,10 @@
-//! What a GarageCluster means for exposure: which Service fronts the web API, on which port, under which root domain,
-//! and whether the cluster can be relied on now.
+//! Reads a GarageCluster: its availability, and the Service, port and root domain of its web API. Looks nothing up.
 
 use routewright_crds::{GarageCluster, GarageClusterSpec, GarageClusterStatus, WebApi};
 
-use super::hostname::{HostnameProblem, RootDomain};
+use super::dns_name::{HostnameProblem, RootDomain};
 
-/// Default port of the web API.
-pub const DEFAULT_WEB_PORT: u16 = 3902;
+const DEFAULT_WEB_PORT: u16 = 3902;
 
 /// Name of the web port on a cluster's Service.
 pub const WEB_PORT_NAME: &str = "web";
@@ -101,7 +99,7 @@ pub fn root_domain(cluster: &GarageCluster) -> Result<Option<RootDomain>, Hostna
     }
 }
 
-/// What is wrong with the port settings of the web API.
+/// An invalid port setting of the web API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortProblem {
     /// `webApi.bindAddress` is no `0.0.0.0:<port>` or `[::]:<port>`.
@@ -119,7 +117,7 @@ impl PortProblem {
         }
     }
 
-    /// What it should be.
+    /// The valid values, as the end of a message.
     pub fn hint(self) -> &'static str {
         match self {
             Self::BindAddress => "must be 0.0.0.0:<port> or [::]:<port>, so that its Service reaches it",

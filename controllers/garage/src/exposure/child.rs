@@ -1,0 +1,116 @@
+//! The child of a bucket, of either kind: its desired form, its live form and its removal. `plan` chooses among them.
+
+use std::{fmt, sync::Arc};
+
+use reconcile_kit::{Child, ChildPlan, Desired, ErrorClass, ReconcileError, children::plan::ApplyOptions};
+use routewright_crds::GarageBucket;
+use serde_json::{Value, json};
+
+use super::{
+    ExposureKind,
+    condition::recorded_kind,
+    httproute, ingress,
+    lookup::ExposureFacts,
+    names::child_name,
+    resolved::{Resolved, Via},
+};
+use crate::facts::reference::{name_of, namespace_of};
+
+/// Identifies the child that a bucket has or would have.
+pub(super) struct ChildRef<'a> {
+    pub kind: ExposureKind,
+    /// Whether the bucket's status names this child.
+    pub is_recorded: bool,
+    namespace: &'a str,
+    name: String,
+    owner_uid: Option<&'a str>,
+}
+
+impl<'a> ChildRef<'a> {
+    pub(super) fn new(kind: ExposureKind, bucket: &'a GarageBucket) -> Self {
+        Self {
+            kind,
+            is_recorded: recorded_kind(bucket) == Some(kind),
+            namespace: namespace_of(&bucket.metadata),
+            name: child_name(name_of(&bucket.metadata)),
+            owner_uid: bucket.metadata.uid.as_deref(),
+        }
+    }
+
+    /// Returns the live child, if the bucket controls it.
+    pub(super) fn find_owned(&self, facts: &dyn ExposureFacts) -> Option<Arc<Child>> {
+        let child = facts.child(self.kind, self.namespace, &self.name)?;
+        (child.controller()?.uid == self.owner_uid?).then_some(child)
+    }
+
+    /// Fails if the operator may not list the child's kind: waiting for a cache that never syncs would report nothing.
+    pub(super) fn check_visible(&self, facts: &dyn ExposureFacts) -> Result<(), ReconcileError> {
+        let Some(why) = facts.find_refusal(self.kind, self.namespace) else {
+            return Ok(());
+        };
+        let message = format!("watch {self}: {why}");
+        Err(ReconcileError::new(ErrorClass::Forbidden, message))
+    }
+
+    pub(super) fn plan_removal(&self, facts: &dyn ExposureFacts) -> Result<ChildPlan, ReconcileError> {
+        self.check_visible(facts)?;
+        Ok(ChildPlan::Gone {
+            kind: self.kind.api(),
+            namespace: self.namespace.to_owned(),
+            name: self.name.clone(),
+            // If the cache does not show a recorded child, another client may have stripped its labels.
+            verify: self.is_recorded,
+        })
+    }
+}
+
+impl fmt::Display for ChildRef<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.kind.as_str(), self.namespace, self.name)
+    }
+}
+
+/// Builds the child. The framework adds the owner reference and the operator's own labels.
+pub(super) fn build_desired(resolved: &Resolved) -> Desired {
+    let mut options = ApplyOptions::default();
+    let body = match &resolved.via {
+        Via::Ingress(settings) => {
+            options.tolerate = Some(ingress::tolerate_acme_solver);
+            options.keep = Some(ingress::keep_acme_solver);
+            options.whole = ingress::WHOLE;
+            json!({ "spec": ingress::build_spec(resolved, settings) })
+        }
+        Via::HttpRoute(settings) => {
+            options.whole = httproute::WHOLE;
+            json!({ "spec": httproute::build_spec(resolved, settings) })
+        }
+    };
+    Desired {
+        kind: resolved.kind().api(),
+        namespace: resolved.namespace.clone(),
+        name: resolved.name.clone(),
+        labels: resolved.labels.clone(),
+        annotations: resolved.annotations.clone(),
+        body,
+        options,
+    }
+}
+
+/// The hostnames that a live child serves, each once.
+pub(super) fn hostnames_of(kind: ExposureKind, child: &Child) -> Vec<String> {
+    let spec = child.part("spec");
+    let hosts = |list: Option<&Value>, host: fn(&Value) -> Option<&str>| -> Vec<String> {
+        let entries = list.and_then(Value::as_array).into_iter().flatten();
+        let mut found: Vec<String> = Vec::new();
+        for host in entries.filter_map(host) {
+            if !found.iter().any(|known| known == host) {
+                found.push(host.to_owned());
+            }
+        }
+        found
+    };
+    match kind {
+        ExposureKind::Ingress => hosts(spec.get("rules"), |rule| rule.get("host").and_then(Value::as_str)),
+        ExposureKind::HttpRoute => hosts(spec.get("hostnames"), Value::as_str),
+    }
+}

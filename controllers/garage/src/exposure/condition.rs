@@ -1,0 +1,89 @@
+//! The parts of a bucket's status that exposure owns, and their readers. `status` decides their values.
+
+use std::{fmt, time::Duration};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use reconcile_kit::status::{StatusContract, StatusMode, condition::find};
+use routewright_crds::GarageBucket;
+
+use super::ExposureKind;
+
+/// The condition type.
+pub const CONDITION: &str = "WebsiteExposed";
+
+/// The status field.
+pub const FIELD: &str = "websiteExposure";
+
+/// The status that both exposure controllers own, under one field manager.
+pub const CONTRACT: StatusContract = StatusContract {
+    manager: "routewright-website-exposure",
+    conditions: &[CONDITION],
+    fields: &[FIELD],
+    mode: StatusMode::Apply,
+};
+
+pub(super) const SHORT_RETRY: Duration = Duration::from_secs(60);
+pub(super) const LONG_RETRY: Duration = Duration::from_secs(300);
+
+/// Reasons of `WebsiteExposed`, in their published spelling.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Reason {
+    /// The object exists; for an HTTPRoute every parent serves it too.
+    Exposed,
+    /// The object waits for its Gateway, or is being deleted.
+    NotReady,
+    /// Garage has not recorded the bucket's alias yet.
+    WaitingForAlias,
+    /// An Ingress is wanted and `--enable-ingress` is off.
+    IngressDisabled,
+    /// An HTTPRoute is wanted and `--enable-gateway-api` is off or the Gateway API is not served.
+    GatewayAPIUnavailable,
+    /// Anything else; the message says what.
+    ReconcileFailed,
+}
+
+impl Reason {
+    /// All reasons, for docs and tests.
+    pub const ALL: [Self; 6] = [
+        Self::Exposed,
+        Self::NotReady,
+        Self::WaitingForAlias,
+        Self::IngressDisabled,
+        Self::GatewayAPIUnavailable,
+        Self::ReconcileFailed,
+    ];
+
+    /// The published spelling.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Exposed => "Exposed",
+            Self::NotReady => "NotReady",
+            Self::WaitingForAlias => "WaitingForAlias",
+            Self::IngressDisabled => "IngressDisabled",
+            Self::GatewayAPIUnavailable => "GatewayAPIUnavailable",
+            Self::ReconcileFailed => "ReconcileFailed",
+        }
+    }
+
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|reason| reason.as_str() == text)
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The kind that status says was exposed last.
+pub(super) fn recorded_kind(bucket: &GarageBucket) -> Option<ExposureKind> {
+    let exposure = bucket.status.as_ref()?.website_exposure.as_ref()?;
+    [ExposureKind::Ingress, ExposureKind::HttpRoute]
+        .into_iter()
+        .find(|kind| exposure.type_.as_deref() == Some(kind.as_str()) && exposure.name.is_some())
+}
+
+pub(super) fn find_condition(bucket: &GarageBucket) -> Option<&Condition> {
+    find(bucket.status.as_ref()?.conditions.as_deref()?, CONDITION)
+}

@@ -1,0 +1,94 @@
+//! Reads which exposure a bucket asks for, and whether the bucket is set aside. Looks at no other object.
+
+use std::collections::BTreeMap;
+
+use kube::ResourceExt;
+use routewright_crds::{BackendReference, GarageBucket, GatewayExposure, IngressExposure};
+
+use super::{
+    ExposureKind,
+    blocked::{Blocked, RECONCILE_ANNOTATION, RECONCILE_PAUSED},
+};
+use crate::facts::reference::non_empty;
+
+/// The exposure that a bucket asks for.
+pub struct Selection<'a> {
+    /// The kind, if the spec names exactly one; also for a bucket that is set aside.
+    pub(super) kind: Option<ExposureKind>,
+    /// The exposure to resolve, or the reason why the bucket has none.
+    pub(super) wanted: Result<WantedExposure<'a>, Blocked>,
+}
+
+/// A `spec.websiteExposure` with exactly one kind.
+pub(super) struct WantedExposure<'a> {
+    pub via: WantedVia<'a>,
+    pub hostnames: &'a [String],
+    pub backend: Option<&'a BackendReference>,
+    pub labels: &'a Option<BTreeMap<String, String>>,
+    pub annotations: &'a Option<BTreeMap<String, String>>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum WantedVia<'a> {
+    Ingress(&'a IngressExposure),
+    Gateway(&'a GatewayExposure),
+}
+
+impl WantedVia<'_> {
+    pub(super) fn kind(self) -> ExposureKind {
+        match self {
+            Self::Ingress(_) => ExposureKind::Ingress,
+            Self::Gateway(_) => ExposureKind::HttpRoute,
+        }
+    }
+}
+
+impl<'a> Selection<'a> {
+    /// Reads the bucket without allocating.
+    pub fn of(bucket: &'a GarageBucket) -> Self {
+        let wanted = read_spec(bucket);
+        Self {
+            kind: wanted.as_ref().ok().map(|wanted| wanted.via.kind()),
+            wanted: find_set_aside(bucket).map_or(wanted, Err),
+        }
+    }
+
+    /// Returns the kind whose controller writes the bucket's condition and status.
+    pub fn reporter(&self) -> ExposureKind {
+        self.kind.unwrap_or(ExposureKind::Ingress)
+    }
+}
+
+fn read_spec(bucket: &GarageBucket) -> Result<WantedExposure<'_>, Blocked> {
+    let exposure = bucket.spec.website_exposure.as_ref().ok_or(Blocked::Unset)?;
+    let (via, labels, annotations) = match (&exposure.ingress, &exposure.gateway) {
+        (Some(ingress), None) => (WantedVia::Ingress(ingress), &ingress.labels, &ingress.annotations),
+        (None, Some(gateway)) => (WantedVia::Gateway(gateway), &gateway.labels, &gateway.annotations),
+        // Admission refuses these two; an older schema does not.
+        (Some(_), Some(_)) => return Err(Blocked::Ambiguous { both: true }),
+        (None, None) => return Err(Blocked::Ambiguous { both: false }),
+    };
+    Ok(WantedExposure {
+        via,
+        hostnames: exposure.hostnames.as_deref().unwrap_or_default(),
+        backend: exposure.backend_ref.as_ref(),
+        labels,
+        annotations,
+    })
+}
+
+/// Why nothing at all is planned for this bucket, if so: it is being deleted, has no bucket in Garage yet, or is paused.
+fn find_set_aside(bucket: &GarageBucket) -> Option<Blocked> {
+    if bucket.metadata.deletion_timestamp.is_some() {
+        return Some(Blocked::Deleting);
+    }
+    let status = bucket.status.as_ref();
+    if status.and_then(|status| non_empty(&status.bucket_id)).is_none() {
+        return Some(Blocked::NoBucket);
+    }
+    // A bucket that was never exposed has nothing to pause, and gets no condition.
+    let exposed_before = status.is_some_and(|status| status.website_exposure.is_some());
+    let concerned = bucket.spec.website_exposure.is_some() || exposed_before;
+    let annotation = bucket.annotations().get(RECONCILE_ANNOTATION);
+    (annotation.is_some_and(|value| value == RECONCILE_PAUSED) && concerned).then_some(Blocked::Paused)
+}

@@ -1,0 +1,303 @@
+//! Checks an exposure against the rules that need only the bucket and the guards. `resolve` checks the cluster.
+
+use std::collections::BTreeMap;
+
+use routewright_crds::{BackendReference, GarageBucket, GatewayExposure, IngressExposure};
+
+use super::{
+    blocked::{Blocked, blame_bucket},
+    class::CLASS_ANNOTATION,
+    hostname::{self, Hostnames, ListProblem, MAX_HOSTNAMES},
+    names::{MAX_NAME, child_name, is_label_value, is_metadata_key, is_subdomain},
+    resolved::{GATEWAY_GROUP, Parent},
+    selection::{WantedExposure, WantedVia},
+};
+use crate::facts::{
+    cluster,
+    guards::Guards,
+    reference::{cluster_of, name_of, namespace_of, non_empty},
+};
+
+/// Most parents of an HTTPRoute.
+const MAX_PARENTS: usize = 32;
+
+/// Checks the bucket by itself. Admission does the same; objects can be older than it, or escape it.
+pub(super) fn check_bucket(bucket: &GarageBucket, wanted: &WantedExposure<'_>) -> Result<(), Blocked> {
+    if bucket.spec.website.as_ref().and_then(|website| website.enabled) != Some(true) {
+        return Err(Blocked::WebsiteOff);
+    }
+    let invalid = |field: &str, reason: String| Err(blame_bucket(bucket, field, reason));
+    let name = child_name(name_of(&bucket.metadata));
+    if name.len() > MAX_NAME {
+        let reason = format!("makes the name {name}, longer than {MAX_NAME} characters: use a shorter one");
+        return invalid("metadata.name", reason);
+    }
+    if bucket.spec.cluster_ref.kube_config_secret_ref.is_some() {
+        return invalid(
+            "spec.clusterRef.kubeConfigSecretRef",
+            "is not supported: remove it".into(),
+        );
+    }
+    if bucket.spec.cluster_ref.name.is_empty() {
+        return invalid("spec.clusterRef.name", "is empty: name a GarageCluster".into());
+    }
+    let listed = wanted.hostnames;
+    hostname::check_list(listed).map_err(|problem| blame_hostname_list(bucket, listed, &problem))?;
+    if let Some(backend) = wanted.backend {
+        check_backend_ref(bucket, backend, wanted.via)?;
+    }
+    match wanted.via {
+        WantedVia::Ingress(ingress) => {
+            let (namespace, cluster) = cluster_of(bucket);
+            if namespace != namespace_of(&bucket.metadata) {
+                let reason = format!(
+                    "is {namespace}: an Ingress cannot reach GarageCluster {namespace}/{cluster} in another \
+                     namespace; use spec.websiteExposure.gateway"
+                );
+                return invalid("spec.clusterRef.namespace", reason);
+            }
+            check_metadata(bucket, wanted)?;
+            check_ingress_names(bucket, ingress)
+        }
+        WantedVia::Gateway(gateway) => {
+            resolve_parents(bucket, gateway)?;
+            check_metadata(bucket, wanted)
+        }
+    }
+}
+
+/// Checks the listed hostnames, labels and annotations against the limits of the installation.
+pub(super) fn check_guards(
+    bucket: &GarageBucket,
+    wanted: &WantedExposure<'_>,
+    guards: &Guards,
+) -> Result<(), Blocked> {
+    for (index, host) in wanted.hostnames.iter().enumerate() {
+        if !guards.allows_hostname(host) {
+            let field = format!("spec.websiteExposure.hostnames[{index}]");
+            return Err(blame_bucket(bucket, &field, describe_disallowed(host, guards)));
+        }
+    }
+    let refuse = |part: &str, key: &str, prefixes: &[String]| {
+        let prefixes = prefixes.join(" or ");
+        let reason = format!("{key:?} is not allowed here: keys begin with {prefixes}");
+        Err(blame_section(bucket, wanted.via, part, reason))
+    };
+    if let Some(key) = keys_of(wanted.labels).find(|key| !guards.allows_label(key)) {
+        return refuse("labels", key, &guards.label_prefixes);
+    }
+    let kind = wanted.via.kind();
+    match keys_of(wanted.annotations).find(|key| !guards.allows_annotation(kind, key)) {
+        Some(key) => refuse("annotations", key, guards.annotation_prefixes(kind)),
+        None => Ok(()),
+    }
+}
+
+/// Applies the same limits to the default hostname of a bucket that lists no hostnames.
+pub(super) fn check_default_hostname(
+    bucket: &GarageBucket,
+    hostnames: &Hostnames,
+    guards: &Guards,
+) -> Result<(), Blocked> {
+    let mut hosts = hostnames.entries.iter();
+    let Some(host) = hosts.find(|host| !guards.allows_hostname(&host.name)) else {
+        return Ok(());
+    };
+    let problem = describe_disallowed(&host.name, guards);
+    let reason = format!("is not set, and the default hostname {problem}");
+    Err(blame_bucket(bucket, "spec.websiteExposure.hostnames", reason))
+}
+
+fn describe_disallowed(host: &str, guards: &Guards) -> String {
+    let suffixes = guards.hostname_suffixes.join(" or ");
+    format!("{host:?} is not allowed here: use {suffixes} or a name below")
+}
+
+/// Blames a field below `ingress` or `gateway`.
+fn blame_section(bucket: &GarageBucket, via: WantedVia<'_>, part: &str, reason: String) -> Blocked {
+    let section = match via {
+        WantedVia::Ingress(_) => "ingress",
+        WantedVia::Gateway(_) => "gateway",
+    };
+    blame_bucket(bucket, &format!("spec.websiteExposure.{section}.{part}"), reason)
+}
+
+fn keys_of(map: &Option<BTreeMap<String, String>>) -> impl Iterator<Item = &String> {
+    map.iter().flat_map(BTreeMap::keys)
+}
+
+/// Checks what the API server would refuse on the generated object, where its message names no field of the bucket.
+fn check_metadata(bucket: &GarageBucket, wanted: &WantedExposure<'_>) -> Result<(), Blocked> {
+    const KEY: &str = "is no key: it has at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both \
+                       ends, perhaps behind a DNS name and '/'";
+    let invalid = |part, reason| Err(blame_section(bucket, wanted.via, part, reason));
+    let (labels, annotations) = (wanted.labels, wanted.annotations);
+    for (part, map) in [("labels", labels), ("annotations", annotations)] {
+        if let Some(key) = keys_of(map).find(|key| !is_metadata_key(key)) {
+            return invalid(part, format!("{key:?} {KEY}"));
+        }
+    }
+    let bad = labels.iter().flatten().find(|(_, value)| !is_label_value(value));
+    if let Some((key, value)) = bad {
+        let reason = format!(
+            "{key:?}: {value:?} is no label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at \
+             both ends"
+        );
+        return invalid("labels", reason);
+    }
+    Ok(())
+}
+
+/// Checks the names in the settings of an Ingress.
+fn check_ingress_names(bucket: &GarageBucket, ingress: &IngressExposure) -> Result<(), Blocked> {
+    let invalid = |part, reason| Err(blame_section(bucket, WantedVia::Ingress(ingress), part, reason));
+    for (part, name) in [
+        ("ingressClassName", &ingress.ingress_class_name),
+        ("tlsSecretName", &ingress.tls_secret_name),
+    ] {
+        if let Some(name) = non_empty(name).filter(|name| !is_subdomain(name)) {
+            let reason = format!("{name:?} is no name: use lower-case letters, digits, '-' and '.'");
+            return invalid(part, reason);
+        }
+    }
+    let annotated = ingress
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(CLASS_ANNOTATION));
+    if let (Some(annotated), Some(class)) = (annotated, non_empty(&ingress.ingress_class_name))
+        && annotated != class
+    {
+        let reason =
+            format!("{CLASS_ANNOTATION} is {annotated}, and ingressClassName is {class}: remove one of them");
+        return invalid("annotations", reason);
+    }
+    Ok(())
+}
+
+fn check_backend_ref(
+    bucket: &GarageBucket,
+    backend: &BackendReference,
+    via: WantedVia<'_>,
+) -> Result<(), Blocked> {
+    const FIELD: &str = "spec.websiteExposure.backendRef";
+    let invalid =
+        |field: &str, reason: String| Err(blame_bucket(bucket, &format!("{FIELD}.{field}"), reason));
+    if backend.name.is_empty() {
+        return invalid("name", "is empty: name the backend".into());
+    }
+    if backend
+        .port
+        .is_some_and(|port| cluster::port_number(port).is_none())
+    {
+        return invalid("port", "must be a port from 1 to 65535".into());
+    }
+    if let WantedVia::Gateway(_) = via {
+        return Ok(());
+    }
+    let group = non_empty(&backend.group).unwrap_or_default();
+    if !group.is_empty() {
+        return invalid(
+            "group",
+            format!("is {group}: an Ingress can only point to a core Service; use gateway"),
+        );
+    }
+    let kind = non_empty(&backend.kind).unwrap_or("Service");
+    if kind != "Service" {
+        return invalid(
+            "kind",
+            format!("is {kind}: an Ingress can only point to a core Service; use gateway"),
+        );
+    }
+    match non_empty(&backend.namespace) {
+        Some(namespace) if namespace != namespace_of(&bucket.metadata) => invalid(
+            "namespace",
+            format!(
+                "is {namespace}: an Ingress can only point to a Service of its own namespace; use gateway"
+            ),
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// The parents of the route with every default filled in.
+pub(super) fn resolve_parents(
+    bucket: &GarageBucket,
+    gateway: &GatewayExposure,
+) -> Result<Vec<Parent>, Blocked> {
+    const FIELD: &str = "spec.websiteExposure.gateway.parentRefs";
+    let invalid =
+        |path: &str, reason: &str| Err(blame_bucket(bucket, &format!("{FIELD}{path}"), reason.into()));
+    let count = gateway.parent_refs.len();
+    if count == 0 {
+        return invalid("", "is empty: name at least one Gateway");
+    }
+    if count > MAX_PARENTS {
+        let reason = format!("has {count} entries: at most {MAX_PARENTS} are possible");
+        return invalid("", &reason);
+    }
+    let mut parents = Vec::with_capacity(count);
+    for (index, parent) in gateway.parent_refs.iter().enumerate() {
+        if parent.name.is_empty() {
+            return invalid(&format!("[{index}].name"), "is empty: name the Gateway");
+        }
+        let port = parent.port.and_then(cluster::port_number);
+        if parent.port.is_some() && port.is_none() {
+            return invalid(&format!("[{index}].port"), "must be a port from 1 to 65535");
+        }
+        parents.push(Parent {
+            // An empty group is the core group; only an absent one has a default.
+            group: parent.group.clone().unwrap_or_else(|| GATEWAY_GROUP.to_owned()),
+            kind: non_empty(&parent.kind).unwrap_or("Gateway").to_owned(),
+            namespace: non_empty(&parent.namespace)
+                .unwrap_or_else(|| namespace_of(&bucket.metadata))
+                .to_owned(),
+            name: parent.name.clone(),
+            section_name: non_empty(&parent.section_name).map(str::to_owned),
+            port,
+        });
+    }
+    for (index, parent) in parents.iter().enumerate() {
+        let same = |other: &&Parent| {
+            (&other.group, &other.kind, &other.namespace, &other.name)
+                == (&parent.group, &parent.kind, &parent.namespace, &parent.name)
+        };
+        let whole = |parent: &Parent| parent.section_name.is_none() && parent.port.is_none();
+        let before = parents.iter().take(index).filter(same);
+        let clash = |other: &Parent| other == parent || whole(other) || whole(parent);
+        if before.clone().any(clash) {
+            let reason = format!(
+                "names {} {}/{} again: leave it out, or give each entry of one parent a sectionName of its own",
+                parent.kind, parent.namespace, parent.name
+            );
+            return invalid(&format!("[{index}]"), &reason);
+        }
+    }
+    Ok(parents)
+}
+
+pub(super) fn blame_hostname_list(
+    bucket: &GarageBucket,
+    listed: &[String],
+    problem: &ListProblem,
+) -> Blocked {
+    const FIELD: &str = "spec.websiteExposure.hostnames";
+    let at = |index: &usize| {
+        let host = listed.get(*index).map(String::as_str).unwrap_or_default();
+        (format!("{FIELD}[{index}]"), format!("{host:?}"))
+    };
+    match problem {
+        ListProblem::TooMany(count) => blame_bucket(
+            bucket,
+            FIELD,
+            format!("has {count} entries: at most {MAX_HOSTNAMES} are possible"),
+        ),
+        ListProblem::Bad { index, problem } => {
+            let (field, host) = at(index);
+            blame_bucket(bucket, &field, format!("{host} {problem}"))
+        }
+        ListProblem::Duplicate { index } => {
+            let (field, host) = at(index);
+            blame_bucket(bucket, &field, format!("{host} is listed twice: remove one"))
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Answers [`Facts`] from the operator's caches. No decision lives here.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use k8s_openapi::{
+    api::core::v1::Namespace, apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
+};
+use kube::{ResourceExt, core::PartialObjectMeta};
+use reconcile_kit::{
+    ApiKind, Context,
+    cache::{
+        ApiState, Handle, Scope, Selector,
+        hub::{Coverage, Found, Problem, Undecodable},
+        presence::PresenceSnapshot,
+    },
+};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};
+
+use super::{
+    grant::has_selector,
+    guards::Guards,
+    lookup::{Facts, FoundCluster, NotReady, Unseen},
+};
+
+/// `GarageBucket.garage.rajsingh.info/v1beta1`
+pub const BUCKETS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageBucket", "garagebuckets");
+/// `GarageCluster.garage.rajsingh.info/v1beta2`
+pub const CLUSTERS: ApiKind = ApiKind::new(GROUP, "v1beta2", "GarageCluster", "garageclusters");
+/// `GarageReferenceGrant.garage.rajsingh.info/v1beta1`
+pub const GRANTS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageReferenceGrant", "garagereferencegrants");
+/// Name of the CRD of GarageCluster.
+const CLUSTER_CRD: &str = "garageclusters.garage.rajsingh.info";
+
+/// The caches that all controllers of this crate share. Nothing is started here.
+#[derive(Clone)]
+pub struct Caches {
+    /// The reconciled kind.
+    pub buckets: Handle<GarageBucket>,
+    /// Their clusters.
+    pub clusters: Handle<GarageCluster>,
+    /// Consent across namespaces.
+    pub grants: Handle<GarageReferenceGrant>,
+    /// Labels of namespaces; runs only while a grant selects by them.
+    pub namespaces: Handle<PartialObjectMeta<Namespace>>,
+    guards: Arc<Guards>,
+    presence: Arc<dyn PresenceSnapshot>,
+    /// The CRD of GarageCluster; kept up to date by the presence of that kind.
+    cluster_crd: Handle<PartialObjectMeta<CustomResourceDefinition>>,
+}
+
+impl Caches {
+    /// Takes the caches from the operator.
+    pub fn new(context: &Context) -> Self {
+        let cluster_crd = Selector::fields(format!("metadata.name={CLUSTER_CRD}"));
+        Self {
+            buckets: context.cache(),
+            clusters: context.cache(),
+            grants: context.cache(),
+            namespaces: context.hub.metadata(&Scope::All, &Selector::default()),
+            guards: Arc::default(),
+            presence: Arc::new(context.presence.clone()),
+            cluster_crd: context.hub.metadata(&Scope::All, &cluster_crd),
+        }
+    }
+
+    /// Sets the limits of the installation.
+    #[must_use]
+    pub fn guarded(mut self, guards: Guards) -> Self {
+        self.guards = Arc::new(guards);
+        self
+    }
+
+    fn is_served(&self, kind: &ApiKind) -> Result<bool, NotReady> {
+        match self.presence.presence(kind) {
+            ApiState::Unknown => Err(NotReady(kind.kind)),
+            state => Ok(state == ApiState::Served),
+        }
+    }
+
+    /// Returns why no grant of a namespace can be seen. `None`: a grant that is not cached does not exist.
+    fn find_blind_spot(&self, namespace: &str) -> Result<Option<Unseen>, NotReady> {
+        match self.grants.coverage(namespace) {
+            Coverage::Complete => Ok(None),
+            Coverage::NotWatched => Ok(Some(not_watched(namespace))),
+            Coverage::NotPermitted(Problem { message, .. }) => Ok(Some(Unseen::Forbidden { message })),
+            Coverage::Unknown => Err(NotReady(GRANTS.kind)),
+        }
+    }
+
+    /// Whether some grant selects namespaces by label.
+    pub fn wants_namespaces(&self) -> bool {
+        !self.grants.store().filter(has_selector).is_empty()
+    }
+}
+
+impl Facts for Caches {
+    fn cluster(&self, namespace: &str, name: &str) -> Result<FoundCluster, NotReady> {
+        if !self.is_served(&CLUSTERS)? {
+            return Ok(FoundCluster::NotServed);
+        }
+        // A cluster that no longer decodes keeps its last decodable version.
+        Ok(match self.clusters.find(namespace, name).or_last() {
+            Found::Present(cluster) => FoundCluster::Found(cluster),
+            Found::Absent => FoundCluster::Missing,
+            Found::NotDecodable { error, .. } => FoundCluster::Unseen(Unseen::Undecodable { error }),
+            Found::NotWatched => FoundCluster::Unseen(not_watched(namespace)),
+            Found::NotPermitted(Problem { message, .. }) => {
+                FoundCluster::Unseen(Unseen::Forbidden { message })
+            }
+            Found::Unknown => return Err(NotReady(CLUSTERS.kind)),
+        })
+    }
+
+    fn clusters_are_gone(&self) -> bool {
+        matches!(self.cluster_crd.find_cluster(CLUSTER_CRD), Found::Absent)
+    }
+
+    fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+        if !self.is_served(&GRANTS)? || self.find_blind_spot(namespace)?.is_some() {
+            return Ok(Vec::new());
+        }
+        let is_there = |grant: &GarageReferenceGrant| grant.metadata.namespace.as_deref() == Some(namespace);
+        Ok(self.grants.store().filter(is_there))
+    }
+
+    fn unseen_grants(&self, namespace: &str) -> Option<Unseen> {
+        if !self.is_served(&GRANTS).ok()? {
+            return None;
+        }
+        self.find_blind_spot(namespace).ok()?.or_else(|| {
+            let here = |one: &Undecodable| one.namespace.as_deref() == Some(namespace);
+            let bad = self.grants.undecodable().into_iter().find(here)?;
+            Some(Unseen::Undecodable {
+                error: format!("{}: {}", bad.name, bad.error),
+            })
+        })
+    }
+
+    fn namespace_labels(&self, namespace: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {
+        match self.namespaces.find_cluster(namespace).or_last() {
+            Found::Present(found) => Ok(Some(found.labels().clone())),
+            Found::Unknown => Err(NotReady("Namespace")),
+            // With rights in some namespaces only, selectors cannot be evaluated: they grant nothing.
+            Found::Absent | Found::NotWatched | Found::NotPermitted(_) | Found::NotDecodable { .. } => {
+                Ok(None)
+            }
+        }
+    }
+
+    fn guards(&self) -> &Guards {
+        &self.guards
+    }
+}
+
+fn not_watched(namespace: &str) -> Unseen {
+    Unseen::NotWatched {
+        namespace: namespace.to_owned(),
+    }
+}

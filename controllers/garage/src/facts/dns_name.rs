@@ -1,0 +1,99 @@
+//! Validates hostnames and root domains. Knows no Kubernetes object.
+
+use std::{fmt, net::IpAddr};
+
+const MAX_HOSTNAME: usize = 253;
+
+/// The defect of an invalid hostname.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostnameProblem {
+    /// No text.
+    Empty,
+    /// More than 253 characters.
+    TooLong,
+    /// Contains `*`.
+    Wildcard,
+    /// An IPv4 or IPv6 address.
+    IpAddress,
+    /// Upper-case letters.
+    UpperCase,
+    /// Ends with a dot.
+    TrailingDot,
+    /// Some label is empty, longer than 63 characters, starts or ends with a dash, or has other characters.
+    InvalidLabel,
+}
+
+impl fmt::Display for HostnameProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Empty => "is empty",
+            Self::TooLong => "is longer than 253 characters",
+            Self::Wildcard => "has a wildcard; list each hostname",
+            Self::IpAddress => "is an IP address; use a DNS name",
+            Self::UpperCase => "has upper-case letters; write it in lower case",
+            Self::TrailingDot => "ends with a dot; leave it out",
+            Self::InvalidLabel => {
+                "is not a DNS name: labels have 1 to 63 of a-z, 0-9 and -, and no - at either end"
+            }
+        })
+    }
+}
+
+/// Checks that this is a lower-case DNS name that both Ingress and HTTPRoute take.
+pub fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
+    let label_ok = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label
+                .bytes()
+                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+    };
+    if host.is_empty() {
+        Err(HostnameProblem::Empty)
+    } else if host.len() > MAX_HOSTNAME {
+        Err(HostnameProblem::TooLong)
+    } else if host.contains('*') {
+        Err(HostnameProblem::Wildcard)
+    } else if host.parse::<IpAddr>().is_ok() {
+        Err(HostnameProblem::IpAddress)
+    } else if host.bytes().any(|b| b.is_ascii_uppercase()) {
+        Err(HostnameProblem::UpperCase)
+    } else if host.ends_with('.') {
+        Err(HostnameProblem::TrailingDot)
+    } else if !host.split('.').all(label_ok) {
+        Err(HostnameProblem::InvalidLabel)
+    } else {
+        Ok(())
+    }
+}
+
+/// A root domain under which Garage can be reached: without leading dots, a valid lower-case DNS name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RootDomain(String);
+
+impl RootDomain {
+    /// Reads `webApi.rootDomain`. Leading dots mean nothing to Garage and are dropped.
+    ///
+    /// Refuses what no canonical host can be made from: empty, `.`, upper case (Garage would never match it), a trailing
+    /// dot, invalid labels.
+    pub fn parse(text: &str) -> Result<Self, HostnameProblem> {
+        let bare = text.trim_start_matches('.');
+        check_hostname(bare)?;
+        Ok(Self(bare.to_owned()))
+    }
+
+    /// The domain without leading dots.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The host under which Garage always serves this alias.
+    ///
+    /// An alias may hold what no DNS name may (`a..b`), and both together may be too long.
+    pub fn canonical_host(&self, alias: &str) -> Result<String, HostnameProblem> {
+        let host = format!("{alias}.{}", self.0);
+        check_hostname(&host)?;
+        Ok(host)
+    }
+}

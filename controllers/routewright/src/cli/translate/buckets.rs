@@ -2,11 +2,15 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict, children::state::SettledChild,
+    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
+    children::{
+        decide::{Ownership, Stamp, ownership},
+        state::SettledChild,
+    },
 };
-use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant, PREFIX};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -20,7 +24,7 @@ use routewright_garage::{
         selection::Selection,
         status,
     },
-    facts::{Facts, FoundCluster, NotReady, reference::cluster_of},
+    facts::{Facts, FoundCluster, NotReady, caches::BUCKETS, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 
@@ -297,13 +301,20 @@ struct Manifests {
 }
 
 impl Manifests {
-    /// Whose the object is that has the name already, if it is not the bucket's.
+    /// Names the owner of an existing object that the bucket neither controls nor may adopt.
     fn foreign(&self, kind: ExposureKind, desired: &Desired, bucket: &GarageBucket) -> Option<String> {
         let live = self.child(kind, &desired.namespace, &desired.name)?;
-        match live.controller() {
-            Some(owner) if Some(&owner.uid) == bucket.metadata.uid.as_ref() => None,
-            Some(owner) => Some(format!("{} {}", owner.kind, owner.name)),
-            None => Some("no object".to_owned()),
+        let stamp = Stamp {
+            kind: BUCKETS,
+            owner: bucket.controller_owner_ref(&()).unwrap_or_default(),
+            generation: None,
+            terminating: false,
+            prefix: PREFIX.into(),
+            manager: Arc::default(),
+        };
+        match ownership(&live, &stamp) {
+            Ownership::Ours | Ownership::Adoptable => None,
+            Ownership::Foreign(owner) => Some(owner),
         }
     }
 }
@@ -360,5 +371,29 @@ impl ExposureFacts for Manifests {
 
     fn find_refusal(&self, _: ExposureKind, _: &str) -> Option<String> {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_route_that_is_handed_to_the_bucket_is_not_foreign() {
+        let mut buckets = Buckets::default();
+        let cluster = json!({ "metadata": { "name": "garage" }, "spec": { "storage": {} } });
+        let bucket = json!({ "metadata": { "name": "blog", "uid": "u-1" }, "spec": {
+            "clusterRef": { "name": "garage" }, "website": { "enabled": true },
+            "websiteExposure": { "gateway": { "parentRefs": [{ "name": "public" }] } },
+        } });
+        buckets.take(&format!("{GROUP}/v1beta2"), "GarageCluster", cluster);
+        buckets.take(&format!("{GROUP}/v1beta1"), "GarageBucket", bucket);
+        for (uid, foreign) in [("u-2", Some("no object")), ("u-1", None)] {
+            let route = json!({ "metadata": { "annotations": { "routewright.dev/adopt": uid } } });
+            let routes = [(Key::new("default", "blog-website"), route)];
+            let planned = buckets.plan(BTreeMap::new(), routes.into());
+            assert_eq!(planned[0].foreign.as_deref(), foreign, "{uid}");
+            assert_eq!(planned[0].child.is_some(), foreign.is_none(), "{uid}");
+        }
     }
 }

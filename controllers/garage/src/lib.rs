@@ -20,6 +20,7 @@ pub mod bucket;
 pub mod connect_only;
 pub mod controllers;
 pub mod exposure;
+pub mod facts;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

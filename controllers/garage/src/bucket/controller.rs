@@ -6,7 +6,7 @@ use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Requ
 use routewright_crds::GarageBucket;
 
 use super::{BucketPlan, BucketState, ownership::Rivals, plan, report, report_error};
-use crate::exposure::plan::Facts;
+use crate::facts::Facts;
 
 /// Reconciles GarageBuckets with the buckets in Garage.
 pub struct BucketController {

@@ -1,12 +1,7 @@
 //! Picks the next step of the state machine. Pure: no client and no clock.
 
-use super::{
-    Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage,
-    WantedBucket,
-    step::{Lookup, Observed, Question, Step},
-    values::{difference, is_reservation, reservation_alias, wanted_alias, wanted_quotas, website_url},
-};
-use crate::admin::{BucketId, BucketQuotas};
+use super::{Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage, WantedBucket, step::{Lookup, Observed, Question, Step}, values::{difference, reservation_alias, wanted_alias, wanted_quotas, website_url}};
+use crate::{facts::alias::is_reservation, admin::{BucketId, BucketQuotas}};
 
 pub(super) fn next_step(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Step {
     let step = match wanted.deletion {

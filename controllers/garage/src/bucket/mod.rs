@@ -30,7 +30,7 @@ pub use report::{
 };
 pub use status::{Phase, StatusProjection, Usage};
 pub use step::{End, Refusal, RefusalReason};
-pub use values::{check_alias, is_reservation, reservation_alias};
+pub use values::{check_alias, reservation_alias};
 
 #[cfg(test)]
 mod tests;

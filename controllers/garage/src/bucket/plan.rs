@@ -10,16 +10,7 @@ use super::{
     decide::next_step,
     step::{Observed, Step},
 };
-use crate::{
-    connect_only::{Followed, follow},
-    exposure::{
-        cluster::{self, Unavailable},
-        grant,
-        lookup::Unseen,
-        plan::{Facts, FoundCluster, NotReady},
-        resolve::{cluster_of, needs_namespace_labels, reference},
-    },
-};
+use crate::{connect_only::{Followed, follow}, facts::{cluster::{self, Unavailable}, grant, Unseen, Facts, FoundCluster, NotReady, reference::{cluster_of, needs_namespace_labels, reference}}};
 
 /// The finalizer of another operator for this API group. That operator manages each object that carries it.
 pub const FOREIGN_FINALIZER: &str = "garagebucket.garage.rajsingh.info/finalizer";

@@ -7,7 +7,7 @@ use routewright_crds::GarageBucket;
 use serde_json::Value;
 
 use super::{decide::next_step, status::*, step::*, values::*, *};
-use crate::admin::*;
+use crate::{admin::*, facts::alias::*};
 
 const ID: &str = "52aeafb07876d25151168a49e34186f554365aead88fe16d4fa0e57e3898cc45";
 const OTHER: &str = "34d9e4533285f2d1136ec9ef28238ab8eeb5104013a15327dad7456a8bffcdbf";

@@ -5,10 +5,7 @@ use sha2::{Digest, Sha256};
 
 use super::{Refusal, RefusalReason, Size, WantedBucket};
 use crate::admin::{BucketInfo, BucketQuotas, BucketUpdate, WebsiteDocuments, WebsiteUpdate};
-
-pub(super) const RESERVATION_PREFIX: &str = "garage-rsv-";
-/// COSI drivers reserve buckets in the same way.
-const COSI_RESERVATION_PREFIX: &str = "cosi-rsv-";
+use crate::facts::alias::{RESERVATION_PREFIX, is_reservation};
 
 /// The alias under which the bucket of one object is created: `garage-rsv-` and 32 hexadecimal digits that only this
 /// incarnation of the object has.
@@ -16,12 +13,6 @@ const COSI_RESERVATION_PREFIX: &str = "cosi-rsv-";
 pub fn reservation_alias(namespace: &str, name: &str, uid: &str) -> String {
     let digest = Sha256::digest([namespace, name, uid].join("\0"));
     format!("{RESERVATION_PREFIX}{}", hex(digest.iter().take(16)))
-}
-
-/// Whether an alias is one under which buckets are only created, never reached.
-#[must_use]
-pub fn is_reservation(alias: &str) -> bool {
-    alias.starts_with(RESERVATION_PREFIX) || alias.starts_with(COSI_RESERVATION_PREFIX)
 }
 
 /// Checks that Garage accepts `alias` as a global alias.

@@ -6,7 +6,7 @@ use kube::ResourceExt as _;
 use routewright_crds::{ClusterReference, GarageCluster};
 
 use super::{HandleReason, HandleSpec, HandleVerdict};
-use crate::exposure::plan::{FoundCluster, NotReady};
+use crate::facts::{FoundCluster, NotReady};
 
 /// The longest chain of references.
 const MAX_HOPS: usize = 8;

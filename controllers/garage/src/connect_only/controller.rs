@@ -20,10 +20,7 @@ use super::{
     spec::validate_spec,
     verdict::{judge_probe, judge_probe_without_health},
 };
-use crate::{
-    admin::AdminErrorClass,
-    exposure::{cluster::phase, plan::Facts},
-};
+use crate::{admin::AdminErrorClass, facts::{cluster::phase, Facts}};
 
 /// The parts of a handle's status that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {

@@ -15,7 +15,7 @@ use super::{Failure, connect, logging, namespaces::WatchNamespaces};
 use crate::app::{self, Options, Overrides};
 use crate::telemetry::traces::{Traces, environment};
 use routewright_garage::admin::AdminHttp;
-use routewright_garage::exposure::guards::{self, Guards};
+use routewright_garage::facts::guards::{self, Guards};
 use routewright_tyk::{self as tyk, controllers, objects::Key};
 
 /// Flags of `run`.

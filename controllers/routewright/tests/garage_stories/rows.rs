@@ -3,28 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use reconcile_kit::{
-    Child, Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
+    Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
     status::condition::ConditionStatus,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
-use routewright_garage::{
-    admin::BucketId,
-    admin_access::admin_spec,
-    bucket::{
-        self, BlockReason, BucketPlan, BucketState, DRIFT, Phase, Refusal, RefusalReason, StatusProjection,
-        Usage, plan, report,
-    },
-    connect_only::{
-        ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
-        HandleVerdict, TokenRef,
-    },
-    exposure::{
-        ExposureKind,
-        guards::Guards,
-        lookup::Unseen,
-        plan::{Facts, FoundCluster, NotReady},
-    },
-};
+use routewright_garage::{admin::BucketId, admin_access::admin_spec, bucket::{self, BlockReason, BucketPlan, BucketState, DRIFT, Phase, Refusal, RefusalReason, StatusProjection, Usage, plan, report}, connect_only::{ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec, HandleVerdict, TokenRef}, exposure::ExposureKind, facts::{guards::Guards, Unseen, Facts, FoundCluster, NotReady}};
 use serde_json::{Value, from_value, json};
 
 use super::world::{blog_with, handle};
@@ -79,12 +62,6 @@ impl Facts for World {
     fn namespace_labels(&self, namespace: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {
         assert_eq!(namespace, "storage");
         Ok(self.labels.clone())
-    }
-    fn child(&self, _: ExposureKind, _: &str, _: &str) -> Option<Arc<Child>> {
-        None
-    }
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
-        None
     }
 }
 

@@ -11,16 +11,7 @@ use reconcile_kit::{
 use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::claims::{Claims, Key, holder};
-use crate::{
-    admin::{BucketId, CanonicalEndpoint, Endpoint},
-    bucket::{RefusalReason, inputs::recorded_id},
-    connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
-    exposure::{
-        cluster::availability,
-        plan::{Facts, FoundCluster},
-        resolve::cluster_of,
-    },
-};
+use crate::{admin::{BucketId, CanonicalEndpoint, Endpoint}, bucket::{RefusalReason, inputs::recorded_id}, connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow}, facts::{cluster::availability, Facts, FoundCluster, reference::cluster_of}};
 
 /// Finds the owner of a bucket in caches and memory. Clones share both.
 #[derive(Clone)]

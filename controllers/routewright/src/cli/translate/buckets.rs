@@ -2,21 +2,29 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict, children::state::SettledChild,
+    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
+    children::{
+        decide::{Ownership, Stamp, ownership},
+        state::SettledChild,
+    },
 };
-use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant, PREFIX};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use routewright_garage::exposure::{
-    ExposureKind,
-    class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
-    names::child_name,
-    plan::{Facts, Finding, FoundCluster, NotReady, Reach, plan, speaks},
-    resolve::cluster_of,
-    status,
+use routewright_garage::{
+    exposure::{
+        ExposureKind,
+        class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
+        lookup::ExposureFacts,
+        names::child_name,
+        plan::{ExposurePlan, Reach, plan},
+        selection::Selection,
+        status,
+    },
+    facts::{Facts, FoundCluster, NotReady, caches::BUCKETS, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 
@@ -44,7 +52,7 @@ pub(super) struct Exposed {
     pub(super) missing: Vec<String>,
     bucket: GarageBucket,
     kind: ExposureKind,
-    finding: Option<Finding>,
+    finding: Option<ExposurePlan>,
     foreign: Option<String>,
 }
 
@@ -154,11 +162,7 @@ impl Buckets {
             status.bucket_id = Some("0".repeat(64));
             status.global_alias = Some(alias);
         }
-        let kind = if speaks(ExposureKind::HttpRoute, &bucket) {
-            ExposureKind::HttpRoute
-        } else {
-            ExposureKind::Ingress
-        };
+        let kind = Selection::of(&bucket).reporter();
         let (namespace, name) = cluster_of(&bucket);
         let cluster = Key::new(namespace, name);
         let mut missing = Vec::new();
@@ -210,7 +214,7 @@ impl Buckets {
 
     /// What the controller would say, with the child as it would stand.
     pub(super) fn report(&self, exposed: &Exposed, live: Option<Value>) -> Option<Report> {
-        let finding = exposed.finding.clone()?;
+        let finding = exposed.finding.as_ref()?;
         let live = live.map(|live| self.admitted(exposed.kind, live));
         let child = live.and_then(|live| Child::from_value(live).ok()).map(Arc::new);
         let state = match &exposed.foreign {
@@ -227,7 +231,7 @@ impl Buckets {
         Some(status::report(
             exposed.kind,
             &exposed.bucket,
-            &Verdict::Planned(finding),
+            finding,
             &Children(vec![settled]),
         ))
     }
@@ -297,13 +301,20 @@ struct Manifests {
 }
 
 impl Manifests {
-    /// Whose the object is that has the name already, if it is not the bucket's.
+    /// Names the owner of an existing object that the bucket neither controls nor may adopt.
     fn foreign(&self, kind: ExposureKind, desired: &Desired, bucket: &GarageBucket) -> Option<String> {
         let live = self.child(kind, &desired.namespace, &desired.name)?;
-        match live.controller() {
-            Some(owner) if Some(&owner.uid) == bucket.metadata.uid.as_ref() => None,
-            Some(owner) => Some(format!("{} {}", owner.kind, owner.name)),
-            None => Some("no object".to_owned()),
+        let stamp = Stamp {
+            kind: BUCKETS,
+            owner: bucket.controller_owner_ref(&()).unwrap_or_default(),
+            generation: None,
+            terminating: false,
+            prefix: PREFIX.into(),
+            manager: Arc::default(),
+        };
+        match ownership(&live, &stamp) {
+            Ownership::Ours | Ownership::Adoptable => None,
+            Ownership::Foreign(owner) => Some(owner),
         }
     }
 }
@@ -333,6 +344,12 @@ impl Facts for Manifests {
             [("kubernetes.io/metadata.name".to_owned(), namespace.to_owned())].into()
         })))
     }
+}
+
+impl ExposureFacts for Manifests {
+    fn garage(&self) -> &dyn Facts {
+        self
+    }
 
     fn ingress_classes(&self) -> IngressClasses {
         // Without any class in the input nothing is known about classes.
@@ -352,7 +369,31 @@ impl Facts for Manifests {
         Child::from_value(route.clone()).ok().map(Arc::new)
     }
 
-    fn refused(&self, _: ExposureKind, _: &str) -> Option<String> {
+    fn find_refusal(&self, _: ExposureKind, _: &str) -> Option<String> {
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_route_that_is_handed_to_the_bucket_is_not_foreign() {
+        let mut buckets = Buckets::default();
+        let cluster = json!({ "metadata": { "name": "garage" }, "spec": { "storage": {} } });
+        let bucket = json!({ "metadata": { "name": "blog", "uid": "u-1" }, "spec": {
+            "clusterRef": { "name": "garage" }, "website": { "enabled": true },
+            "websiteExposure": { "gateway": { "parentRefs": [{ "name": "public" }] } },
+        } });
+        buckets.take(&format!("{GROUP}/v1beta2"), "GarageCluster", cluster);
+        buckets.take(&format!("{GROUP}/v1beta1"), "GarageBucket", bucket);
+        for (uid, foreign) in [("u-2", Some("no object")), ("u-1", None)] {
+            let route = json!({ "metadata": { "annotations": { "routewright.dev/adopt": uid } } });
+            let routes = [(Key::new("default", "blog-website"), route)];
+            let planned = buckets.plan(BTreeMap::new(), routes.into());
+            assert_eq!(planned[0].foreign.as_deref(), foreign, "{uid}");
+            assert_eq!(planned[0].child.is_some(), foreign.is_none(), "{uid}");
+        }
     }
 }

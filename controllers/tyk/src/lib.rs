@@ -1,5 +1,4 @@
-//! Gateway API on Tyk. The pure half: objects as they are seen, what follows from them, and the Tyk OAS documents. The
-//! living half: what keeps model, Tyk and status in step.
+//! Gateway API on Tyk: turns HTTPRoutes into Tyk OAS APIs and keeps Tyk and the statuses up to date.
 //!
 //! `objects` decodes, `model` decides, `translate` writes documents. Nothing in these three does I/O, reads a clock or knows
 //! a client; the controllers and `routewright translate` run the same code. `index` feeds the model from watches, `client`
@@ -28,7 +27,7 @@ pub mod sync;
 pub mod translate;
 pub mod verdict;
 
-/// What the model must know from flags.
+/// The flags that affect the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// `--tyk-controller-name`: GatewayClasses with another controllerName are not ours.

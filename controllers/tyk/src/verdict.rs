@@ -1,4 +1,4 @@
-//! What follows from the objects: the answers of the model, and the border between model and translation.
+//! The verdicts of the model, and the plans that it hands to translation.
 //!
 //! Plain data, comparable, without clients and times. Controllers write it, `routewright translate` prints it.
 
@@ -11,14 +11,14 @@ use reconcile_kit::Condition;
 use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
-    Key,
+    Key, Kind,
     core::Certificate,
     document::Document,
     hex,
     route::{HeaderEdit, Method, ParentRef},
 };
 
-/// Objects whose answer changed by an event.
+/// The objects whose verdict changed: one set for each controller's work queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// GatewayClasses by name.
@@ -31,6 +31,36 @@ pub struct Changes {
     pub definitions: BTreeSet<Key>,
 }
 
+impl Changes {
+    /// Adds an object; ignores kinds that have no verdict.
+    pub(crate) fn insert(&mut self, kind: Kind, key: &Key) {
+        match kind {
+            Kind::GatewayClass => self.classes.insert(key.name.clone()),
+            Kind::Gateway => self.gateways.insert(key.clone()),
+            Kind::HttpRoute => self.routes.insert(key.clone()),
+            Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
+            _ => false,
+        };
+    }
+
+    pub(crate) fn contains(&self, kind: Kind, key: &Key) -> bool {
+        match kind {
+            Kind::GatewayClass => self.classes.contains(&key.name),
+            Kind::Gateway => self.gateways.contains(key),
+            Kind::HttpRoute => self.routes.contains(key),
+            Kind::TykOasApiDefinition => self.definitions.contains(key),
+            _ => false,
+        }
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.classes.extend(other.classes);
+        self.gateways.extend(other.gateways);
+        self.routes.extend(other.routes);
+        self.definitions.extend(other.definitions);
+    }
+}
+
 /// A Warning or Normal event to publish on a transition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
@@ -38,11 +68,21 @@ pub struct Notice {
     pub warning: bool,
     /// CamelCase reason.
     pub reason: &'static str,
-    /// For people.
+    /// The human-readable text.
     pub message: String,
 }
 
-/// Answer for a GatewayClass of our controllerName.
+impl Notice {
+    pub(crate) fn warning(reason: &'static str, message: String) -> Self {
+        Self {
+            warning: true,
+            reason,
+            message,
+        }
+    }
+}
+
+/// The verdict for a GatewayClass of our controllerName.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClassVerdict {
     /// Accepted, and SupportedVersion once the bundle is known.
@@ -69,9 +109,8 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// What tells one Tyk from another: URL, and organisation of a Dashboard. An open-source gateway is one Tyk whatever
-    /// the organisation says: ids, hosts and paths are compared without it, so that what looked like a copy elsewhere would
-    /// be the very same API.
+    /// Identifies a Tyk: the URL, and the organisation for a Dashboard. An open-source gateway compares ids, hosts and paths
+    /// without the organisation, so a copy under another organisation would be the same API.
     pub fn tyk(&self) -> (&str, &str) {
         match self.mode {
             Mode::OpenSource => (&self.url, ""),
@@ -90,7 +129,7 @@ impl Connection {
     }
 }
 
-/// What stands behind a connection.
+/// The Tyk product behind a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Mode {
     /// `ce`: the API of an open-source gateway.
@@ -120,10 +159,10 @@ pub struct GatewayVerdict {
     pub notices: Vec<Notice>,
 }
 
-/// Answer for a listener.
+/// The verdict for a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerVerdict {
-    /// Its name.
+    /// The listener's name.
     pub name: String,
     /// (group, kind) of the routes that may attach; may be empty, is always written.
     pub supported_kinds: Vec<(&'static str, &'static str)>,
@@ -138,19 +177,19 @@ pub struct ListenerVerdict {
 pub struct RouteVerdict {
     /// One per parentRef that is ours, in spec order.
     pub parents: Vec<ParentVerdict>,
-    /// What to do about the APIs of each own Gateway.
+    /// The action for the route's APIs on each of our Gateways.
     pub gateways: BTreeMap<Key, Disposition>,
     /// The APIs of the Gateways whose disposition is [`Disposition::Serve`], sorted by (gateway, host, path).
     pub apis: Vec<ApiPlan>,
-    /// Ids ([`crate::translate::identity`]) that may stand besides `apis`, by Gateway: where a parent says
-    /// [`Disposition::Keep`], those of its hosts and paths that the route still has, that no other route took, and that
-    /// a valid listener still serves. Whatever else was written for the Gateway is removed. Nothing is created from it.
+    /// Ids ([`crate::translate::identity`]) that may remain in addition to `apis`, by Gateway. For a parent with
+    /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a
+    /// valid listener still serves. The Gateway's other APIs are removed. These ids are never created.
     pub keep: BTreeMap<Key, BTreeSet<String>>,
     /// Events that hold while the route looks like this (a reserved path, overlapping hosts, …).
     pub notices: Vec<Notice>,
 }
 
-/// Answer for one parentRef.
+/// The verdict for one parentRef.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParentVerdict {
     /// The reference, as it goes to status.
@@ -164,15 +203,15 @@ pub struct ParentVerdict {
 /// The action to take for the APIs of a route on one Gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disposition {
-    /// The listed APIs should stand, and no others but those in [`RouteVerdict::keep`].
+    /// Write the listed APIs; remove the rest, except those in [`RouteVerdict::keep`].
     Serve,
-    /// What was written last stays as far as [`RouteVerdict::keep`] names it; nothing is created.
+    /// Keep the existing APIs in [`RouteVerdict::keep`]; create nothing.
     Keep,
-    /// None should stand.
+    /// Remove all APIs.
     Remove,
 }
 
-/// Answer for a TykOasApiDefinition with targetRefs.
+/// The verdict for a TykOasApiDefinition with targetRefs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DefinitionVerdict {
     /// Accepted.
@@ -181,14 +220,14 @@ pub struct DefinitionVerdict {
     pub ours: bool,
 }
 
-/// One Tyk OAS API to be: everything that its document is made of.
+/// The plan of one Tyk OAS API: all inputs of its document.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiPlan {
     /// The route that it serves.
     pub route: Key,
     /// Its parent Gateway.
     pub gateway: Key,
-    /// Where it is written to.
+    /// The Tyk to write the API to.
     pub connection: Arc<Connection>,
     /// Effective hostname, lower-cased, maybe `*.…`; `None` for any.
     pub host: Option<String>,
@@ -200,7 +239,7 @@ pub struct ApiPlan {
     pub certificates: Vec<CertificateUse>,
     /// Where requests go. Empty: nothing (a 500, or only redirects).
     pub targets: Vec<Target>,
-    /// ReplacePrefixMatch: what stands in place of `path`; `None` for the path itself.
+    /// ReplacePrefixMatch: the replacement for `path`; `None` keeps the path.
     pub prefix: Option<String>,
     /// One per matched method.
     pub operations: BTreeMap<Method, OperationPlan>,
@@ -211,13 +250,13 @@ pub struct ApiPlan {
 /// A certificate, and the Secret to upload it from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct CertificateUse {
-    /// Its identity.
+    /// The certificate's digest and names.
     pub certificate: Certificate,
-    /// Where it is.
+    /// The Secret that holds the certificate.
     pub secret: Key,
 }
 
-/// What one method of an API does.
+/// The behaviour of one method of an API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OperationPlan {
     /// Changes to request headers; shared by the methods of a rule.

@@ -1,15 +1,10 @@
-//! Objects as the watches hold them: identity, what is written to them, and nothing else. The decoded object goes to the
-//! model once, when it comes in: a spec is in memory in the model's form only.
+//! The cached form of watched objects: their identity and the fields that we write. The decoded spec goes to the model once,
+//! so that it is in memory only in the model's form.
 //!
 //! Reading never fails for an object that an API server may return. An object whose spec does not decode reaches the model
 //! as unreadable ([`Watched::take`] gives the reason) and never looks absent.
 
-use std::{
-    borrow::Cow,
-    fmt,
-    marker::PhantomData,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{borrow::Cow, fmt, marker::PhantomData, sync::Arc};
 
 use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{Condition, Time},
@@ -19,125 +14,99 @@ use kube::{
     Resource,
     core::{ClusterResourceScope, NamespaceResourceScope, ObjectMeta},
 };
+use parking_lot::Mutex;
 use reconcile_kit::ApiKind;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
-use super::super::objects::{self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP};
+use crate::objects::{self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP};
 
 /// A kind that is watched.
-pub trait Marker: Send + Sync + 'static {
+pub trait Marker: Clone + Send + Sync + 'static {
     /// The kind in the model.
     const KIND: Kind;
-    /// Where it is served.
+    /// The group, version and resource of the kind.
     const API: ApiKind;
-    /// Its status is written by a controller, so it is kept as it is.
-    const STATUS: bool;
     /// Scope of the kind, for kube.
     type Scope: 'static;
 
-    /// The object for the model; `None` for a kind of which the watch shows the metadata only.
-    fn decode(value: &Value) -> Result<Option<Object>, DecodeError>;
+    /// Decodes the object for the model.
+    fn decode(value: &Value) -> Content;
 }
 
-macro_rules! marker {
-    ($(#[$doc:meta])* $name:ident, $watched:ident, $kind:expr, $api:ident = $group:expr, $version:literal, $text:literal, $plural:literal,
-     $scope:ty, $status:literal, $decode:expr) => {
-        $(#[$doc])*
-        pub const $api: ApiKind = ApiKind::new($group, $version, $text, $plural);
+/// Declares the [`ApiKind`], the [`Marker`] and the [`Watched`] alias of each kind.
+macro_rules! kinds {
+    ($($kind:ident: $marker:ident, $watched:ident, $scope:ty,
+       $api:ident = ($group:expr, $version:literal, $name:literal, $plural:literal);)*) => {$(
+        #[doc = concat!("The API of ", $name, ".")]
+        pub const $api: ApiKind = ApiKind::new($group, $version, $name, $plural);
 
-        $(#[$doc])*
+        #[doc = concat!("Marks the kind ", $name, ".")]
         #[derive(Clone, Copy, Debug)]
-        pub enum $name {}
+        pub enum $marker {}
 
-        impl Marker for $name {
-            const KIND: Kind = $kind;
+        impl Marker for $marker {
+            const KIND: Kind = Kind::$kind;
             const API: ApiKind = $api;
-            const STATUS: bool = $status;
             type Scope = $scope;
 
-            fn decode(value: &Value) -> Result<Option<Object>, DecodeError> {
-                let decode: fn(&Value) -> Result<Option<Object>, DecodeError> = $decode;
-                decode(value)
+            fn decode(value: &Value) -> Content {
+                Ok(Box::new(Object::$kind(objects::$kind::decode(value)?)))
             }
         }
 
-        $(#[$doc])*
-        pub type $watched = Watched<$name>;
-    };
+        #[doc = concat!("A cached ", $name, ".")]
+        pub type $watched = Watched<$marker>;
+    )*};
 }
 
-marker!(
-    /// GatewayClass
-    ClassMarker, WatchedClass, Kind::GatewayClass,
-    CLASSES = GATEWAY_GROUP, "v1", "GatewayClass", "gatewayclasses",
-    ClusterResourceScope, true, |value| Ok(Some(Object::GatewayClass(objects::GatewayClass::decode(value)?)))
-);
-marker!(
-    /// Gateway
-    GatewayMarker, WatchedGateway, Kind::Gateway,
-    GATEWAYS = GATEWAY_GROUP, "v1", "Gateway", "gateways",
-    NamespaceResourceScope, true, |value| Ok(Some(Object::Gateway(objects::Gateway::decode(value)?)))
-);
-marker!(
-    /// HTTPRoute
-    RouteMarker, WatchedRoute, Kind::HttpRoute,
-    ROUTES = GATEWAY_GROUP, "v1", "HTTPRoute", "httproutes",
-    NamespaceResourceScope, true, |value| Ok(Some(Object::HttpRoute(objects::HttpRoute::decode(value)?)))
-);
-marker!(
-    /// ReferenceGrant, in the version that every bundle serves.
-    GrantMarker, WatchedGrant, Kind::ReferenceGrant,
-    GRANTS = GATEWAY_GROUP, "v1beta1", "ReferenceGrant", "referencegrants",
-    NamespaceResourceScope, false, |value| Ok(Some(Object::ReferenceGrant(objects::ReferenceGrant::decode(value)?)))
-);
-marker!(
-    /// OperatorContext
-    ContextMarker, WatchedContext, Kind::OperatorContext,
-    CONTEXTS = TYK_GROUP, "v1alpha1", "OperatorContext", "operatorcontexts",
-    NamespaceResourceScope, false, |value| Ok(Some(Object::OperatorContext(objects::OperatorContext::decode(value)?)))
-);
-marker!(
-    /// TykOasApiDefinition
-    DefinitionMarker, WatchedDefinition, Kind::TykOasApiDefinition,
-    DEFINITIONS = TYK_GROUP, "v1alpha1", "TykOasApiDefinition", "tykoasapidefinitions",
-    NamespaceResourceScope, true,
-    |value| Ok(Some(Object::TykOasApiDefinition(objects::TykOasApiDefinition::decode(value)?)))
-);
-marker!(
-    /// Service
-    ServiceMarker, WatchedService, Kind::Service,
-    SERVICES = "", "v1", "Service", "services",
-    NamespaceResourceScope, false, |value| Ok(Some(Object::Service(objects::Service::decode(value)?)))
-);
-marker!(
-    /// EndpointSlice
-    SliceMarker, WatchedSlice, Kind::EndpointSlice,
-    SLICES = "discovery.k8s.io", "v1", "EndpointSlice", "endpointslices",
-    NamespaceResourceScope, false, |value| Ok(Some(Object::EndpointSlice(objects::EndpointSlice::decode(value)?)))
-);
-marker!(
-    /// Secret, its metadata.
-    SecretMarker, WatchedSecret, Kind::Secret,
-    SECRETS = "", "v1", "Secret", "secrets",
-    NamespaceResourceScope, false, |_| Ok(None)
-);
-marker!(
-    /// ConfigMap, its metadata.
-    ConfigMapMarker, WatchedConfigMap, Kind::ConfigMap,
-    CONFIG_MAPS = "", "v1", "ConfigMap", "configmaps",
-    NamespaceResourceScope, false, |_| Ok(None)
-);
+kinds! {
+    GatewayClass: ClassMarker, WatchedClass, ClusterResourceScope,
+        CLASSES = (GATEWAY_GROUP, "v1", "GatewayClass", "gatewayclasses");
+    Gateway: GatewayMarker, WatchedGateway, NamespaceResourceScope,
+        GATEWAYS = (GATEWAY_GROUP, "v1", "Gateway", "gateways");
+    HttpRoute: RouteMarker, WatchedRoute, NamespaceResourceScope,
+        ROUTES = (GATEWAY_GROUP, "v1", "HTTPRoute", "httproutes");
+    // Every bundle serves v1beta1.
+    ReferenceGrant: GrantMarker, WatchedGrant, NamespaceResourceScope,
+        GRANTS = (GATEWAY_GROUP, "v1beta1", "ReferenceGrant", "referencegrants");
+    OperatorContext: ContextMarker, WatchedContext, NamespaceResourceScope,
+        CONTEXTS = (TYK_GROUP, "v1alpha1", "OperatorContext", "operatorcontexts");
+    TykOasApiDefinition: DefinitionMarker, WatchedDefinition, NamespaceResourceScope,
+        DEFINITIONS = (TYK_GROUP, "v1alpha1", "TykOasApiDefinition", "tykoasapidefinitions");
+    Service: ServiceMarker, WatchedService, NamespaceResourceScope,
+        SERVICES = ("", "v1", "Service", "services");
+    EndpointSlice: SliceMarker, WatchedSlice, NamespaceResourceScope,
+        SLICES = ("discovery.k8s.io", "v1", "EndpointSlice", "endpointslices");
+    Secret: SecretMarker, WatchedSecret, NamespaceResourceScope,
+        SECRETS = ("", "v1", "Secret", "secrets");
+    ConfigMap: ConfigMapMarker, WatchedConfigMap, NamespaceResourceScope,
+        CONFIG_MAPS = ("", "v1", "ConfigMap", "configmaps");
+}
 
-/// What the model is handed: the object, or why it cannot be read.
+/// Whether a controller writes the status of this kind, so that the cache must keep it.
+pub(super) fn has_own_status(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::GatewayClass | Kind::Gateway | Kind::HttpRoute | Kind::TykOasApiDefinition
+    )
+}
+
+/// Whether only the metadata of this kind is watched, and the content read on demand.
+pub(super) fn is_read_on_demand(kind: Kind) -> bool {
+    matches!(kind, Kind::Secret | Kind::ConfigMap)
+}
+
+/// The decoded object for the model, or the decoding error.
 pub type Content = Result<Box<Object>, DecodeError>;
 
 /// A watched object: name, namespace, uid, resourceVersion, generation, deletionTimestamp, finalizers and our own
 /// annotations; of kinds whose status we write, the status too.
+#[derive(Clone)]
 pub struct Watched<M> {
     metadata: ObjectMeta,
     conditions: Vec<Condition>,
-    // Text: a tree of a route's status takes several times the memory, and is looked at seldom.
+    // Stored as text: a parsed status takes several times the memory and is rarely read.
     status: Option<Box<str>>,
     content: Arc<Mutex<Option<Content>>>,
     targets: bool,
@@ -145,14 +114,14 @@ pub struct Watched<M> {
 }
 
 impl<M> Watched<M> {
-    /// It is a definition with targetRefs.
+    /// Whether the object is a definition with targetRefs.
     pub fn has_targets(&self) -> bool {
         self.targets
     }
 
-    /// What the model is to be told. Given once; `None` afterwards, and for kinds that show their metadata only.
+    /// Takes the decoded object out. Returns `None` on later calls, and for kinds that are read on demand.
     pub fn take(&self) -> Option<Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.content.lock().take()
     }
 
     /// Namespace (empty for a cluster-scoped kind) and name.
@@ -190,19 +159,6 @@ impl<M: Marker> reconcile_kit::Object for Watched<M> {
         let mut status: serde_json::Map<String, Value> =
             serde_json::from_str(self.status.as_deref()?).ok()?;
         status.remove(field)
-    }
-}
-
-impl<M> Clone for Watched<M> {
-    fn clone(&self) -> Self {
-        Self {
-            metadata: self.metadata.clone(),
-            conditions: self.conditions.clone(),
-            status: self.status.clone(),
-            content: Arc::clone(&self.content),
-            targets: self.targets,
-            marker: PhantomData,
-        }
     }
 }
 
@@ -248,8 +204,8 @@ impl<'de, M: Marker> Deserialize<'de> for Watched<M> {
         }
         let status = value
             .get("status")
-            .filter(|status| M::STATUS && !status.is_null());
-        let content = M::decode(&value).map(|object| object.map(Box::new)).transpose();
+            .filter(|status| has_own_status(M::KIND) && !status.is_null());
+        let content = (!is_read_on_demand(M::KIND)).then(|| M::decode(&value));
         let targets = match &content {
             Some(Ok(object)) => match &**object {
                 Object::TykOasApiDefinition(definition) => !definition.targets.is_empty(),

@@ -1,69 +1,32 @@
-//! The model with what is not known yet: which answers may be given, and who must be told of a change. No I/O, no clock.
+//! Decides which of the model's verdicts may be used yet, and which objects to notify. No I/O, no clock.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::{
-    model::Model,
+use crate::{
+    model::{Input, Model},
     objects::{Event, Key, Kind},
     verdict::Changes,
 };
 
 /// The model, with the answers that are still pending and the changes that are not published yet.
-#[derive(Debug)]
-pub(super) struct State {
+#[derive(Debug, Default)]
+pub(super) struct GatedModel {
     model: Model,
-    /// Every cache is complete, and everything that it names was asked for.
+    /// Every cache is synced, and every referenced content has been requested.
     open: bool,
-    /// What changed and was not told yet.
+    /// Changes that are not published yet.
     withheld: Changes,
-    /// Objects that are there, and of which nothing is known.
+    /// Objects that exist but are unread or undecodable.
     unknown: BTreeSet<(Kind, Key)>,
-    /// Answers that hang on them, by what they hang on: each of them asks.
-    hanging: Vec<((Kind, Key), Changes)>,
+    /// The objects whose answer is pending, by the unknown object that they depend on.
+    blocked: BTreeMap<(Kind, Key), BTreeSet<(Kind, Key)>>,
 }
 
-/// Adds what another set names.
-pub(super) fn join(into: &mut Changes, other: Changes) {
-    into.classes.extend(other.classes);
-    into.gateways.extend(other.gateways);
-    into.routes.extend(other.routes);
-    into.definitions.extend(other.definitions);
-}
-
-/// What one set names and another does not.
-fn without(all: Changes, other: &Changes) -> Changes {
-    fn less<T: Ord>(mut all: BTreeSet<T>, other: &BTreeSet<T>) -> BTreeSet<T> {
-        if !other.is_empty() {
-            all.retain(|one| !other.contains(one));
-        }
-        all
-    }
-    Changes {
-        classes: less(all.classes, &other.classes),
-        gateways: less(all.gateways, &other.gateways),
-        routes: less(all.routes, &other.routes),
-        definitions: less(all.definitions, &other.definitions),
-    }
-}
-
-fn names(changes: &Changes, kind: Kind, key: &Key) -> bool {
-    match kind {
-        Kind::GatewayClass => changes.classes.contains(&key.name),
-        Kind::Gateway => changes.gateways.contains(key),
-        Kind::HttpRoute => changes.routes.contains(key),
-        Kind::TykOasApiDefinition => changes.definitions.contains(key),
-        _ => false,
-    }
-}
-
-impl State {
+impl GatedModel {
     pub(super) fn new(model: Model) -> Self {
         Self {
             model,
-            open: false,
-            withheld: Changes::default(),
-            unknown: BTreeSet::new(),
-            hanging: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -71,29 +34,29 @@ impl State {
         &self.model
     }
 
-    /// Applies events, and withholds the changes until [`State::publish`].
+    /// Applies events, and withholds the changes until [`GatedModel::publish`].
     pub(super) fn apply(&mut self, events: impl IntoIterator<Item = Event>) {
         let changes = self.model.apply_all(events);
-        join(&mut self.withheld, changes);
+        self.withhold(changes);
     }
 
-    /// These should be looked at, though no answer changed.
-    pub(super) fn look(&mut self, at: Changes) {
-        join(&mut self.withheld, at);
+    /// Adds objects to the next [`GatedModel::publish`]; their answers are pending until then.
+    pub(super) fn withhold(&mut self, changes: Changes) {
+        self.withheld.merge(changes);
     }
 
-    /// The route does not count for these Gateways; whom to tell at once.
+    /// Applies [`Input::Failing`]. Returns the changes to publish at once; during a batch they wait for its end instead.
     pub(super) fn fail(&mut self, route: &Key, gateways: BTreeSet<Key>) -> Changes {
-        let changes = self.model.fail(route, gateways);
+        let changes = self.model.apply_all([Input::Failing(route.clone(), gateways)]);
         if self.open && self.withheld == Changes::default() {
             return changes;
         }
-        join(&mut self.withheld, changes);
+        self.withhold(changes);
         Changes::default()
     }
 
-    /// The object is there, and nothing is known of it; or something is known of it now, or it is gone.
-    pub(super) fn unknown(&mut self, kind: Kind, key: &Key, is: bool) {
+    /// Marks or unmarks an object as existing but unread.
+    pub(super) fn set_unknown(&mut self, kind: Kind, key: &Key, is: bool) {
         if is {
             self.unknown.insert((kind, key.clone()));
         } else if !self.unknown.is_empty() {
@@ -101,13 +64,12 @@ impl State {
         }
     }
 
-    /// Nothing may be concluded until the next [`State::publish`].
+    /// Makes every answer pending until the next [`GatedModel::publish`].
     pub(super) fn close(&mut self) {
         self.open = false;
     }
 
-    /// From now on answers are given; tells whom to wake: whose answer changed, and whose answer hangs on nothing any
-    /// more.
+    /// Releases the answers. Returns the objects whose verdict changed or is no longer pending.
     pub(super) fn publish(&mut self) -> Changes {
         if !std::mem::replace(&mut self.open, true) {
             // Even an unchanged answer may be missing from its object's status by now.
@@ -118,36 +80,27 @@ impl State {
                 routes: model.routes().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
             };
-            join(&mut self.withheld, all);
+            self.withhold(all);
         }
-        let hanging = self.unknown.iter().map(|(kind, key)| {
-            let on = self.model.depends(*kind, key);
-            ((*kind, key.clone()), on)
-        });
-        let hanging = hanging.collect();
-        let all = |hanging: &[(_, Changes)]| {
-            let mut all = Changes::default();
-            hanging.iter().for_each(|(_, on)| join(&mut all, on.clone()));
-            all
-        };
-        let hung = all(&std::mem::replace(&mut self.hanging, hanging));
-        let mut told = without(hung, &all(&self.hanging));
-        join(&mut told, std::mem::take(&mut self.withheld));
-        told
+        let dependents = |id: &(Kind, Key)| (id.clone(), self.model.dependents(id.0, &id.1));
+        let before = std::mem::replace(&mut self.blocked, self.unknown.iter().map(dependents).collect());
+        let still_blocked: BTreeSet<_> = self.blocked.values().flatten().collect();
+        for (kind, key) in before.values().flatten().filter(|id| !still_blocked.contains(id)) {
+            self.withheld.insert(*kind, key);
+        }
+        std::mem::take(&mut self.withheld)
     }
 
-    /// What an answer waits for; `None` if it may be given.
-    pub(super) fn waits(&self, kind: Kind, key: &Key) -> Option<(Kind, Key)> {
-        if !self.open {
-            return Some((kind, key.clone()));
+    /// Returns the object that an answer waits for, if any.
+    pub(super) fn pending_on(&self, kind: Kind, key: &Key) -> Option<(Kind, Key)> {
+        let id = (kind, key.clone());
+        if !self.open || self.unknown.contains(&id) {
+            return Some(id);
         }
-        if self.unknown.contains(&(kind, key.clone())) {
-            return Some((kind, key.clone()));
-        }
-        if let Some((on, _)) = self.hanging.iter().find(|(_, on)| names(on, kind, key)) {
+        if let Some((on, _)) = self.blocked.iter().find(|(_, blocked)| blocked.contains(&id)) {
             return Some(on.clone());
         }
-        names(&self.withheld, kind, key).then(|| (kind, key.clone()))
+        self.withheld.contains(kind, key).then_some(id)
     }
 }
 
@@ -251,27 +204,27 @@ mod tests {
         for missing in objects() {
             let (kind, key) = missing.id();
             // Given everything but one object, which is there and cannot be read
-            let mut state = State::new(Model::new(Settings::default()));
+            let mut state = GatedModel::new(Model::new(Settings::default()));
             state.apply(
                 objects()
                     .iter()
                     .filter(|object| object.id() != missing.id())
                     .map(seen),
             );
-            state.unknown(kind, key, true);
+            state.set_unknown(kind, key, true);
             state.publish();
             // then the route's answer waits for it, whatever would follow if it were absent
             assert_eq!(
-                state.waits(Kind::HttpRoute, &route()),
+                state.pending_on(Kind::HttpRoute, &route()),
                 Some((kind, key.clone())),
                 "{kind} {key}"
             );
             // when it is known, then the route is notified, and the answer equals one computed from scratch
-            state.unknown(kind, key, false);
+            state.set_unknown(kind, key, false);
             state.apply([seen(&missing)]);
-            let told = state.publish();
-            assert!(told.routes.contains(&route()), "{kind} {key}: {told:?}");
-            assert_eq!(state.waits(Kind::HttpRoute, &route()), None);
+            let changes = state.publish();
+            assert!(changes.routes.contains(&route()), "{kind} {key}: {changes:?}");
+            assert_eq!(state.pending_on(Kind::HttpRoute, &route()), None);
             let mut scratch = Model::new(Settings::default());
             scratch.apply_all(objects().iter().map(seen));
             assert_eq!(state.model().route(&route()), scratch.route(&route()));
@@ -281,44 +234,44 @@ mod tests {
 
     #[test]
     fn who_hangs_on_nothing_unknown_is_answered_all_the_same() {
-        let mut state = State::new(Model::new(Settings::default()));
+        let mut state = GatedModel::new(Model::new(Settings::default()));
         state.apply(objects().iter().map(seen));
-        state.unknown(Kind::Secret, &Key::new("web", "unreferenced"), true);
-        state.unknown(Kind::TykOasApiDefinition, &Key::new("elsewhere", "odd"), true);
+        state.set_unknown(Kind::Secret, &Key::new("web", "unreferenced"), true);
+        state.set_unknown(Kind::TykOasApiDefinition, &Key::new("elsewhere", "odd"), true);
         assert!(
-            state.waits(Kind::HttpRoute, &route()).is_some(),
+            state.pending_on(Kind::HttpRoute, &route()).is_some(),
             "nothing before the first word"
         );
         state.publish();
-        assert_eq!(state.waits(Kind::HttpRoute, &route()), None);
-        assert_eq!(state.waits(Kind::GatewayClass, &Key::cluster("tyk")), None);
+        assert_eq!(state.pending_on(Kind::HttpRoute, &route()), None);
+        assert_eq!(state.pending_on(Kind::GatewayClass, &Key::cluster("tyk")), None);
     }
 
     #[test]
     fn a_change_is_told_once_and_not_answered_before() {
-        let mut state = State::new(Model::new(Settings::default()));
+        let mut state = GatedModel::new(Model::new(Settings::default()));
         state.apply(objects().iter().map(seen));
         state.publish();
         assert_eq!(state.publish(), Changes::default());
         state.apply([Event::Gone(Kind::Service, Key::new("web", "backend"))]);
-        assert!(state.waits(Kind::HttpRoute, &route()).is_some());
+        assert!(state.pending_on(Kind::HttpRoute, &route()).is_some());
         assert_eq!(
-            state.waits(Kind::Gateway, &Key::new("web", "public")),
+            state.pending_on(Kind::Gateway, &Key::new("web", "public")),
             None,
             "it did not change"
         );
-        let told = state.publish();
-        assert!(told.routes.contains(&route()) && told.gateways.is_empty());
+        let changes = state.publish();
+        assert!(changes.routes.contains(&route()) && changes.gateways.is_empty());
         // after a time without answers, every object is notified
         state.close();
-        assert!(state.waits(Kind::HttpRoute, &route()).is_some());
-        let told = state.publish();
+        assert!(state.pending_on(Kind::HttpRoute, &route()).is_some());
+        let changes = state.publish();
         assert_eq!(
             (
-                told.routes.len(),
-                told.gateways.len(),
-                told.classes.len(),
-                told.definitions.len()
+                changes.routes.len(),
+                changes.gateways.len(),
+                changes.classes.len(),
+                changes.definitions.len()
             ),
             (1, 1, 1, 1)
         );
@@ -327,21 +280,22 @@ mod tests {
     #[test]
     fn a_route_that_cannot_be_served_does_not_count() {
         let gateway = Key::new("web", "public");
-        let attached = |state: &State| state.model().gateway(&gateway).unwrap().listeners[0].attached_routes;
-        let mut state = State::new(Model::new(Settings::default()));
+        let attached =
+            |state: &GatedModel| state.model().gateway(&gateway).unwrap().listeners[0].attached_routes;
+        let mut state = GatedModel::new(Model::new(Settings::default()));
         state.apply(objects().iter().map(seen));
         state.publish();
         assert_eq!(attached(&state), 1);
         // Given that Tyk refuses its APIs, then the Gateway is notified at once, and again when Tyk accepts them
-        let told = state.fail(&route(), [gateway.clone()].into());
-        assert_eq!((told.gateways.len(), attached(&state)), (1, 0));
+        let changes = state.fail(&route(), [gateway.clone()].into());
+        assert_eq!((changes.gateways.len(), attached(&state)), (1, 0));
         assert_eq!(state.fail(&route(), [gateway.clone()].into()), Changes::default());
         // whatever else changes meanwhile
         state.apply([Event::Gone(Kind::Service, Key::new("web", "backend"))]);
         state.publish();
         assert_eq!(attached(&state), 0);
-        let told = state.fail(&route(), BTreeSet::new());
-        assert_eq!((told.gateways.len(), attached(&state)), (1, 1));
+        let changes = state.fail(&route(), BTreeSet::new());
+        assert_eq!((changes.gateways.len(), attached(&state)), (1, 1));
         // and a route that goes leaves nothing behind
         state.fail(&route(), [gateway.clone()].into());
         state.apply([Event::Gone(Kind::HttpRoute, route())]);
@@ -357,7 +311,7 @@ mod tests {
 
     #[test]
     fn a_right_that_is_missing_is_named_where_the_object_is_missed() {
-        let mut state = State::new(Model::new(Settings::default()));
+        let mut state = GatedModel::new(Model::new(Settings::default()));
         state.apply(objects().iter().map(seen));
         let key = Key::new("web", "connection");
         state.apply([Event::Unreadable(
@@ -365,13 +319,13 @@ mod tests {
             key.clone(),
             "cannot be read: no right".into(),
         )]);
-        let said = |state: &State| state.model().class("tyk").unwrap().conditions[0].message.clone();
+        let message = |state: &GatedModel| state.model().class("tyk").unwrap().conditions[0].message.clone();
         assert!(
-            said(&state).contains("Secret web/connection cannot be read: no right"),
+            message(&state).contains("Secret web/connection cannot be read: no right"),
             "{}",
-            said(&state)
+            message(&state)
         );
         state.apply([Event::Gone(Kind::Secret, key)]);
-        assert!(said(&state).contains("does not exist"), "{}", said(&state));
+        assert!(message(&state).contains("does not exist"), "{}", message(&state));
     }
 }

@@ -1,55 +1,78 @@
-//! What is watched for Gateway API on Tyk, and how little of it. Nothing is started here.
+//! The watches of Gateway API on Tyk, and the translation of their events into messages. Never touches the model.
 //!
 //! Only the EndpointSlices of headless Services matter, since every other Service is reached by its name. Kubernetes labels
 //! the slices that it creates for them. Slices that a user or another controller manages may lack the label, so they are
 //! watched too.
 
+use std::sync::{Arc, OnceLock};
+
 use k8s_openapi::{
     api::core::v1::Namespace, apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
 };
-use kube::core::PartialObjectMeta;
+use kube::{ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
     ApiKind,
-    cache::{Handle, Scope, Selector, WatchHub, hub::WatchGuard},
+    cache::{
+        Change, Handle, Scope, Selector, WatchHub,
+        hub::{Cached, ListenGuard, WatchGuard},
+    },
 };
 
 use super::{
-    Caches,
     cached::{
-        CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, ROUTES, WatchedConfigMap, WatchedContext,
-        WatchedGrant, WatchedSecret, WatchedService, WatchedSlice,
+        self, CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, Marker, ROUTES, Watched, WatchedClass,
+        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant, WatchedRoute,
+        WatchedSecret, WatchedService, WatchedSlice,
     },
+    inbox::{Inbox, Message},
 };
+use crate::objects::{self, Key, Kind, Object};
 
 /// Kinds that must be served: while one is not, nothing is concluded from the others.
 pub const REQUIRED: [ApiKind; 6] = [CLASSES, GATEWAYS, ROUTES, GRANTS, CONTEXTS, DEFINITIONS];
 
-/// CRDs whose bundle-version is looked at.
+/// The CRDs whose bundle-version is checked.
 const BUNDLE: [ApiKind; 4] = [CLASSES, GATEWAYS, ROUTES, GRANTS];
 
 /// Set by Kubernetes on EndpointSlices of headless Services.
 const HEADLESS: &str = "service.kubernetes.io/headless";
-/// Slices that Kubernetes does not make itself, without those that have the label all the same.
+/// Selects the slices that Kubernetes does not manage and that [`HEADLESS`] does not select.
 const MANUAL: &str =
     "!service.kubernetes.io/headless,endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io";
 
-/// Handles of everything that the model is fed from.
-#[derive(Clone, Debug)]
+/// Annotation of Gateway API's CRDs.
+const BUNDLE_VERSION: &str = "gateway.networking.k8s.io/bundle-version";
+/// The namespace whose uid identifies the cluster.
+const CLUSTER: &str = "kube-system";
+
+/// The watches that feed the model, each with a listener that writes to the inbox.
 pub(super) struct Watches {
-    pub(super) own: Caches,
-    pub(super) grants: Handle<WatchedGrant>,
-    pub(super) contexts: Handle<WatchedContext>,
-    pub(super) services: Handle<WatchedService>,
-    pub(super) slices: [Handle<WatchedSlice>; 2],
-    pub(super) secrets: Handle<WatchedSecret>,
-    pub(super) config_maps: Handle<WatchedConfigMap>,
-    pub(super) namespaces: Handle<PartialObjectMeta<Namespace>>,
-    /// With the names of the CRDs.
-    pub(super) crds: Vec<(String, Handle<PartialObjectMeta<CustomResourceDefinition>>)>,
+    /// The kind of each watch of objects; messages refer to a watch by its position.
+    pub(super) kinds: Vec<Kind>,
+    /// The name of each watched CRD, also by position.
+    pub(super) crds: Vec<String>,
+    secrets: Handle<WatchedSecret>,
+    config_maps: Handle<WatchedConfigMap>,
+    inbox: Inbox,
+    starters: Vec<Box<dyn Fn() -> WatchGuard + Send + Sync>>,
+    listeners: Vec<ListenGuard>,
+}
+
+/// Caches of the kinds that controllers write to.
+#[derive(Clone, Debug)]
+pub struct Caches {
+    /// GatewayClasses
+    pub classes: Handle<WatchedClass>,
+    /// Gateways
+    pub gateways: Handle<WatchedGateway>,
+    /// HTTPRoutes
+    pub routes: Handle<WatchedRoute>,
+    /// TykOasApiDefinitions
+    pub definitions: Handle<WatchedDefinition>,
 }
 
 impl Caches {
-    /// Those of a hub.
+    /// Gets the handles from a hub, without starting the watches.
     pub fn new(hub: &WatchHub) -> Self {
         let (scope, all) = (Scope::All, Selector::default());
         Self {
@@ -62,44 +85,135 @@ impl Caches {
 }
 
 impl Watches {
-    pub(super) fn new(hub: &WatchHub) -> Self {
+    /// Registers the watches in the order in which they start. An empty `cluster` receives the uid of kube-system.
+    pub(super) fn new(hub: &WatchHub, own: &Caches, inbox: &Inbox, cluster: &Arc<OnceLock<String>>) -> Self {
         let (scope, all) = (Scope::All, Selector::default());
-        let slices = [HEADLESS, MANUAL].map(|labels| hub.typed(&scope, &Selector::labels(labels)));
-        let crds = BUNDLE.map(|kind| {
-            let name = format!("{}.{}", kind.plural, kind.group);
-            // As presence watches it: the same watch.
-            let selector = Selector::fields(format!("metadata.name={name}"));
-            (name, hub.metadata::<CustomResourceDefinition>(&scope, &selector))
-        });
-        Self {
-            own: Caches::new(hub),
-            grants: hub.typed(&scope, &all),
-            contexts: hub.typed(&scope, &all),
-            services: hub.typed(&scope, &all),
-            slices,
+        let mut watches = Self {
+            kinds: Vec::new(),
+            crds: Vec::new(),
             secrets: hub.metadata_as(&scope, &all),
             config_maps: hub.metadata_as(&scope, &all),
-            namespaces: hub.metadata(&scope, &all),
-            crds: crds.into(),
+            inbox: inbox.clone(),
+            starters: Vec::new(),
+            listeners: Vec::new(),
+        };
+        watches.watch(own.classes.clone());
+        watches.watch(own.gateways.clone());
+        watches.watch(own.routes.clone());
+        watches.watch(own.definitions.clone());
+        watches.watch(hub.typed::<WatchedGrant>(&scope, &all));
+        watches.watch(hub.typed::<WatchedContext>(&scope, &all));
+        watches.watch(hub.typed::<WatchedService>(&scope, &all));
+        watches.watch(watches.secrets.clone());
+        watches.watch(watches.config_maps.clone());
+        watches.watch_namespaces(hub.metadata(&scope, &all), Arc::clone(cluster));
+        for labels in [HEADLESS, MANUAL] {
+            watches.watch(hub.typed::<WatchedSlice>(&scope, &Selector::labels(labels)));
+        }
+        for kind in BUNDLE {
+            watches.watch_crd(hub, format!("{}.{}", kind.plural, kind.group));
+        }
+        watches
+    }
+
+    pub(super) fn start(&self) -> Vec<WatchGuard> {
+        self.starters.iter().map(|start| start()).collect()
+    }
+
+    /// Returns the resourceVersion in the watched metadata of a Secret or ConfigMap.
+    pub(super) fn content_version(&self, kind: Kind, key: &Key) -> Option<String> {
+        let Key { namespace, name } = key;
+        match kind {
+            Kind::Secret => self.secrets.store().get(namespace, name)?.resource_version(),
+            Kind::ConfigMap => self.config_maps.store().get(namespace, name)?.resource_version(),
+            _ => None,
         }
     }
 
-    /// Starts them all, and keeps them running until the guards are dropped.
-    pub(super) fn start(&self) -> Vec<WatchGuard> {
-        let mut guards = vec![
-            self.own.classes.start(),
-            self.own.gateways.start(),
-            self.own.routes.start(),
-            self.own.definitions.start(),
-            self.grants.start(),
-            self.contexts.start(),
-            self.services.start(),
-            self.secrets.start(),
-            self.config_maps.start(),
-            self.namespaces.start(),
-        ];
-        guards.extend(self.slices.iter().map(Handle::start));
-        guards.extend(self.crds.iter().map(|(_, crd)| crd.start()));
-        guards
+    fn listen<K: Cached>(
+        &mut self,
+        handle: Handle<K>,
+        message: impl Fn(&Change<K>) -> Option<Message> + Send + Sync + 'static,
+    ) {
+        let inbox = self.inbox.clone();
+        let listener = handle.listen(Box::new(move |change| {
+            if let Some(message) = message(change) {
+                inbox.push(message);
+            }
+        }));
+        self.listeners.push(listener);
+        self.starters.push(Box::new(move || handle.start()));
+    }
+
+    fn watch<M: Marker>(&mut self, handle: Handle<Watched<M>>) {
+        let source = self.kinds.len();
+        self.kinds.push(M::KIND);
+        let contents = cached::is_read_on_demand(M::KIND);
+        self.listen(handle, move |change| match change {
+            Change::Applied { new, .. } if contents => Some(Message::Announced(M::KIND, new.key())),
+            Change::Deleted { old } if contents => Some(Message::Announced(M::KIND, old.key())),
+            Change::Applied { old, new } => Some(Message::Seen {
+                source,
+                key: new.key(),
+                content: new.take()?,
+                reconcile: cached::has_own_status(M::KIND) && old.as_ref().is_none_or(|old| new.differs(old)),
+            }),
+            Change::Deleted { old } => Some(Message::Gone(source, old.key())),
+            Change::Ready => Some(Message::Ready(source)),
+            Change::Stopped => Some(Message::Stopped(source)),
+        });
+    }
+
+    fn watch_namespaces(
+        &mut self,
+        handle: Handle<PartialObjectMeta<Namespace>>,
+        cluster: Arc<OnceLock<String>>,
+    ) {
+        let source = self.kinds.len();
+        self.kinds.push(Kind::Namespace);
+        self.listen(handle, move |change| match change {
+            Change::Applied { new, .. } => {
+                let name = new.name_any();
+                if name == CLUSTER
+                    && let Some(uid) = new.uid()
+                {
+                    cluster.get_or_init(|| uid);
+                }
+                let mut labels = new.labels().clone();
+                labels.insert("kubernetes.io/metadata.name".to_owned(), name.clone());
+                let key = Key::cluster(name);
+                let namespace = objects::Namespace {
+                    key: key.clone(),
+                    labels,
+                };
+                Some(Message::Seen {
+                    source,
+                    key,
+                    content: Ok(Box::new(Object::Namespace(namespace))),
+                    reconcile: false,
+                })
+            }
+            Change::Deleted { old } => Some(Message::Gone(source, Key::cluster(old.name_any()))),
+            Change::Ready => Some(Message::Ready(source)),
+            Change::Stopped => Some(Message::Stopped(source)),
+        });
+    }
+
+    fn watch_crd(&mut self, hub: &WatchHub, name: String) {
+        // Presence uses the same selector, so both share one watch.
+        let selector = Selector::fields(format!("metadata.name={name}"));
+        let handle = hub.metadata::<CustomResourceDefinition>(&Scope::All, &selector);
+        let at = self.crds.len();
+        self.crds.push(name);
+        self.listen(handle, move |change| {
+            Some(match change {
+                Change::Applied { new, .. } => {
+                    Message::Crd(at, Some(new.annotations().get(BUNDLE_VERSION).cloned()))
+                }
+                Change::Deleted { .. } => Message::Crd(at, None),
+                Change::Ready => Message::CrdReady(at),
+                Change::Stopped => Message::CrdStopped(at),
+            })
+        });
     }
 }

@@ -1,15 +1,11 @@
-//! Backend references of a route: where each leads, or why nowhere. Shares are made elsewhere.
+//! Resolves the backend references of a route to addresses. `weights` computes their shares.
 
 use std::collections::BTreeSet;
 
 use reconcile_kit::Condition;
 
-use super::{
-    super::objects::{GATEWAY_GROUP, HttpRoute, Key, core::ServicePort, route::BackendRef, text::is_label},
-    grants::{self, Reference},
-    text,
-    view::View,
-};
+use super::{grants, text, view::View};
+use crate::objects::{HttpRoute, Key, core::ServicePort, route::BackendRef, text::is_label};
 
 /// The authorities that share a backend's weight evenly (`None`: none is known), or reason and message.
 pub(super) type Resolved = Result<Vec<Option<String>>, (&'static str, String)>;
@@ -66,16 +62,8 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
     let target = backend.namespace.as_deref().unwrap_or(namespace);
     let key = Key::new(target, &backend.name);
     // Check the grant before a message reveals anything about the target.
-    let reference = Reference {
-        from_group: GATEWAY_GROUP,
-        from_kind: "HTTPRoute",
-        from_namespace: namespace,
-        group: &backend.group,
-        kind: &backend.kind,
-        namespace: target,
-        name: &backend.name,
-    };
-    if !grants::permitted(view, &reference) {
+    let to = (backend.group.as_str(), backend.kind.as_str(), &key);
+    if !grants::is_permitted(view, ("HTTPRoute", namespace), to) {
         let message = format!(
             "no ReferenceGrant in namespace {target} allows HTTPRoutes of namespace {namespace} to use {} {key}",
             backend.kind

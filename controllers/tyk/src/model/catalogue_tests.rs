@@ -19,7 +19,7 @@ use super::{
         verdict::{Changes, RouteVerdict},
     },
     Model,
-    claims::Place,
+    claims::ApiAddress,
     fixtures::*,
     incremental_tests,
     random::{self, Random, Snapshot},
@@ -214,7 +214,7 @@ proptest! {
         let objects = world(seed);
         let mut model = model(&objects);
         // every place that a route claims, also one that it did not get, and one that it holds without being served
-        let claimed = |model: &Model| -> BTreeMap<Key, BTreeSet<Arc<Place>>> {
+        let claimed = |model: &Model| -> BTreeMap<Key, BTreeSet<Arc<ApiAddress>>> {
             let routes = model.answers.routes.iter();
             routes
                 .map(|(key, answer)| (key.clone(), answer.claims.iter().map(|c| Arc::clone(&c.place)).collect()))
@@ -224,7 +224,7 @@ proptest! {
         let changed = random::route_object(&mut Random::new(seed), "shop", "a");
         let changes = model.apply(seen(changed));
         let after = claimed(&model);
-        let places = |route: &Key| -> BTreeSet<&Arc<Place>> {
+        let places = |route: &Key| -> BTreeSet<&Arc<ApiAddress>> {
             [&before, &after].into_iter().filter_map(|all| all.get(route)).flatten().collect()
         };
         // every other route that changed wants a place that this one wanted or wants

@@ -1,4 +1,4 @@
-//! Claims on (Tyk, host, path): who serves where several routes, or several parents of one, want the same.
+//! Decides between routes, or parents of one route, that claim the same (Tyk, host, path).
 //!
 //! Tyk renames an API whose host and path another API of the same data plane has, so at most one of them is written.
 //! The unit that is lost is one API, never a route: a loss takes no other claim away, and there is no chain reaction.
@@ -8,27 +8,26 @@ use std::{
     sync::Arc,
 };
 
-use super::super::{
+use crate::{
     objects::Key,
     verdict::{Connection, share_data_plane},
 };
 
-/// What a data plane is part of: the Tyk of a connection.
+/// Identifies the Tyk installation behind a connection. One site may have several data planes.
 pub(super) fn site(connection: &Connection) -> Arc<str> {
     let (url, org) = connection.tyk();
     format!("{url}\n{org}").into()
 }
 
-/// Where an API wants to be.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct ApiAddress {
     pub(super) site: Arc<str>,
     pub(super) host: Option<Box<str>>,
     pub(super) path: Box<str>,
 }
 
-/// Who wants it: a route through a Gateway. Ordered by precedence: oldest route, then its namespace and name, then the
-/// place of the Gateway in its parentRefs.
+/// A route that claims an address through a Gateway. Ordered by precedence: oldest route, then its namespace and name, then
+/// the position of the Gateway in its parentRefs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claimant {
     pub(super) created: i64,
@@ -49,26 +48,23 @@ impl Claimant {
     }
 }
 
-/// One claim.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claim {
-    pub(super) place: Arc<Place>,
+    pub(super) place: Arc<ApiAddress>,
     pub(super) claimant: Arc<Claimant>,
 }
 
 #[derive(Debug)]
-struct Entry {
+struct RankedClaim {
     claimant: Arc<Claimant>,
-    /// The winner that stands in the way.
     lost_to: Option<Arc<Claimant>>,
 }
 
-/// All claims.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     /// Claims by place, those of a place in order of precedence.
-    places: HashMap<Arc<Place>, Vec<Entry>>,
-    unsettled: BTreeSet<Arc<Place>>,
+    places: HashMap<Arc<ApiAddress>, Vec<RankedClaim>>,
+    unsettled: BTreeSet<Arc<ApiAddress>>,
 }
 
 impl Claims {
@@ -84,7 +80,7 @@ impl Claims {
         for claim in new.difference(&old) {
             let entries = self.places.entry(Arc::clone(&claim.place)).or_default();
             let at = entries.partition_point(|entry| entry.claimant < claim.claimant);
-            let entry = Entry {
+            let entry = RankedClaim {
                 claimant: Arc::clone(&claim.claimant),
                 lost_to: None,
             };
@@ -93,8 +89,8 @@ impl Claims {
         }
     }
 
-    /// Decides what is undecided: a claimant wins unless an earlier winner shares its data plane. Routes whose outcome
-    /// is another than before.
+    /// Decides the changed addresses: a claimant wins unless an earlier winner shares its data plane. Returns the routes whose
+    /// outcome changed.
     pub(super) fn settle(&mut self) -> BTreeSet<Key> {
         let mut changed = BTreeSet::new();
         for place in std::mem::take(&mut self.unsettled) {
@@ -123,7 +119,7 @@ impl Claims {
         changed
     }
 
-    /// Who stands in the way of a claim, if anyone does.
+    /// Returns the winner that blocks a claim, if any.
     pub(super) fn lost_to(&self, claim: &Claim) -> Option<&Claimant> {
         let entries = self.places.get(&claim.place)?;
         // Sorted: every route of a cluster may want one place.
@@ -189,7 +185,7 @@ mod tests {
         /// which comes first.
         #[test]
         fn winners_of_a_place_share_nothing(all in proptest::collection::vec(claimant(), 0..8)) {
-            let place = Arc::new(Place { site: "tyk".into(), host: None, path: "/".into() });
+            let place = Arc::new(ApiAddress { site: "tyk".into(), host: None, path: "/".into() });
             let wanted: Vec<Claim> = all
                 .into_iter()
                 .enumerate()

@@ -1,34 +1,31 @@
-//! The last word on a route: its draft, and which of its claims were lost.
+//! Combines the draft of a route with the outcome of its claims into the verdict. Reads no objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use reconcile_kit::Condition;
 
 use super::{
-    super::{
-        objects::Key,
-        translate::{identity, identity_of},
-        verdict::{ApiPlan, Disposition, ParentVerdict, RouteVerdict},
-    },
     claims::{Claimant, Claims},
-    route::{Draft, DraftGateway, DraftParent},
+    facts::RouteAnswer,
+    parent::{DraftParent, ParentRefusal},
+    route::{Draft, DraftGateway},
     text,
+};
+use crate::{
+    objects::Key,
+    translate::{identity, identity_of},
+    verdict::{ApiPlan, Disposition, ParentVerdict, RouteVerdict},
 };
 
 /// How many dropped rules are listed: as many as a route has.
 const RULES: usize = 16;
 
-/// Listeners that a route counts for: Gateway and index.
-pub(super) type Counted = Vec<(Key, usize)>;
+/// The conditions of an accepted parent: Accepted, and PartiallyInvalid if rules are dropped.
+type Acceptance = (Condition, Option<Condition>);
 
-struct Said {
-    accepted: Condition,
-    partially: Option<Condition>,
-    disposition: Disposition,
-}
-
-/// Finishes a draft.
-pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteVerdict, Counted) {
+/// Turns a draft into the route's verdict, now that the claims are settled.
+pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
+    let own_claims = draft.claims();
     let mut verdict = RouteVerdict {
         notices: draft.notices,
         ..RouteVerdict::default()
@@ -36,7 +33,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteVerdict, Counted) {
     let mut counted: BTreeSet<(Key, usize)> = BTreeSet::new();
     let mut hosts: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
     let mut kept: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
-    // The winner that stands in the way of each plan, by Gateway and in the order of its plans.
+    // The winner that blocks each plan, by Gateway and in the order of its plans.
     let lost: BTreeMap<&Key, Vec<Option<&Claimant>>> = draft
         .gateways
         .iter()
@@ -47,64 +44,67 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteVerdict, Counted) {
         .collect();
     for parent in &draft.parents {
         let lost = lost.get(&parent.gateway).map_or(&[][..], Vec::as_slice);
-        let said = judge(parent, draft.gateways.get(&parent.gateway), lost);
-        if said.disposition == Disposition::Serve && !draft.deleting {
-            counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
-        }
-        if said.disposition == Disposition::Serve {
-            hosts.entry(&parent.gateway).or_default().extend(&parent.hosts);
-        }
-        if said.disposition == Disposition::Keep {
-            kept.entry(&parent.gateway).or_default().extend(&parent.hosts);
-        }
+        let (disposition, (accepted, partially)) =
+            match judge(parent, draft.gateways.get(&parent.gateway), lost) {
+                Ok(acceptance) => (Disposition::Serve, acceptance),
+                Err(refusal) => (refusal.disposition, (refusal.into_condition(), None)),
+            };
         let disposition = if draft.deleting {
             Disposition::Remove
         } else {
-            said.disposition
+            disposition
         };
-        verdict
-            .gateways
-            .entry(parent.gateway.clone())
-            .and_modify(|known| *known = stronger(*known, disposition))
-            .or_insert(disposition);
-        let mut conditions = vec![said.accepted, draft.resolved.clone()];
-        conditions.extend(said.partially);
+        match disposition {
+            Disposition::Serve => {
+                counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
+                hosts.entry(&parent.gateway).or_default().extend(&parent.hosts);
+            }
+            Disposition::Keep => kept.entry(&parent.gateway).or_default().extend(&parent.hosts),
+            Disposition::Remove => {}
+        }
+        let entry = verdict.gateways.entry(parent.gateway.clone());
+        let known = entry.or_insert(disposition);
+        *known = stronger(*known, disposition);
+        let mut conditions = vec![accepted, draft.resolved.clone()];
+        conditions.extend(partially);
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
             conditions,
         });
     }
-    if !draft.deleting {
-        // Which plans stand, in the order of Gateways and plans; then the plans are moved, not copied.
-        let mut stands: Vec<bool> = Vec::new();
-        for (key, gateway) in &draft.gateways {
-            let lost = lost.get(key).map_or(&[][..], Vec::as_slice);
-            let (hosts, kept) = (hosts.get(key), kept.get(key));
-            let serves = |host| hosts.is_some_and(|hosts| hosts.contains(host));
-            let keeps = |host| kept.is_some_and(|kept| kept.contains(host)) && !serves(host);
-            let won = || {
-                let plans = gateway.plans.iter().zip(lost);
-                plans.map(|((plan, _), lost)| (plan, lost.is_none()))
-            };
-            stands.extend(won().map(|(plan, won)| won && serves(&plan.host)));
-            if kept.is_some() {
-                let may = won().filter(|(plan, won)| *won && keeps(&plan.host));
-                let unplanned = gateway.unplanned.iter().filter(|(host, _)| keeps(host));
-                let ids = may.map(|(plan, _)| identity(plan)).chain(
-                    unplanned.map(|(host, path)| identity_of(&draft.route, key, host.as_deref(), path)),
-                );
-                verdict.keep.insert(key.clone(), ids.collect());
-            }
+    // Mark the plans to serve first, so that they can be moved instead of copied. A deleting route has no hosts here.
+    let mut is_served: Vec<bool> = Vec::new();
+    for (key, gateway) in &draft.gateways {
+        let lost = lost.get(key).map_or(&[][..], Vec::as_slice);
+        let (hosts, kept) = (hosts.get(key), kept.get(key));
+        let serves = |host| hosts.is_some_and(|hosts| hosts.contains(host));
+        let keeps = |host| kept.is_some_and(|kept| kept.contains(host)) && !serves(host);
+        let won = || {
+            let plans = gateway.plans.iter().zip(lost);
+            plans.map(|((plan, _), lost)| (plan, lost.is_none()))
+        };
+        is_served.extend(won().map(|(plan, won)| won && serves(&plan.host)));
+        if kept.is_some() {
+            let may = won().filter(|(plan, won)| *won && keeps(&plan.host));
+            let unplanned = gateway.unplanned.iter().filter(|(host, _)| keeps(host));
+            let ids = may
+                .map(|(plan, _)| identity(plan))
+                .chain(unplanned.map(|(host, path)| identity_of(&draft.route, key, host.as_deref(), path)));
+            verdict.keep.insert(key.clone(), ids.collect());
         }
-        let plans = draft.gateways.into_values().flat_map(|gateway| gateway.plans);
-        let apis = plans.zip(stands).filter(|(_, stands)| *stands);
-        verdict.apis = apis.map(|((plan, _), _)| plan).collect();
     }
-    (verdict, counted.into_iter().collect())
+    let plans = draft.gateways.into_values().flat_map(|gateway| gateway.plans);
+    let apis = plans.zip(is_served).filter(|(_, is_served)| *is_served);
+    verdict.apis = apis.map(|((plan, _), _)| plan).collect();
+    RouteAnswer {
+        verdict,
+        claims: own_claims.into(),
+        counted: counted.into_iter().collect(),
+    }
 }
 
-/// Serving one parent's APIs outweighs what another parent of the same Gateway is refused for.
+/// Combines two parents of one Gateway: serving outweighs keeping, and keeping outweighs removing.
 fn stronger(a: Disposition, b: Disposition) -> Disposition {
     match (a, b) {
         (Disposition::Serve, _) | (_, Disposition::Serve) => Disposition::Serve,
@@ -113,25 +113,19 @@ fn stronger(a: Disposition, b: Disposition) -> Disposition {
     }
 }
 
-fn refuse(reason: &'static str, message: String, disposition: Disposition) -> Said {
-    Said {
-        accepted: Condition::new("Accepted", false, reason, message),
-        partially: None,
-        disposition,
-    }
-}
-
-/// Decides what to report for one parent.
-fn judge(parent: &DraftParent, gateway: Option<&DraftGateway>, lost: &[Option<&Claimant>]) -> Said {
+/// Decides whether one parent is accepted.
+fn judge(
+    parent: &DraftParent,
+    gateway: Option<&DraftGateway>,
+    lost: &[Option<&Claimant>],
+) -> Result<Acceptance, ParentRefusal> {
     if let Some(refusal) = &parent.refusal {
-        return refuse(refusal.reason, refusal.message.clone(), refusal.disposition);
+        return Err(refusal.clone());
     }
     // A parent that attaches has a draft of its Gateway.
-    let Some(gateway) = gateway else {
-        return refuse("NoMatchingParent", String::new(), Disposition::Remove);
-    };
+    let gateway = gateway.ok_or_else(|| ParentRefusal::remove("NoMatchingParent", String::new()))?;
     if let Some(refusal) = &gateway.refusal {
-        return refuse(refusal.reason, refusal.message.clone(), refusal.disposition);
+        return Err(refusal.clone());
     }
     let mut served = 0_usize;
     // Lost to other routes, and to other parents of this route.
@@ -141,9 +135,8 @@ fn judge(parent: &DraftParent, gateway: Option<&DraftGateway>, lost: &[Option<&C
         let rules = gateway.rules.get(path);
         rules.and_then(|rules| rules.first()).copied().unwrap_or_default()
     };
-    let rule = |plan: &ApiPlan| rule_of(&plan.path);
     let no_document = |path: &str, why: &str| format!("spec.rules[{}]: path {path}: {why}", rule_of(path));
-    // Whether a listener is valid does not decide about a route: what no valid one serves is judged all the same.
+    // Acceptance must not depend on listener validity, so failures count even if no valid listener serves the route.
     if parent.hosts.is_empty() {
         let all = gateway.failed.iter();
         failed.extend(all.map(|(path, why)| (path.as_str(), no_document(path, why))));
@@ -161,70 +154,56 @@ fn judge(parent: &DraftParent, gateway: Option<&DraftGateway>, lost: &[Option<&C
                         .or_insert_with(|| no_document(&plan.path, why));
                 }
             }
-            Some(winner) if winner.route == plan.route => to_own.push((plan, *winner)),
-            Some(winner) => to_others.push((plan, *winner)),
+            Some(winner) if winner.route == plan.route => to_own.push(describe_shared(plan, winner)),
+            Some(winner) => {
+                let rule = rule_of(&plan.path);
+                to_others.push((rule, describe_loss(rule, plan, winner)));
+            }
         }
     }
-    let others = |plan: &ApiPlan, winner: &Claimant| {
-        let why = if winner.deleting {
-            "which is being deleted; it is served here once the APIs of that route are gone"
-        } else {
-            "which comes first (the oldest, then by name); take another host or path"
-        };
-        format!(
-            "spec.rules[{}]: {}, path {} is served by HTTPRoute {} on Gateway {}, {why}",
-            rule(plan),
-            text::host(plan.host.as_deref()),
-            plan.path,
-            winner.route,
-            winner.gateway
-        )
-    };
-    if let Some(refusal) = &gateway.base_refusal {
-        return refuse(refusal.reason, refusal.message.clone(), refusal.disposition);
-    }
-    let shared = |plan: &ApiPlan, winner: &Claimant| {
-        format!(
-            "{}, path {} is served through Gateway {} on the same data plane",
-            text::host(plan.host.as_deref()),
-            plan.path,
-            winner.gateway
-        )
-    };
-    // What other routes serve is no refusal, as Gateway API has it: of routes that match the same, all are accepted, and
-    // one serves. `PartiallyInvalid` says which.
+    // Losing to another route is no refusal in Gateway API: all routes with the same match are accepted, and one serves.
+    // `PartiallyInvalid` names the winner.
     if served == 0 && !to_own.is_empty() && to_others.is_empty() {
-        let message = text::list(to_own.iter().map(|(plan, winner)| shared(plan, winner)));
+        let message = text::list(to_own);
         let message =
             format!("{message}; give the Gateways different dataPlane.tags, or name one of them only");
-        return refuse("DataPlaneShared", message, Disposition::Remove);
+        return Err(ParentRefusal::remove("DataPlaneShared", message));
     }
     if !failed.is_empty() {
         let message = text::list(failed.into_values());
-        return refuse("TranslationFailed", message, Disposition::Keep);
+        return Err(ParentRefusal::keep("TranslationFailed", message));
     }
     let mut notes = vec![text::count(served, "API")];
     notes.extend(parent.unserved.iter().cloned());
-    notes.extend(to_own.iter().map(|(plan, winner)| shared(plan, winner)));
-    let mut dropped: Vec<(usize, String)> = gateway.dropped.clone();
-    dropped.extend(
-        to_others
-            .iter()
-            .map(|(plan, winner)| (rule(plan), others(plan, winner))),
-    );
+    notes.extend(to_own);
+    let mut dropped = gateway.dropped.clone();
+    dropped.extend(to_others);
     dropped.sort();
     let partially = (!dropped.is_empty()).then(|| {
-        let message = text::list_of(
-            RULES,
-            dropped
-                .into_iter()
-                .map(|(rule, why)| format!("Dropped Rule {rule}: {why}")),
-        );
+        let describe = |(rule, why)| format!("Dropped Rule {rule}: {why}");
+        let message = text::list_of(RULES, dropped.into_iter().map(describe));
         Condition::new("PartiallyInvalid", true, "UnsupportedValue", message)
     });
-    Said {
-        accepted: Condition::new("Accepted", true, "Accepted", text::list(notes)),
-        partially,
-        disposition: Disposition::Serve,
-    }
+    let accepted = Condition::new("Accepted", true, "Accepted", text::list(notes));
+    Ok((accepted, partially))
+}
+
+/// Describes a claim that was lost to another route.
+fn describe_loss(rule: usize, plan: &ApiPlan, winner: &Claimant) -> String {
+    let why = if winner.deleting {
+        "which is being deleted; it is served here once the APIs of that route are gone"
+    } else {
+        "which comes first (the oldest, then by name); take another host or path"
+    };
+    let (host, path) = (text::host(plan.host.as_deref()), &plan.path);
+    let Claimant { route, gateway, .. } = winner;
+    format!(
+        "spec.rules[{rule}]: {host}, path {path} is served by HTTPRoute {route} on Gateway {gateway}, {why}"
+    )
+}
+
+/// Describes a claim that was lost to another parent of the same route.
+fn describe_shared(plan: &ApiPlan, winner: &Claimant) -> String {
+    let (host, path, gateway) = (text::host(plan.host.as_deref()), &plan.path, &winner.gateway);
+    format!("{host}, path {path} is served through Gateway {gateway} on the same data plane")
 }

@@ -5,72 +5,34 @@ use std::{net::IpAddr, sync::Arc};
 use reconcile_kit::Condition;
 
 use super::{
-    super::{
-        objects::{
-            Gateway, Key, Service, class::GATEWAY_NAMESPACES, core::IngressAddress, text::is_object_name,
-        },
-        verdict::{Connection, GatewayVerdict, Mode, Notice},
-    },
-    claims,
-    class::{self, ClassFacts, Plane, Unusable},
-    listener::{self, Judged, ListenerFacts},
+    claims, class,
+    facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, Unusable},
+    listener::{self, JudgedListener},
     text,
     view::View,
 };
+use crate::{
+    objects::{Gateway, Key, Service, class::GATEWAY_NAMESPACES, core::IngressAddress, text::is_object_name},
+    verdict::{GatewayVerdict, Mode, Notice},
+};
 
 /// The most addresses that status.addresses may hold.
-const MOST_ADDRESSES: usize = 16;
-
-/// The facts that routes need about one of our Gateways.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct GatewayFacts {
-    pub(super) key: Key,
-    /// The connection, or why routes cannot use the Gateway.
-    pub(super) connection: Result<Arc<Connection>, Unusable>,
-    /// The Tyk behind the connection, as claims compare it.
-    pub(super) site: Option<Arc<str>>,
-    /// Segment tags.
-    pub(super) tags: Arc<[String]>,
-    pub(super) listeners: Vec<ListenerFacts>,
-}
-
-/// Where the gateways are.
-enum Reach<'a> {
-    /// The address is unknown; the text says why.
-    Unknown(String),
-    /// The Service that says.
-    At(&'a Service),
-}
+const MAX_ADDRESSES: usize = 16;
 
 /// Computes the verdict (without route counts) and facts of one of our Gateways.
-pub(super) fn gateway(
-    view: &View<'_>,
-    gateway: &Gateway,
-    class: &ClassFacts,
-) -> (GatewayVerdict, GatewayFacts) {
+pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> GatewayAnswer {
     let key = &gateway.meta.key;
     let own = gateway.parameters.as_ref().map(|parameters| {
-        class::context(
+        class::find_context(
             view,
             "spec.infrastructure.parametersRef",
             parameters,
             &key.namespace,
         )
     });
-    // Why the whole Gateway is refused: reason of Accepted, and the message.
-    let closed = class
-        .namespaces
-        .as_ref()
-        .is_some_and(|allowed| !allowed.contains(&key.namespace));
-    let refused = if closed {
-        Some((
-            "Invalid",
-            format!(
-                "GatewayClass {} allows no Gateways of namespace {}: the namespaces that it allows are in its annotation \
-                 {GATEWAY_NAMESPACES}",
-                gateway.class, key.namespace
-            ),
-        ))
+    let forbidden = check_namespace(gateway, class).err();
+    let refused = if let Some(why) = &forbidden {
+        Some(("Invalid", why.clone()))
     } else if let Err(Unusable::Unreadable(why)) = &class.connection {
         Some(("Invalid", format!("GatewayClass {}: {why}", gateway.class)))
     } else if let Some(Err(why)) = &own {
@@ -81,16 +43,8 @@ pub(super) fn gateway(
     } else {
         None
     };
-    let own_plane = own
-        .as_ref()
-        .and_then(|own| own.as_ref().ok())
-        .and_then(|own| Plane::of(own));
-    let plane = merge(class.plane.as_ref(), own_plane);
-    let reach = reach(view, gateway, class, plane.as_ref());
-    let service = match &reach {
-        Reach::At(service) => Some(*service),
-        Reach::Unknown(_) => None,
-    };
+    let plane = merge(class.plane.as_ref(), own.and_then(Result::ok).and_then(Plane::of));
+    let service = find_service(view, gateway, class, plane.as_ref());
     let unusable = match (&refused, &class.connection) {
         (Some((_, why)), _) => Some(("Invalid", why.as_str())),
         (None, Err(Unusable::Environment(why) | Unusable::Unreadable(why))) => {
@@ -98,51 +52,51 @@ pub(super) fn gateway(
         }
         (None, Ok(_)) => None,
     };
-    let listeners = listener::judge(view, gateway, service, unusable);
-    let (addresses, unaddressed) = match &reach {
-        Reach::Unknown(why) => (Vec::new(), Some(("UnsupportedAddress", why.clone()))),
-        Reach::At(service) => addresses(service, &view.settings.cluster_domain),
+    let listeners: Vec<JudgedListener> = (0..gateway.listeners.len())
+        .filter_map(|index| listener::judge(view, gateway, index, service.as_deref().ok(), unusable))
+        .collect();
+    let addresses = service
+        .map_err(|why| ("UnsupportedAddress", why))
+        .and_then(|service| addresses(service, &view.settings.cluster_domain));
+    let [accepted, mut programmed] = conditions(gateway, class, refused.as_ref(), &listeners, &addresses);
+    let addresses = addresses.unwrap_or_default();
+    report_ignored_addresses(gateway, &addresses, &mut programmed);
+    let of_class = |why: &str| format!("GatewayClass {}: {why}", gateway.class);
+    let connection = match (forbidden, &class.connection, refused) {
+        (Some(why), _, _) | (None, Ok(_), Some((_, why))) => Err(Unusable::Unreadable(why)),
+        (None, Err(Unusable::Unreadable(why)), _) => Err(Unusable::Unreadable(of_class(why))),
+        (None, Err(Unusable::Environment(why)), _) => Err(Unusable::Environment(of_class(why))),
+        (None, Ok(connection), None) => Ok(Arc::clone(connection)),
     };
-    let conditions = conditions(
-        gateway,
-        class,
-        refused.as_ref(),
-        &listeners,
-        &addresses,
-        unaddressed,
-    );
-    let notices = notices(class, plane.as_ref());
-    let connection = match (&class.connection, refused) {
-        (_, Some((_, why))) if closed => Err(Unusable::Unreadable(why)),
-        (Err(why), _) => Err(match why {
-            Unusable::Unreadable(why) => {
-                Unusable::Unreadable(format!("GatewayClass {}: {why}", gateway.class))
-            }
-            Unusable::Environment(why) => {
-                Unusable::Environment(format!("GatewayClass {}: {why}", gateway.class))
-            }
-        }),
-        (Ok(_), Some((_, why))) => Err(Unusable::Unreadable(why)),
-        (Ok(connection), None) => Ok(Arc::clone(connection)),
-    };
-    let tags = plane.and_then(|plane| plane.tags).unwrap_or_default().1;
-    let site = connection.as_ref().ok().map(|c| claims::site(c));
     let (verdicts, facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
-    (
-        GatewayVerdict {
-            conditions,
+    GatewayAnswer {
+        accepted: accepted.message.clone(),
+        verdict: GatewayVerdict {
+            conditions: vec![accepted, programmed],
             addresses,
             listeners: verdicts,
-            notices,
+            notices: notices(class, plane.as_ref()),
         },
-        GatewayFacts {
+        facts: GatewayFacts {
             key: key.clone(),
+            site: connection.as_deref().ok().map(claims::site),
             connection,
-            site,
-            tags: tags.into(),
+            tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             listeners: facts,
         },
-    )
+    }
+}
+
+fn check_namespace(gateway: &Gateway, class: &ClassFacts) -> Result<(), String> {
+    let namespace = &gateway.meta.key.namespace;
+    match &class.namespaces {
+        Some(allowed) if !allowed.contains(namespace) => Err(format!(
+            "GatewayClass {} allows no Gateways of namespace {namespace}: the namespaces that it allows are in its \
+             annotation {GATEWAY_NAMESPACES}",
+            gateway.class
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// The Gateway's own context overrides that of the class, field by field.
@@ -158,7 +112,13 @@ fn merge(class: Option<&Plane>, own: Option<Plane>) -> Option<Plane> {
     }
 }
 
-fn reach<'a>(view: &View<'a>, gateway: &Gateway, class: &ClassFacts, plane: Option<&Plane>) -> Reach<'a> {
+/// Finds the Service of the data plane, or explains why no address is known.
+fn find_service<'a>(
+    view: &View<'a>,
+    gateway: &Gateway,
+    class: &ClassFacts,
+    plane: Option<&Plane>,
+) -> Result<&'a Service, String> {
     let Some(plane) = plane else {
         let why = match &gateway.parameters {
             None => {
@@ -167,31 +127,29 @@ fn reach<'a>(view: &View<'a>, gateway: &Gateway, class: &ClassFacts, plane: Opti
             }
             Some(_) => "no address is known: set spec.dataPlane.serviceRef in the Gateway's OperatorContext",
         };
-        return Reach::Unknown(why.to_owned());
+        return Err(why.to_owned());
     };
     let Some((context, service)) = &plane.service else {
         let default = class
             .plane
             .as_ref()
             .map_or("", |_| " or in that of the GatewayClass");
-        return Reach::Unknown(format!(
+        return Err(format!(
             "no address is known: set spec.dataPlane.serviceRef in OperatorContext {}{default}",
             plane.context
         ));
     };
-    match view.service(service) {
-        Some(service) => Reach::At(service),
-        None => Reach::Unknown(format!(
-            "OperatorContext {context}: spec.dataPlane.serviceRef: Service {service} does not exist"
-        )),
-    }
+    view.service(service).ok_or_else(|| {
+        format!("OperatorContext {context}: spec.dataPlane.serviceRef: Service {service} does not exist")
+    })
 }
 
-type Addresses = (Vec<(&'static str, String)>, Option<(&'static str, String)>);
+/// Addresses as (type, value), or the reason and message for having none.
+type Addresses = Result<Vec<(&'static str, String)>, (&'static str, String)>;
 
-/// An address as status.addresses takes it; what it does not take would cost the whole status. Kubernetes takes more: a
-/// name with a dot at its end, numbers with zeros in front.
-fn usable(address: &IngressAddress) -> Option<(&'static str, String)> {
+/// Converts an address for status.addresses, where one invalid entry would fail the whole write. A Service allows more: a
+/// trailing dot in a name, leading zeros in numbers.
+fn to_status_address(address: &IngressAddress) -> Option<(&'static str, String)> {
     match address {
         IngressAddress::Ip(ip) => ip.parse::<IpAddr>().ok().map(|_| ("IPAddress", ip.clone())),
         IngressAddress::Hostname(name) => {
@@ -201,7 +159,7 @@ fn usable(address: &IngressAddress) -> Option<(&'static str, String)> {
     }
 }
 
-/// status.addresses after the Service, or why there are none.
+/// Derives status.addresses from the Service.
 fn addresses(service: &Service, domain: &str) -> Addresses {
     let (written, none) = match service.type_.as_str() {
         "LoadBalancer" => (service.ingress.clone(), "the load balancer has no address yet"),
@@ -221,9 +179,13 @@ fn addresses(service: &Service, domain: &str) -> Addresses {
             (address.into_iter().collect(), "it has no cluster IP yet")
         }
     };
-    let found: Vec<_> = written.iter().filter_map(usable).take(MOST_ADDRESSES).collect();
+    let found: Vec<_> = written
+        .iter()
+        .filter_map(to_status_address)
+        .take(MAX_ADDRESSES)
+        .collect();
     if !found.is_empty() {
-        return (found, None);
+        return Ok(found);
     }
     let why = if written.is_empty() {
         none.to_owned()
@@ -233,18 +195,16 @@ fn addresses(service: &Service, domain: &str) -> Addresses {
         });
         format!("it has nothing that is an address: {}", text::list(written))
     };
-    let why = format!("Service {}: {why}", service.key);
-    (found, Some(("AddressNotAssigned", why)))
+    Err(("AddressNotAssigned", format!("Service {}: {why}", service.key)))
 }
 
 fn conditions(
     gateway: &Gateway,
     class: &ClassFacts,
     refused: Option<&(&'static str, String)>,
-    listeners: &[Judged],
-    addresses: &[(&'static str, String)],
-    unaddressed: Option<(&'static str, String)>,
-) -> Vec<Condition> {
+    listeners: &[JudgedListener],
+    addresses: &Addresses,
+) -> [Condition; 2] {
     let broken: Vec<String> = listeners
         .iter()
         .filter(|l| !l.clean)
@@ -278,7 +238,7 @@ fn conditions(
         ),
         None => Condition::new("Accepted", true, "Accepted", ""),
     };
-    let mut programmed = match (refused, serving, &class.connection, unaddressed) {
+    let programmed = match (refused, serving, &class.connection, addresses.clone().err()) {
         (Some((_, why)), _, _, _) => Condition::new("Programmed", false, "Invalid", why.clone()),
         (None, false, _, _) => Condition::new("Programmed", false, "Invalid", "no listener is valid"),
         (None, true, _, Some((reason, why))) => Condition::new("Programmed", false, reason, why),
@@ -290,7 +250,11 @@ fn conditions(
         ),
         (None, true, Ok(_), None) => Condition::new("Programmed", true, "Programmed", ""),
     };
-    // The condition that covers addresses reports requested addresses that are unavailable.
+    [accepted, programmed]
+}
+
+/// Adds the requested addresses that are unavailable to Programmed, the condition that covers addresses.
+fn report_ignored_addresses(gateway: &Gateway, addresses: &[(&str, String)], programmed: &mut Condition) {
     let unmet: Vec<String> = gateway
         .addresses
         .iter()
@@ -316,7 +280,6 @@ fn conditions(
             text::list(unmet)
         ));
     }
-    vec![accepted, programmed]
 }
 
 fn notices(class: &ClassFacts, plane: Option<&Plane>) -> Vec<Notice> {
@@ -350,9 +313,5 @@ fn notices(class: &ClassFacts, plane: Option<&Plane>) -> Vec<Notice> {
         ),
         _ => return Vec::new(),
     };
-    vec![Notice {
-        warning: true,
-        reason,
-        message,
-    }]
+    vec![Notice::warning(reason, message)]
 }

@@ -1,34 +1,34 @@
-//! Who read what: the record from which a change finds the answers that it may alter. Knows nothing of meaning.
+//! Records which cell read which, so that a change finds the results that depend on it. Knows no rules of Gateway API.
 
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
 };
 
-use super::super::objects::{Key, Kind};
+use crate::objects::{Key, Kind};
 
-/// What a definition may be attached to.
+/// The kinds that a definition may target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) enum Target {
+pub(super) enum TargetKind {
     Gateway,
     Route,
 }
 
-/// What kind of thing a [`Cell`] is.
+/// The first three kinds are inputs from the store; the stages compute the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) enum What {
+pub(super) enum CellKind {
     /// An object, there or not.
     Object(Kind),
     /// The EndpointSlices of a Service.
     Slices,
     /// The ReferenceGrants of a namespace (the key's namespace).
     Grants,
-    /// What follows for a GatewayClass (the key's name).
+    /// The result for a GatewayClass.
     Class,
-    /// What follows for a Gateway.
+    /// The result for a Gateway.
     Gateway,
     /// The definition that counts for a target.
-    Attachment(Target),
+    Attachment(TargetKind),
     /// Whether one of our Gateways is a parent of a route.
     RouteOurs,
     /// The answer for a route.
@@ -37,17 +37,17 @@ pub(super) enum What {
     Definition,
 }
 
-/// Something that can be read, or that reads.
+/// A node of the graph: an input or a computed result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Cell {
-    pub(super) what: What,
+    pub(super) kind: CellKind,
     pub(super) key: Key,
 }
 
 impl Cell {
-    pub(super) fn new(what: What, key: &Key) -> Self {
+    pub(super) fn new(kind: CellKind, key: &Key) -> Self {
         Self {
-            what,
+            kind,
             key: key.clone(),
         }
     }
@@ -73,8 +73,8 @@ pub(super) struct Graph {
 
 /// The object that a cell is, if it is one whose content is read on demand.
 fn content(cell: &Cell) -> Option<(Kind, Key)> {
-    match cell.what {
-        What::Object(kind @ (Kind::Secret | Kind::ConfigMap)) => Some((kind, cell.key.clone())),
+    match cell.kind {
+        CellKind::Object(kind @ (Kind::Secret | Kind::ConfigMap)) => Some((kind, cell.key.clone())),
         _ => None,
     }
 }
@@ -113,7 +113,7 @@ impl Graph {
         }
     }
 
-    /// Notes that `reader` has read exactly this; nothing forgets the reader.
+    /// Replaces the reads of `reader`. An empty list removes the reader.
     pub(super) fn record(&mut self, reader: Cell, reads: Vec<Cell>) {
         if reads.is_empty() && !self.ids.contains_key(&reader) {
             return;
@@ -157,7 +157,6 @@ impl Graph {
         self.release(reader);
     }
 
-    /// Those who read a cell.
     pub(super) fn readers(&self, cell: &Cell) -> impl Iterator<Item = &Cell> {
         self.ids
             .get(cell)
@@ -180,7 +179,6 @@ impl Graph {
         &self.contents
     }
 
-    /// How many cells are held.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.ids.len()
@@ -191,21 +189,21 @@ impl Graph {
 mod tests {
     use super::*;
 
-    fn cell(what: What, name: &str) -> Cell {
-        Cell::new(what, &Key::new("ns", name))
+    fn cell(kind: CellKind, name: &str) -> Cell {
+        Cell::new(kind, &Key::new("ns", name))
     }
 
     #[test]
     fn contents_are_the_secrets_and_config_maps_with_readers() {
         let mut graph = Graph::default();
-        let (one, two) = (cell(What::Route, "one"), cell(What::Route, "two"));
+        let (one, two) = (cell(CellKind::Route, "one"), cell(CellKind::Route, "two"));
         let (secret, config) = (
-            cell(What::Object(Kind::Secret), "s"),
-            cell(What::Object(Kind::ConfigMap), "c"),
+            cell(CellKind::Object(Kind::Secret), "s"),
+            cell(CellKind::Object(Kind::ConfigMap), "c"),
         );
         graph.record(
             one.clone(),
-            vec![secret.clone(), cell(What::Object(Kind::Service), "x")],
+            vec![secret.clone(), cell(CellKind::Object(Kind::Service), "x")],
         );
         graph.record(two.clone(), vec![secret.clone(), config]);
         assert_eq!(graph.contents().len(), 2);
@@ -219,9 +217,9 @@ mod tests {
     fn what_was_read_last_counts_and_nothing_is_left_behind() {
         // given a route that read a Gateway and a Service
         let mut graph = Graph::default();
-        let route = cell(What::Route, "r");
-        let gateway = cell(What::Gateway, "g");
-        let service = cell(What::Object(Kind::Service), "s");
+        let route = cell(CellKind::Route, "r");
+        let gateway = cell(CellKind::Gateway, "g");
+        let service = cell(CellKind::Object(Kind::Service), "s");
         graph.record(
             route.clone(),
             vec![gateway.clone(), service.clone(), gateway.clone()],

@@ -4,62 +4,29 @@ use std::collections::BTreeSet;
 
 use reconcile_kit::Condition;
 
-use super::{
-    super::{
-        objects::{
-            GATEWAY_GROUP, Gateway, Key, Kind, Service,
-            gateway::{AllowedNamespaces, CertificateRef, Listener},
-        },
-        verdict::{CertificateUse, ListenerVerdict},
+use super::{facts::ListenerFacts, grants, host, text, view::View};
+use crate::{
+    objects::{
+        GATEWAY_GROUP, Gateway, Key, Kind, Service,
+        gateway::{CertificateRef, Listener},
     },
-    grants::{self, Reference},
-    host, text,
-    view::View,
+    verdict::{CertificateUse, ListenerVerdict},
 };
 
 /// The kind of routes that attach here.
 const ROUTE: (&str, &str) = (GATEWAY_GROUP, "HTTPRoute");
 
-/// What routes need to know of a listener.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct ListenerFacts {
-    pub(super) name: String,
-    pub(super) port: u16,
-    /// HTTPS, else HTTP.
-    pub(super) secure: bool,
-    pub(super) hostname: Option<String>,
-    /// The hostname is set but invalid: the listener matches no host, rather than every host.
-    pub(super) nameless: bool,
-    pub(super) namespaces: AllowedNamespaces,
-    /// HTTPRoutes are among its kinds.
-    pub(super) admits_routes: bool,
-    /// Why it serves nothing: reason and message; `None` for a listener that serves.
-    pub(super) broken: Option<(&'static str, String)>,
-    /// Sorted; empty without TLS.
-    pub(super) certificates: Vec<CertificateUse>,
-}
-
-impl ListenerFacts {
-    /// Effective hostnames of a route here (`None` in the set: any host). Empty: they do not meet.
-    pub(super) fn effective(&self, route: &[String]) -> BTreeSet<Option<String>> {
-        if self.nameless {
-            return BTreeSet::new();
-        }
-        host::effective(self.hostname.as_deref(), route)
-    }
-}
-
 /// A listener with its conditions.
-pub(super) struct Judged {
+pub(super) struct JudgedListener {
     pub(super) verdict: ListenerVerdict,
     pub(super) facts: ListenerFacts,
-    /// Nothing at all is wrong with it.
+    /// The listener is accepted and its references are resolved.
     pub(super) clean: bool,
 }
 
 type Fault = (&'static str, String);
 
-/// What speaks against a listener by itself; `None` if its protocol is served.
+/// Checks the protocol and TLS mode of a listener.
 fn protocol_fault(listener: &Listener) -> Option<Fault> {
     let wrong = match listener.protocol.as_str() {
         "HTTP" => return None,
@@ -75,19 +42,18 @@ fn protocol_fault(listener: &Listener) -> Option<Fault> {
     Some(("UnsupportedProtocol", wrong))
 }
 
-/// Whether a listener can be in another's way. One that is refused for itself is not: what it lacks, such as a
-/// hostname that cannot be read, would look like something that it says.
-fn counts(listener: &Listener) -> bool {
+/// Whether a listener takes part in conflicts. An invalid one does not: an unreadable hostname would look like "any host".
+fn can_conflict(listener: &Listener) -> bool {
     listener.problems.is_empty() && protocol_fault(listener).is_none()
 }
 
 /// Conflicts on one port: every listener that has one is refused.
 fn conflict(index: usize, listeners: &[Listener]) -> Option<Fault> {
-    let this = listeners.get(index).filter(|this| counts(this))?;
+    let this = listeners.get(index).filter(|this| can_conflict(this))?;
     let others: Vec<&Listener> = listeners
         .iter()
         .enumerate()
-        .filter(|(i, other)| *i != index && other.port == this.port && counts(other))
+        .filter(|(i, other)| *i != index && other.port == this.port && can_conflict(other))
         .map(|(_, other)| other)
         .collect();
     let named = |found: Vec<&Listener>| text::list(found.iter().map(|l| l.name.clone()));
@@ -159,19 +125,7 @@ fn certificate(view: &View<'_>, gateway: &Key, reference: &CertificateRef) -> Re
     let namespace = reference.namespace.as_ref().unwrap_or(&gateway.namespace);
     let key = Key::new(namespace, &reference.name);
     // Check the grant before a message reveals anything about the target.
-    let permitted = grants::permitted(
-        view,
-        &Reference {
-            from_group: GATEWAY_GROUP,
-            from_kind: "Gateway",
-            from_namespace: &gateway.namespace,
-            group: "",
-            kind: "Secret",
-            namespace,
-            name: &reference.name,
-        },
-    );
-    if !permitted {
+    if !grants::is_permitted(view, ("Gateway", &gateway.namespace), ("", "Secret", &key)) {
         return Err((
             "RefNotPermitted",
             format!(
@@ -197,19 +151,23 @@ fn certificate(view: &View<'_>, gateway: &Key, reference: &CertificateRef) -> Re
     }
 }
 
-/// What is to be known of the names in a listener's certificates: Tyk chooses a certificate by them alone.
-fn about_names(listener: &Listener, gateway: &Gateway, certificates: &[CertificateUse]) -> Vec<String> {
-    let mut said = Vec::new();
+/// Reports mismatches between hostnames and certificate names: Tyk chooses a certificate by its names alone.
+fn check_certificate_names(
+    listener: &Listener,
+    gateway: &Gateway,
+    certificates: &[CertificateUse],
+) -> Vec<String> {
+    let mut messages = Vec::new();
     if let Some(host) = listener.hostname.as_deref()
         && !certificates.is_empty()
         && !certificates.iter().any(|used| used.certificate.is_for(host))
     {
-        said.push(format!(
+        messages.push(format!(
             "no certificate is for {host}: Tyk answers it with another one; name a Secret whose certificate has the hostname"
         ));
     }
     let known = |name: &str| {
-        let mut listeners = gateway.listeners.iter().filter(|listener| counts(listener));
+        let mut listeners = gateway.listeners.iter().filter(|listener| can_conflict(listener));
         listeners.any(|listener| {
             let of = |host: &str| host::intersect(host, name).is_some();
             listener.hostname.as_deref().is_none_or(of)
@@ -224,7 +182,7 @@ fn about_names(listener: &Listener, gateway: &Gateway, certificates: &[Certifica
             .cloned()
             .collect();
         if !foreign.is_empty() {
-            said.push(format!(
+            messages.push(format!(
                 "the certificate of Secret {} is also for {}, which no listener of this Gateway has: Tyk uses it for every \
                  API of these names; take them out of the certificate unless they are meant",
                 used.secret,
@@ -232,7 +190,7 @@ fn about_names(listener: &Listener, gateway: &Gateway, certificates: &[Certifica
             ));
         }
     }
-    said
+    messages
 }
 
 /// The kinds that may attach, and what is wrong with the list of kinds.
@@ -295,26 +253,15 @@ fn overlapping(index: usize, listeners: &[Listener]) -> Option<Condition> {
     })
 }
 
-/// Judges the listeners of a Gateway. `service`: the data plane's, if it is known and exists. `unusable`: why the
+/// Judges one listener of a Gateway. `service`: the data plane's, if it is known and exists. `unusable`: why the
 /// Gateway as a whole serves nothing, as reason of Programmed and message.
 pub(super) fn judge(
-    view: &View<'_>,
-    gateway: &Gateway,
-    service: Option<&Service>,
-    unusable: Option<(&'static str, &str)>,
-) -> Vec<Judged> {
-    (0..gateway.listeners.len())
-        .filter_map(|index| one(view, gateway, index, service, unusable))
-        .collect()
-}
-
-fn one(
     view: &View<'_>,
     gateway: &Gateway,
     index: usize,
     service: Option<&Service>,
     unusable: Option<(&'static str, &str)>,
-) -> Option<Judged> {
+) -> Option<JudgedListener> {
     let listener = gateway.listeners.get(index)?;
     let conflict = conflict(index, &gateway.listeners);
     let refused = if let Some(problem) = listener.problems.first() {
@@ -342,7 +289,7 @@ fn one(
     let unresolved = bad_certificates.or(wrong_kinds);
     let clean = refused.is_none() && unresolved.is_none();
 
-    let names = text::list(about_names(listener, gateway, &certificates));
+    let names = text::list(check_certificate_names(listener, gateway, &certificates));
     let accepted = match &refused {
         None => Condition::new("Accepted", true, "Accepted", ""),
         Some((reason, message)) => Condition::new("Accepted", false, reason, message.clone()),
@@ -360,13 +307,13 @@ fn one(
     let mut conditions = vec![accepted, resolved, programmed];
     conditions.extend(conflict.map(|(reason, message)| Condition::new("Conflicted", true, reason, message)));
     conditions.extend(overlapping(index, &gateway.listeners));
-    Some(Judged {
+    Some(JudgedListener {
         facts: ListenerFacts {
             name: listener.name.clone(),
             port: listener.port,
             secure: listener.protocol == "HTTPS",
             hostname: listener.hostname.clone(),
-            nameless: listener.hostname.is_none()
+            has_bad_hostname: listener.hostname.is_none()
                 && listener
                     .problems
                     .iter()

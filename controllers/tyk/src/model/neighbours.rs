@@ -3,13 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    super::{
-        objects::{Key, class::GATEWAY_NAMESPACES},
-        verdict::{Mode, share_data_plane},
-    },
-    gateway::GatewayFacts,
-    host, text,
+use super::{facts::GatewayFacts, host, text};
+use crate::{
+    objects::{Key, class::GATEWAY_NAMESPACES},
+    verdict::{Mode, share_data_plane},
 };
 
 /// How many pairs of one hostname are looked for: enough for a message.
@@ -17,11 +14,14 @@ const SHOWN: usize = 4;
 
 /// Finds the Gateways of a site that share hosts with another Gateway, with a message for each. Two listeners without
 /// hostname are no news: nothing in their specs claims a host.
-pub(super) fn shared(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
+pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
     let mut named: BTreeMap<&str, Vec<&GatewayFacts>> = BTreeMap::new();
     let mut open: Vec<&GatewayFacts> = Vec::new();
     for gateway in gateways {
-        let mut listeners = gateway.listeners.iter().filter(|listener| !listener.nameless);
+        let mut listeners = gateway
+            .listeners
+            .iter()
+            .filter(|listener| !listener.has_bad_hostname);
         if listeners.clone().any(|listener| listener.hostname.is_none()) {
             open.push(gateway);
         }
@@ -35,7 +35,7 @@ pub(super) fn shared(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
     }
     let mut found: BTreeMap<&Key, BTreeSet<(&str, &Key)>> = BTreeMap::new();
     for (name, owners) in &named {
-        let covering: Vec<&Vec<&GatewayFacts>> = above(name)
+        let covering: Vec<&Vec<&GatewayFacts>> = covering_wildcards(name)
             .iter()
             .filter_map(|wild| named.get(wild.as_str()))
             .collect();
@@ -44,7 +44,7 @@ pub(super) fn shared(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
                 .iter()
                 .chain(&open)
                 .chain(covering.iter().flat_map(|others| *others));
-            let others = others.filter(|other| other.key != owner.key && meet(owner, other));
+            let others = others.filter(|other| other.key != owner.key && shares_data_plane(owner, other));
             for other in others.take(SHOWN) {
                 found.entry(&owner.key).or_default().insert((*name, &other.key));
                 let theirs = found.entry(&other.key).or_default();
@@ -70,7 +70,7 @@ pub(super) fn shared(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
 }
 
 /// The wildcards that cover a name, the nearest first.
-fn above(name: &str) -> Vec<String> {
+fn covering_wildcards(name: &str) -> Vec<String> {
     let bare = name.strip_prefix("*.").unwrap_or(name);
     let dots = bare.match_indices('.').map(|(at, _)| at);
     dots.filter_map(|at| Some(format!("*{}", bare.get(at..)?)))
@@ -78,7 +78,7 @@ fn above(name: &str) -> Vec<String> {
         .collect()
 }
 
-fn meet(one: &GatewayFacts, other: &GatewayFacts) -> bool {
+fn shares_data_plane(one: &GatewayFacts, other: &GatewayFacts) -> bool {
     let open_source = |gateway: &GatewayFacts| {
         let connection = gateway.connection.as_ref();
         connection.is_ok_and(|connection| connection.mode == Mode::OpenSource)

@@ -1210,7 +1210,10 @@ fn an_organisation_is_no_data_plane_of_its_own_in_an_open_source_gateway() {
 #[test]
 fn a_route_that_is_not_there_is_not_remembered_as_failing() {
     let mut world = World::new();
-    world.0.fail(&key("shop", "r"), [key("infra", "edge")].into());
+    world.0.apply_all([super::Input::Failing(
+        key("shop", "r"),
+        [key("infra", "edge")].into(),
+    )]);
     world.put(route("r", &[]));
     assert_eq!(world.listener("web").attached_routes, 1);
 }

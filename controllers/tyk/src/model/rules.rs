@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::super::{
+use crate::{
     objects::{
         HttpRoute,
         route::{BackendRef, Filters, HeaderEdit, Match, Method, PathRewrite, Redirect, Rule},
@@ -15,7 +15,7 @@ use super::super::{
     verdict::{OperationPlan, StaticRedirect},
 };
 
-/// What one path amounts to.
+/// The merged rules of one path.
 #[derive(Debug, Default)]
 pub(super) struct Group<'a> {
     /// Indices of its rules.
@@ -34,9 +34,9 @@ impl Group<'_> {
     /// About how many bytes the document of the path has, without targets and what is attached: not less than half of it,
     /// and seldom more than twice.
     pub(super) fn bytes(&self, path: &str) -> usize {
-        /// What every document has, the owner's mark with it.
+        /// The fixed part of a document, including the owner.
         const FRAME: usize = 1_500;
-        /// What every operation has.
+        /// The fixed part of an operation.
         const OPERATION: usize = 120;
         /// Pattern and target of a rewrite, without the texts of the route.
         const REWRITE: usize = 600;
@@ -73,7 +73,7 @@ impl Group<'_> {
     }
 }
 
-/// Header changes stand in a document once if all methods share them.
+/// Estimates the bytes of header changes, which appear only once if all methods share them.
 fn edits<'a>(edits: impl Iterator<Item = &'a Arc<HeaderEdit>> + Clone) -> usize {
     let mut others = edits.clone();
     let first = others.next();
@@ -108,8 +108,7 @@ pub(super) type Entrances = BTreeSet<(bool, u16)>;
 /// Where a redirect leads: is it HTTPS, the port, the host.
 pub(super) type Destination<'a> = (bool, u16, &'a str);
 
-/// Groups the rules of a route for listeners. `back`: whether what leads there comes to the APIs of the route again, if the
-/// path is theirs.
+/// Groups the rules of a route by path. `back`: whether a redirect to a destination reaches the route's APIs again.
 pub(super) fn group<'a>(
     route: &'a HttpRoute,
     entrances: &Entrances,
@@ -124,14 +123,14 @@ pub(super) fn group<'a>(
             continue;
         }
         match admit(&all.groups, route, namespace, rule, entrances, back) {
-            Ok(operation) => add(&mut all.groups, index, rule, &operation),
+            Ok(operation) => add_rule(&mut all.groups, index, rule, &operation),
             Err(why) => all.dropped.push((index, format!("spec.rules[{index}].{why}"))),
         }
     }
     all
 }
 
-/// What a rule does per operation, if it goes with the earlier ones.
+/// Returns the operation of a rule, or why the rule conflicts with earlier ones.
 fn admit(
     groups: &BTreeMap<&str, Group<'_>>,
     route: &HttpRoute,
@@ -159,10 +158,10 @@ fn admit(
     };
     for Match { path, method } in &rule.matches {
         let Some(group) = groups.get(path.as_str()) else {
-            captures(&Group::default(), rule, path)?;
+            check_captures(&Group::default(), rule, path)?;
             continue;
         };
-        captures(group, rule, path)?;
+        check_captures(group, rule, path)?;
         let methods = method.as_ref().map_or(&Method::ALL[..], std::slice::from_ref);
         let other = methods.iter().find_map(|method| {
             Some((
@@ -205,7 +204,7 @@ fn admit(
 
 /// A method whose full path is replaced makes every method of the path a rewrite of Tyk's, where `$1` is what was
 /// captured; so neither the path nor what replaces it as a prefix may hold such.
-fn captures(group: &Group<'_>, rule: &Rule, path: &str) -> Result<(), String> {
+fn check_captures(group: &Group<'_>, rule: &Rule, path: &str) -> Result<(), String> {
     let full = |rewrite: &Option<PathRewrite>| matches!(rewrite, Some(PathRewrite::Full(_)));
     let whole = (rule.filters.redirect.is_none() && full(&rule.filters.rewrite))
         || group
@@ -215,7 +214,7 @@ fn captures(group: &Group<'_>, rule: &Rule, path: &str) -> Result<(), String> {
     if !whole {
         return Ok(());
     }
-    if translate::group(path) {
+    if translate::has_group_reference(path) {
         return Err(format!(
             "{}.path.replaceFullPath: path {path} holds `$` followed by a digit, which Tyk would read as a captured group",
             rewrite_of(rule)
@@ -226,7 +225,7 @@ fn captures(group: &Group<'_>, rule: &Rule, path: &str) -> Result<(), String> {
         (None, Some(PathRewrite::Prefix(prefix))) if rule.filters.redirect.is_none() => Some(prefix),
         _ => None,
     };
-    match replaced.filter(|prefix| translate::group(prefix)) {
+    match replaced.filter(|prefix| translate::has_group_reference(prefix)) {
         Some(prefix) => Err(format!(
             "{}.path: {prefix} holds `$` followed by a digit, which Tyk would read as a captured group beside the \
              replaceFullPath of another method of path {path}; write one of them without",
@@ -252,7 +251,7 @@ fn serves(route: &HttpRoute, rule: usize, path: &str, method: Method) -> bool {
     })
 }
 
-fn add<'a>(
+fn add_rule<'a>(
     groups: &mut BTreeMap<&'a str, Group<'a>>,
     index: usize,
     rule: &'a Rule,
@@ -283,8 +282,7 @@ fn add<'a>(
     }
 }
 
-/// What a rule wants in place of the path: `None` if it does not care (it replaces the full path), `Some(None)` for the
-/// path itself.
+/// Returns a rule's replacement prefix: `None` if it replaces the full path, `Some(None)` if it keeps the path.
 fn prefix<'a>(rule: &'a Rule, path: &str) -> Option<Option<&'a str>> {
     match &rule.filters.rewrite {
         None => Some(None),

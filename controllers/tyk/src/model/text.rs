@@ -1,7 +1,5 @@
 //! Words that several messages share. Messages are pure functions of state: no times, no counters, bounded length.
 
-use super::super::objects::Key;
-
 /// How many items of a list are spelled out.
 const SHOWN: usize = 8;
 /// How long one item may be, in characters.
@@ -15,16 +13,12 @@ pub(super) fn list<I: IntoIterator<Item = String>>(items: I) -> String {
 /// A list of which at most `most` items are spelled out.
 pub(super) fn list_of<I: IntoIterator<Item = String>>(most: usize, items: I) -> String {
     let mut items = items.into_iter();
-    let mut shown: Vec<String> = items.by_ref().take(most).map(short).collect();
+    let mut shown: Vec<String> = items.by_ref().take(most).map(|item| cut(item, ITEM)).collect();
     let more = items.count();
     if more > 0 {
         shown.push(format!("and {more} more"));
     }
     shown.join("; ")
-}
-
-fn short(item: String) -> String {
-    cut(item, ITEM)
 }
 
 /// A text, cut when it has more than `most` characters.
@@ -38,11 +32,6 @@ pub(super) fn cut(text: String, most: usize) -> String {
 /// A host for people.
 pub(super) fn host(host: Option<&str>) -> String {
     host.map_or_else(|| "any host".to_owned(), |host| format!("host {host}"))
-}
-
-/// `Kind namespace/name`.
-pub(super) fn object(kind: &str, key: &Key) -> String {
-    format!("{kind} {key}")
 }
 
 /// `1 API`, `2 APIs`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::verdict::Target;
 
-/// What the shares of one API add up to at most (but for the rule that none becomes 0): Tyk expands them to a list.
+/// The highest sum of one API's shares, unless a share would become 0. Tyk expands the shares to a list.
 pub(super) const SUM: u128 = 1_000;
 /// Precision when the exact common denominator would be too large.
 const DENOMINATOR: u128 = 1 << 40;

@@ -7,8 +7,9 @@
 use serde_json::{Map, Value};
 
 use super::{
-    EVERY_PATH, Refusal, base,
-    middleware::{self, REQUEST_HEADERS, RESPONSE_HEADERS},
+    api::{EVERY_PATH, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
+    base,
+    middleware::{self, Middleware},
 };
 use crate::{objects::route::Method, verdict::ApiPlan};
 
@@ -19,8 +20,7 @@ const MOST: usize = 5;
 ///
 /// # Errors
 ///
-/// What the plan itself is refused for, with a definition or without ([`translate`](super::translate) says the same):
-/// then nothing is known about collisions.
+/// Returns the refusal of the plan itself, as [`translate`](super::translate) does. Collisions are then unknown.
 pub fn conflict(plan: &ApiPlan) -> Result<Option<String>, Refusal> {
     let Some(attached) = plan.base.as_ref() else {
         return Ok(None);
@@ -55,7 +55,7 @@ fn collisions(plan: &ApiPlan, theirs: &Map<String, Value>) -> Result<Vec<String>
             found.push(format!("{place} is the operation of the route itself"));
             continue;
         }
-        if let Some(id) = operation.id.filter(|id| route_operation(id)) {
+        if let Some(id) = operation.id.filter(|id| is_route_operation(id)) {
             found.push(format!(
                 "{place} has the operationId `{id}`, which is that of the route's operation; give it another"
             ));
@@ -106,12 +106,17 @@ fn collisions(plan: &ApiPlan, theirs: &Map<String, Value>) -> Result<Vec<String>
     // Settings for an operation that the document does not have would become those of the route's operation.
     let named = |id: &str| operations.iter().any(|operation| operation.id == Some(id));
     for id in base::entries(theirs).into_iter().flat_map(Map::keys) {
-        if route_operation(id) && !named(id) {
+        if is_route_operation(id) && !named(id) {
             found.push(format!(
                 "middleware.operations has `{id}`, which is the operationId of the route's operation; give it another"
             ));
         }
     }
+    find_response_collisions(&own, theirs, &mut found);
+    Ok(found)
+}
+
+fn find_response_collisions(own: &Middleware, theirs: &Map<String, Value>, found: &mut Vec<String>) {
     // For responses the global changes come last and would win over those of a single method.
     let (add, remove) = base::global(theirs, RESPONSE_HEADERS);
     for name in add.iter().chain(&remove).filter_map(base::header) {
@@ -125,10 +130,9 @@ fn collisions(plan: &ApiPlan, theirs: &Map<String, Value>) -> Result<Vec<String>
             ));
         }
     }
-    Ok(found)
 }
 
 /// Whether an operationId is one that the route uses.
-fn route_operation(id: &str) -> bool {
+fn is_route_operation(id: &str) -> bool {
     Method::ALL.iter().any(|method| method.as_str() == id)
 }

@@ -1,12 +1,12 @@
-//! Which plans have a document for sure: said without making it, for those who only need to know that there is one.
+//! A cheap check that a plan can be translated. Builds no document.
 
 use crate::{
     objects::text::token,
     verdict::{ApiPlan, OperationPlan},
 };
 
-/// Whether [`super::translate`] makes a document of a plan for sure. `false` says nothing: it is to be asked. Without an
-/// attached definition and a ReplaceFullPath only a substitution token can stand in the way.
+/// Whether [`super::translate`] is certain to succeed; on `false` the caller must try it. Without an attached definition and a
+/// ReplaceFullPath, only a substitution token can cause a refusal.
 pub fn certain(plan: &ApiPlan) -> bool {
     let plain = |operation: &OperationPlan| {
         let edits = [&operation.request_headers, &operation.response_headers];

@@ -1,17 +1,20 @@
-//! What each method of an API does, in terms of Tyk's middleware.
+//! Expresses each method of an API as Tyk middleware.
 //!
 //! Header changes that all matched methods share are global, so that the operations of an attached definition cannot
 //! shadow them and methods outside of OpenAPI have them too. Methods that no rule matches get 404 in one of two ways.
 
 use serde_json::{Map, Value, json};
 
-use super::{Refusal, base, rewrite};
+use super::{
+    api::{REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
+    base, rewrite,
+};
 use crate::{
     objects::route::{HeaderEdit, Method},
     verdict::ApiPlan,
 };
 
-/// What the route sets in `middleware` and `errorOverrides`.
+/// The route's settings in `middleware` and `errorOverrides`.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Middleware {
     /// `global.transformRequestHeaders`
@@ -26,7 +29,7 @@ pub(super) struct Middleware {
     pub(super) not_found: bool,
 }
 
-/// What one operation of the route sets.
+/// The settings of one operation of the route.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Operation {
     pub(super) allow: bool,
@@ -44,7 +47,7 @@ pub(super) struct Mock {
     body: &'static str,
 }
 
-/// Decides how.
+/// Chooses the middleware for a plan.
 ///
 /// 404 for methods that no rule matches (source: API Identity): an allow list of the matched ones whose refusal is
 /// turned into 404 before authentication, which also covers methods outside of OpenAPI. Where the attached definition
@@ -175,11 +178,6 @@ impl Operation {
         entry
     }
 }
-
-/// Name of the middleware that changes request headers.
-pub(super) const REQUEST_HEADERS: &str = "transformRequestHeaders";
-/// Name of the middleware that changes response headers.
-pub(super) const RESPONSE_HEADERS: &str = "transformResponseHeaders";
 
 /// A header middleware: others' entries first, then those of the route, sorted by name.
 pub(super) fn transform(add: &[Value], remove: &[Value], edit: &HeaderEdit) -> Value {

@@ -60,14 +60,14 @@ pub(super) fn rewrite(plan: &ApiPlan, operation: &OperationPlan) -> Result<Optio
             path(full, "the replacement of the full path")?;
             (format!(r"^[^?]*(\?{})?.*$", *TOKEN_FREE), full.as_str())
         }
-        // What strip leaves is what the backend should see.
+        // Stripping the listen path already gives the backend's path.
         (None, Some("/")) => return Ok(None),
         (None, None) if listen.is_empty() => return Ok(None),
         (None, None) => (format!("{ABSOLUTE}({}).*$", *TOKEN_FREE), ""),
         (None, Some(prefix)) => {
             path(prefix, "the replacement of the prefix")?;
             let rest = if ends_in_part(prefix) {
-                // What the client sends must not complete the token that the prefix begins.
+                // The client's path must not complete a token that the prefix begins.
                 format!("(?:[/?]{})?", *TOKEN_FREE)
             } else {
                 TOKEN_FREE.clone()
@@ -77,7 +77,7 @@ pub(super) fn rewrite(plan: &ApiPlan, operation: &OperationPlan) -> Result<Optio
             (pattern, prefix)
         }
     };
-    if group(listen) {
+    if has_group_reference(listen) {
         return Err(Refusal::Group {
             place: "the path of the match",
         });
@@ -89,7 +89,7 @@ pub(super) fn rewrite(plan: &ApiPlan, operation: &OperationPlan) -> Result<Optio
 }
 
 fn path(value: &str, place: &'static str) -> Result<(), Refusal> {
-    if group(value) {
+    if has_group_reference(value) {
         return Err(Refusal::Group { place });
     }
     let fits = value.starts_with('/') && !value.contains(|c: char| matches!(c, '?' | '#') || c.is_control());
@@ -100,8 +100,8 @@ fn path(value: &str, place: &'static str) -> Result<(), Refusal> {
     }
 }
 
-/// `$` followed by a digit.
-pub(crate) fn group(text: &str) -> bool {
+/// Whether a text holds `$` followed by a digit.
+pub(crate) fn has_group_reference(text: &str) -> bool {
     text.split('$')
         .skip(1)
         .any(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))

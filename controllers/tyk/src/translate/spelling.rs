@@ -13,11 +13,11 @@ use super::EXTENSION;
 struct Shape {
     /// Its keys, as Tyk spells them.
     keys: &'static [&'static str],
-    /// What is below some of them.
+    /// The shapes below some of the keys.
     below: &'static [(&'static str, Below)],
 }
 
-/// What a key leads to.
+/// The shape of a key's value.
 enum Below {
     Object(&'static Shape),
     /// Keys are the user's, each value is of the shape.
@@ -195,7 +195,7 @@ static GLOBAL: Shape = Shape {
     ],
 };
 
-/// What an operation is set to.
+/// The settings of an operation.
 static SETTINGS: Shape = Shape {
     keys: &[
         "allow",

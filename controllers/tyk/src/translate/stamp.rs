@@ -1,12 +1,12 @@
-//! Whose an API is, and whether it is still what was written: two root keys that Tyk keeps as they are.
+//! Stamps a document with its owner and digest, in two root keys that Tyk preserves.
 
 use std::borrow::Cow;
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{super::objects::hex, TykApi, canonical};
-use crate::objects::Key;
+use super::api::{OasApi, canonical};
+use crate::objects::{Key, hex};
 
 /// Root key with the owner.
 pub const OWNER: &str = "x-routewright-owner";
@@ -53,7 +53,7 @@ impl Owner {
 }
 
 /// The API with its owner and, over everything else, its digest.
-pub fn stamp(mut api: TykApi, owner: &Owner) -> TykApi {
+pub fn stamp(mut api: OasApi, owner: &Owner) -> OasApi {
     if let Some(root) = api.document.as_object_mut() {
         root.remove(HASH);
         root.insert(OWNER.to_owned(), owner.value());

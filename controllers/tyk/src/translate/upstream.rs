@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::rewrite;
 use crate::verdict::{ApiPlan, Target};
 
-/// Upstream URL of what cannot be resolved (source: Backends). Its name does not exist, which Tyk answers with 500.
+/// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.
 pub const UNRESOLVED: &str = "http://unresolved.backend.invalid";
 
 /// The part of `upstream` that the route sets.

@@ -1,0 +1,233 @@
+//! The handle through which controllers ask for verdicts and subscribe to changes. No I/O.
+
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{Arc, OnceLock},
+};
+
+use kube::Resource;
+use parking_lot::Mutex;
+use reconcile_kit::cache::Handle;
+use tokio::sync::watch;
+
+use super::{
+    cached::{self, Watched},
+    inbox::Inbox,
+    readiness::GatedModel,
+    watches::Caches,
+};
+use crate::{
+    Settings,
+    model::Model,
+    objects::{Event, Key, Kind},
+    verdict::{Changes, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, RouteVerdict},
+};
+
+/// The verdict for an object, if the index can give one.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Answer<T> {
+    /// The object is not found, or this installation does not manage it.
+    None,
+    /// The verdict depends on this object, which has not been read yet. The caller must not act.
+    Pending(Kind, Key),
+    /// The current verdict.
+    Known(T),
+}
+
+/// Callback that receives the objects to reconcile: those that changed, and those whose answer changed or is no longer
+/// pending. Runs with no lock held and must return quickly.
+pub type ChangeListener = Box<dyn Fn(&Changes) + Send + Sync>;
+
+/// Gives controllers the verdicts of the model. Cheap to clone.
+#[derive(Clone)]
+pub struct Index(pub(super) Arc<IndexShared>);
+
+pub(super) struct IndexShared {
+    pub(super) state: Mutex<GatedModel>,
+    listeners: Mutex<Vec<Arc<ChangeListener>>>,
+    pub(super) ready: watch::Sender<bool>,
+    pub(super) inbox: Inbox,
+    /// The caches of those kinds that answers are about; `None` without watches.
+    caches: Option<Caches>,
+    pub(super) cluster: Arc<OnceLock<String>>,
+}
+
+impl fmt::Debug for Index {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Index").finish_non_exhaustive()
+    }
+}
+
+impl Index {
+    pub(super) fn new(settings: Settings, cluster: Option<String>, caches: Option<Caches>) -> Self {
+        Self(Arc::new(IndexShared {
+            state: Mutex::new(GatedModel::new(Model::new(settings))),
+            listeners: Mutex::default(),
+            ready: watch::Sender::new(false),
+            inbox: Inbox::default(),
+            caches,
+            cluster: Arc::new(cluster.map(OnceLock::from).unwrap_or_default()),
+        }))
+    }
+
+    /// Creates an index from events, without watches: for tests of controllers.
+    pub fn still(settings: Settings, cluster: &str, events: impl IntoIterator<Item = Event>) -> Self {
+        let index = Self::new(settings, Some(cluster.to_owned()), None);
+        index.say(events);
+        index
+    }
+
+    /// Applies more events to an index from [`Index::still`].
+    pub fn say(&self, events: impl IntoIterator<Item = Event>) {
+        self.0.state.lock().apply(events);
+        self.publish();
+    }
+
+    /// The verdict for a GatewayClass; `None` if it is not found or not ours.
+    pub fn class(&self, name: &str) -> Answer<ClassVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.classes, &Key::cluster(name));
+        self.ask(Kind::GatewayClass, &Key::cluster(name), cached, |model| {
+            model.class(name)
+        })
+    }
+
+    /// The verdict for a Gateway; `None` if it is not found or its class is not ours.
+    pub fn gateway(&self, key: &Key) -> Answer<GatewayVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.gateways, key);
+        self.ask(Kind::Gateway, key, cached, |model| model.gateway(key))
+    }
+
+    /// Returns the answer for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
+    pub fn route(&self, key: &Key) -> Answer<RouteVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.routes, key);
+        self.ask(Kind::HttpRoute, key, cached, |model| model.route(key))
+    }
+
+    /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
+    pub fn definition(&self, key: &Key) -> Answer<DefinitionVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.definitions, key);
+        self.ask(Kind::TykOasApiDefinition, key, cached, |model| {
+            model.definition(key)
+        })
+    }
+
+    /// Returns the cluster id for owner keys: the flag's value, or the uid of kube-system once that is known.
+    pub fn cluster(&self) -> Option<String> {
+        self.0.cluster.get().cloned()
+    }
+
+    /// Whether the cache or the model has this HTTPRoute, of any controller; `None` until the routes are known.
+    pub fn exists(&self, route: &Key) -> Option<bool> {
+        if !*self.0.ready.borrow() {
+            return None;
+        }
+        let cached = |caches: &Caches| caches.routes.store().get(&route.namespace, &route.name).is_some();
+        if self.0.caches.as_ref().is_some_and(cached) {
+            return Some(true);
+        }
+        let state = self.0.state.lock();
+        let unread = state.pending_on(Kind::HttpRoute, route).is_some();
+        let there = state.model().has(Kind::HttpRoute, route);
+        (there || !unread).then_some(there)
+    }
+
+    /// Returns the Tyk connections of our classes.
+    pub fn connections(&self) -> Vec<Arc<Connection>> {
+        let state = self.0.state.lock();
+        state.model().connections().cloned().collect()
+    }
+
+    /// Whether a GatewayClass of this installation names an OperatorContext now, readable or not.
+    pub fn names(&self, context: &Key) -> bool {
+        self.0.state.lock().model().names(context)
+    }
+
+    /// The Secret that a context names.
+    pub fn secret_of(&self, context: &Key) -> Option<Key> {
+        self.0.state.lock().model().secret_of(context)
+    }
+
+    /// Reports the Gateways through which a route could not be served; see [`crate::model::Input::Failing`].
+    pub fn failing(&self, route: &Key, gateways: BTreeSet<Key>) {
+        let changes = self.0.state.lock().fail(route, gateways);
+        self.notify_listeners(&changes);
+    }
+
+    /// Registers a listener for changes.
+    pub fn listen(&self, listener: ChangeListener) {
+        self.0.listeners.lock().push(Arc::new(listener));
+    }
+
+    /// Completes when every cache is synced and every referenced Secret and ConfigMap has been requested.
+    pub fn ready(&self) -> impl Future<Output = ()> + Send + 'static {
+        let mut ready = self.0.ready.subscribe();
+        async move {
+            if ready.wait_for(|ready| *ready).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Completes when answers can be given and none is older than the caches were at the call. A new leader waits for this:
+    /// an older answer would undo the last leader's writes to Tyk (decision 44).
+    pub async fn catch_up(&self) {
+        if self.0.caches.is_some() {
+            self.0.inbox.flush().await;
+        }
+    }
+
+    pub(super) fn publish(&self) {
+        let changes = self.0.state.lock().publish();
+        self.0.ready.send_replace(true);
+        self.notify_listeners(&changes);
+    }
+
+    fn notify_listeners(&self, changes: &Changes) {
+        if *changes == Changes::default() {
+            return;
+        }
+        let listeners = self.0.listeners.lock().clone();
+        listeners.iter().for_each(|listener| listener(changes));
+    }
+
+    /// Returns a verdict only if it matches the cached object. If the cache is ahead, the model soon catches up and notifies.
+    fn ask<T: Clone>(
+        &self,
+        kind: Kind,
+        key: &Key,
+        cached: impl Fn(&Caches) -> Option<(String, i64)>,
+        answer: impl Fn(&Model) -> Option<&T>,
+    ) -> Answer<T> {
+        let state = self.0.state.lock();
+        if let Some((kind, key)) = state.pending_on(kind, key) {
+            return Answer::Pending(kind, key);
+        }
+        let model = state.model();
+        if let Some(caches) = &self.0.caches {
+            let cached = cached(caches);
+            let cached = cached
+                .as_ref()
+                .map(|(uid, generation)| (uid.as_str(), *generation));
+            if cached != model.revision(kind, key) {
+                return Answer::Pending(kind, key.clone());
+            }
+        }
+        answer(model).cloned().map_or(Answer::None, Answer::Known)
+    }
+}
+
+/// uid and generation of an object as its cache shows it.
+fn cached_revision<M: cached::Marker>(handle: &Handle<Watched<M>>, key: &Key) -> Option<(String, i64)> {
+    let store = handle.store();
+    let object = if key.namespace.is_empty() {
+        store.get_cluster(&key.name)
+    } else {
+        store.get(&key.namespace, &key.name)
+    }?;
+    let meta = object.meta();
+    Some((
+        meta.uid.clone().unwrap_or_default(),
+        meta.generation.unwrap_or_default(),
+    ))
+}

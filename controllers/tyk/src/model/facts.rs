@@ -1,0 +1,172 @@
+//! The results that the stages store and that later stages read. Data only; each stage computes its own in its file.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{claims::Claim, graph::TargetKind, host};
+use crate::{
+    objects::{Key, OperatorContext, context::DataPlane, gateway::AllowedNamespaces},
+    verdict::{
+        BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
+        RouteVerdict,
+    },
+};
+
+/// Why a Gateway cannot be used by routes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Unusable {
+    /// An object that it needs cannot be read, or is not valid.
+    Unreadable(String),
+    /// The connection cannot be read: Secret, url or credential missing.
+    Environment(String),
+}
+
+/// The data plane of a context, its namespace resolved.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Plane {
+    /// The source of the settings; the Gateway's own context if the class has one too.
+    pub(super) context: Key,
+    /// The context that names the gateways' Service, and that Service.
+    pub(super) service: Option<(Key, Key)>,
+    /// The context that sets the segment tags, and those tags.
+    pub(super) tags: Option<(Key, Vec<String>)>,
+}
+
+impl Plane {
+    pub(super) fn of(context: &OperatorContext) -> Option<Self> {
+        let DataPlane { service_ref, tags } = context.data_plane.as_ref()?;
+        let service = service_ref
+            .as_ref()
+            .map(|(name, namespace)| Key::new(namespace.as_ref().unwrap_or(&context.key.namespace), name));
+        let here = || context.key.clone();
+        Some(Self {
+            context: here(),
+            service: service.map(|service| (here(), service)),
+            tags: tags.clone().map(|tags| (here(), tags)),
+        })
+    }
+}
+
+/// The facts that Gateways need about their class.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ClassFacts {
+    /// The connection, or the reason why it is unusable.
+    pub(super) connection: Result<Arc<Connection>, Unusable>,
+    /// Defaults of the data plane.
+    pub(super) plane: Option<Plane>,
+    /// Namespaces whose Gateways may be of the class; `None` for all.
+    pub(super) namespaces: Option<Vec<String>>,
+}
+
+/// The facts that routes need about one of our Gateways.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct GatewayFacts {
+    pub(super) key: Key,
+    /// The connection, or why routes cannot use the Gateway.
+    pub(super) connection: Result<Arc<Connection>, Unusable>,
+    /// The Tyk behind the connection, as claims compare it.
+    pub(super) site: Option<Arc<str>>,
+    /// Segment tags.
+    pub(super) tags: Arc<[String]>,
+    pub(super) listeners: Vec<ListenerFacts>,
+}
+
+/// The facts that routes need about a listener.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ListenerFacts {
+    pub(super) name: String,
+    pub(super) port: u16,
+    /// HTTPS, else HTTP.
+    pub(super) secure: bool,
+    pub(super) hostname: Option<String>,
+    /// The hostname is set but invalid: the listener matches no host, rather than every host.
+    pub(super) has_bad_hostname: bool,
+    pub(super) namespaces: AllowedNamespaces,
+    /// HTTPRoutes are among its kinds.
+    pub(super) admits_routes: bool,
+    /// Why it serves nothing: reason and message; `None` for a listener that serves.
+    pub(super) broken: Option<(&'static str, String)>,
+    /// Sorted; empty without TLS.
+    pub(super) certificates: Vec<CertificateUse>,
+}
+
+impl ListenerFacts {
+    /// Effective hostnames of a route here (`None` in the set: any host). Empty: they do not meet.
+    pub(super) fn effective(&self, route: &[String]) -> BTreeSet<Option<String>> {
+        if self.has_bad_hostname {
+            return BTreeSet::new();
+        }
+        host::effective(self.hostname.as_deref(), route)
+    }
+}
+
+/// Why a definition gives no document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum DocumentFault {
+    /// The ConfigMap is not found.
+    Unresolved(String),
+    /// The definition or its document is invalid.
+    Invalid(String),
+}
+
+/// The definition that applies to a target: the oldest, even if invalid. Falling back to a younger one would let a typo change
+/// how the API is protected.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Attached {
+    pub(super) definition: Key,
+    pub(super) document: Result<Arc<BaseDocument>, DocumentFault>,
+}
+
+#[derive(Debug)]
+pub(super) struct ClassAnswer {
+    pub(super) verdict: ClassVerdict,
+    pub(super) facts: ClassFacts,
+}
+
+#[derive(Debug)]
+pub(super) struct GatewayAnswer {
+    pub(super) verdict: GatewayVerdict,
+    pub(super) facts: GatewayFacts,
+    /// The message of Accepted, without the note about shared hosts.
+    pub(super) accepted: String,
+}
+
+impl GatewayAnswer {
+    /// Sets or clears the notice that hosts are shared with other Gateways.
+    pub(super) fn set_shared(&mut self, message: Option<&String>) {
+        self.verdict.notices.retain(|notice| notice.reason != SHARED_HOST);
+        let notice = message.map(|message| Notice::warning(SHARED_HOST, message.clone()));
+        self.verdict.notices.extend(notice);
+        let mut conditions = self.verdict.conditions.iter_mut();
+        if let Some(accepted) = conditions.find(|condition| condition.type_ == "Accepted") {
+            let messages = [
+                Some(&self.accepted).filter(|messages| !messages.is_empty()),
+                message,
+            ];
+            let messages: Vec<&str> = messages.into_iter().flatten().map(String::as_str).collect();
+            accepted.message = messages.join("; ");
+        }
+    }
+}
+
+/// Reason of the notice that Gateways share hosts.
+const SHARED_HOST: &str = "SharedHost";
+
+#[derive(Debug)]
+pub(super) struct RouteAnswer {
+    pub(super) verdict: RouteVerdict,
+    pub(super) claims: Box<[Claim]>,
+    pub(super) counted: Box<[(Key, usize)]>,
+}
+
+/// The stored results of the stages.
+#[derive(Debug, Default)]
+pub(super) struct Answers {
+    pub(super) classes: BTreeMap<String, ClassAnswer>,
+    pub(super) gateways: BTreeMap<Key, GatewayAnswer>,
+    pub(super) attached: BTreeMap<(TargetKind, Key), Attached>,
+    pub(super) routes: BTreeMap<Key, RouteAnswer>,
+    pub(super) definitions: BTreeMap<Key, DefinitionVerdict>,
+}

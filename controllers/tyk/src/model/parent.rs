@@ -1,0 +1,207 @@
+//! Attaches one parentRef of a route to the listeners of a Gateway. Rules and backends play no part here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reconcile_kit::Condition;
+
+use super::{
+    facts::{GatewayFacts, ListenerFacts, Unusable},
+    selector, text,
+    view::View,
+};
+use crate::{
+    objects::{HttpRoute, Key, gateway::AllowedNamespaces, route::ParentRef},
+    verdict::Disposition,
+};
+
+/// Why a parent is not accepted.
+#[derive(Clone, Debug)]
+pub(super) struct ParentRefusal {
+    pub(super) reason: &'static str,
+    pub(super) message: String,
+    pub(super) disposition: Disposition,
+}
+
+impl ParentRefusal {
+    /// Refuses the parent and removes its APIs.
+    pub(super) fn remove(reason: &'static str, message: String) -> Self {
+        Self {
+            reason,
+            message,
+            disposition: Disposition::Remove,
+        }
+    }
+
+    /// Refuses the parent but keeps the APIs that were written earlier.
+    pub(super) fn keep(reason: &'static str, message: String) -> Self {
+        Self {
+            reason,
+            message,
+            disposition: Disposition::Keep,
+        }
+    }
+
+    pub(super) fn into_condition(self) -> Condition {
+        Condition::new("Accepted", false, self.reason, self.message)
+    }
+}
+
+/// A parentRef that names one of our Gateways.
+#[derive(Debug)]
+pub(super) struct DraftParent {
+    pub(super) parent: ParentRef,
+    pub(super) gateway: Key,
+    /// Listeners that admit the route, by index.
+    pub(super) listeners: BTreeSet<usize>,
+    /// The route's hosts on those listeners.
+    pub(super) reach: BTreeSet<Option<String>>,
+    /// Hosts of the listeners among them that serve.
+    pub(super) hosts: BTreeSet<Option<String>>,
+    /// Listeners among them that do not serve, and why.
+    pub(super) unserved: Vec<String>,
+    /// Refused by attachment.
+    pub(super) refusal: Option<ParentRefusal>,
+}
+
+impl DraftParent {
+    /// Whether the parent attaches, even if nothing can be written now.
+    pub(super) fn is_attached(&self) -> bool {
+        self.refusal
+            .as_ref()
+            .is_none_or(|refusal| refusal.disposition == Disposition::Keep)
+    }
+}
+
+/// Attaches a route to the listeners that one parentRef selects.
+pub(super) fn attach(
+    view: &View<'_>,
+    route: &HttpRoute,
+    parent: &ParentRef,
+    gateway: &GatewayFacts,
+) -> DraftParent {
+    let mut draft = DraftParent {
+        parent: parent.clone(),
+        gateway: gateway.key.clone(),
+        listeners: BTreeSet::new(),
+        reach: BTreeSet::new(),
+        hosts: BTreeSet::new(),
+        unserved: Vec::new(),
+        refusal: None,
+    };
+    draft.refusal = match select_listeners(parent, gateway) {
+        Err(why) => Some(ParentRefusal::remove("NoMatchingParent", why)),
+        Ok(selected) => {
+            // A missing connection is reported first. The listeners still decide which APIs may be kept meanwhile.
+            let attached = attach_listeners(view, route, selected, &mut draft);
+            match &gateway.connection {
+                Err(Unusable::Environment(why)) => Some(ParentRefusal::keep(
+                    "EnvironmentUnresolved",
+                    format!("the connection to Tyk cannot be read: {why}"),
+                )),
+                _ => attached.err(),
+            }
+        }
+    };
+    draft
+}
+
+/// Listeners with their index in the Gateway.
+type Listeners<'a> = Vec<(usize, &'a ListenerFacts)>;
+
+/// Selects listeners by sectionName and port, or explains why none matches.
+fn select_listeners<'a>(parent: &ParentRef, gateway: &'a GatewayFacts) -> Result<Listeners<'a>, String> {
+    let GatewayFacts { key, listeners, .. } = gateway;
+    if let Err(Unusable::Unreadable(why)) = &gateway.connection {
+        return Err(format!("Gateway {key} cannot be used: {why}"));
+    }
+    if listeners.is_empty() {
+        return Err(format!("Gateway {key} has no listeners"));
+    }
+    let is_selected = |(_, l): &(usize, &ListenerFacts)| {
+        parent.section_name.as_ref().is_none_or(|s| *s == l.name)
+            && parent.port.is_none_or(|port| port == l.port)
+    };
+    let selected: Listeners<'_> = listeners.iter().enumerate().filter(is_selected).collect();
+    if !selected.is_empty() {
+        return Ok(selected);
+    }
+    let asked = [
+        parent.section_name.as_ref().map(|s| format!("sectionName {s}")),
+        parent.port.map(|port| format!("port {port}")),
+    ];
+    let asked = asked.into_iter().flatten().collect::<Vec<_>>().join(" and ");
+    let have = text::list(listeners.iter().map(|l| format!("{} (port {})", l.name, l.port)));
+    Err(format!(
+        "Gateway {key} has no listener for {asked}; it has: {have}"
+    ))
+}
+
+/// Adds the listeners that admit the route and share a hostname with it to `draft`.
+fn attach_listeners(
+    view: &View<'_>,
+    route: &HttpRoute,
+    selected: Listeners<'_>,
+    draft: &mut DraftParent,
+) -> Result<(), ParentRefusal> {
+    let name = format!("Gateway {}", draft.gateway);
+    let (admitting, others): (Vec<_>, Vec<_>) = selected
+        .into_iter()
+        .partition(|(_, l)| l.admits_routes && admits(view, route, &draft.gateway, &l.namespaces));
+    if admitting.is_empty() {
+        let against = others.iter().map(|(_, l)| {
+            let why = match &l.broken {
+                Some(("UnsupportedProtocol", why)) => why,
+                _ if !l.admits_routes => "allowedRoutes.kinds names others",
+                _ => "allowedRoutes.namespaces names others",
+            };
+            format!("listener {}: {why}", l.name)
+        });
+        let message = format!(
+            "no listener of {name} admits an HTTPRoute of namespace {}: {}",
+            route.meta.key.namespace,
+            text::list(against)
+        );
+        return Err(ParentRefusal::remove("NotAllowedByListeners", message));
+    }
+    for (index, listener) in &admitting {
+        let hosts = listener.effective(&route.hostnames);
+        if hosts.is_empty() {
+            continue;
+        }
+        draft.listeners.insert(*index);
+        draft.reach.extend(hosts.iter().cloned());
+        match &listener.broken {
+            None => draft.hosts.extend(hosts),
+            Some((reason, _)) => draft.unserved.push(format!(
+                "listener {} of {name} serves nothing: {reason}",
+                listener.name
+            )),
+        }
+    }
+    if draft.listeners.is_empty() {
+        let have = text::list(admitting.iter().filter_map(|(_, l)| match &l.hostname {
+            None if l.has_bad_hostname => Some(format!("what is no hostname, on listener {}", l.name)),
+            hostname => hostname.clone(),
+        }));
+        let message = format!("spec.hostnames: none goes with a listener of {name}; they have: {have}");
+        return Err(ParentRefusal::remove("NoMatchingListenerHostname", message));
+    }
+    Ok(())
+}
+
+fn admits(view: &View<'_>, route: &HttpRoute, gateway: &Key, allowed: &AllowedNamespaces) -> bool {
+    let namespace = &route.meta.key.namespace;
+    match allowed {
+        AllowedNamespaces::Same => *namespace == gateway.namespace,
+        AllowedNamespaces::All => true,
+        AllowedNamespaces::Selector(selector) => match view.namespace(namespace) {
+            Some(found) => selector::matches(selector, &found.labels),
+            // Every Namespace has this label, even one that is not seen yet or not among the manifests.
+            None => {
+                let name = ("kubernetes.io/metadata.name".to_owned(), namespace.clone());
+                selector::matches(selector, &BTreeMap::from([name]))
+            }
+        },
+        AllowedNamespaces::Unknown(_) => false,
+    }
+}

@@ -1,0 +1,189 @@
+//! Read-only questions to the model: verdicts, missing objects, dependencies. Nothing is recomputed here.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    graph::{Cell, CellKind, TargetKind},
+    recompute::Model,
+    store::is_context_ref,
+};
+use crate::{
+    objects::{GatewayClass, Key, Kind, class::ParametersRef},
+    verdict::{ClassVerdict, DefinitionVerdict, GatewayVerdict, RouteVerdict},
+};
+
+impl Model {
+    /// The verdict for a GatewayClass; `None` if it is not found or not ours.
+    pub fn class(&self, name: &str) -> Option<&ClassVerdict> {
+        self.answers.classes.get(name).map(|answer| &answer.verdict)
+    }
+
+    /// The verdict for a Gateway; `None` if it is not found or its class is not ours.
+    pub fn gateway(&self, key: &Key) -> Option<&GatewayVerdict> {
+        self.answers.gateways.get(key).map(|answer| &answer.verdict)
+    }
+
+    /// Returns the verdict for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
+    pub fn route(&self, key: &Key) -> Option<&RouteVerdict> {
+        self.answers.routes.get(key).map(|answer| &answer.verdict)
+    }
+
+    /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
+    pub fn definition(&self, key: &Key) -> Option<&DefinitionVerdict> {
+        self.answers.definitions.get(key)
+    }
+
+    /// Every verdict for a GatewayClass, by name.
+    pub fn classes(&self) -> impl Iterator<Item = (&str, &ClassVerdict)> {
+        self.answers
+            .classes
+            .iter()
+            .map(|(name, answer)| (name.as_str(), &answer.verdict))
+    }
+
+    /// Every verdict for a Gateway, by namespace and name.
+    pub fn gateways(&self) -> impl Iterator<Item = (&Key, &GatewayVerdict)> {
+        self.answers
+            .gateways
+            .iter()
+            .map(|(key, answer)| (key, &answer.verdict))
+    }
+
+    /// Every verdict for an HTTPRoute, by namespace and name.
+    pub fn routes(&self) -> impl Iterator<Item = (&Key, &RouteVerdict)> {
+        self.answers
+            .routes
+            .iter()
+            .map(|(key, answer)| (key, &answer.verdict))
+    }
+
+    /// Every verdict for a TykOasApiDefinition, by namespace and name.
+    pub fn definitions(&self) -> impl Iterator<Item = (&Key, &DefinitionVerdict)> {
+        self.answers.definitions.iter()
+    }
+
+    /// Objects that answers looked for and that are not there, sorted: what a set of manifests lacks. A GatewayClass is
+    /// among them only if a Gateway names it. Targets that no ReferenceGrant allows were not looked for.
+    pub fn missing(&self) -> BTreeSet<(Kind, Key)> {
+        let mut missing: BTreeSet<(Kind, Key)> = self
+            .graph
+            .read()
+            .filter_map(|cell| {
+                let kind = match cell.kind {
+                    CellKind::Object(kind) => kind,
+                    CellKind::Gateway => Kind::Gateway,
+                    _ => return None,
+                };
+                // A Namespace needs no object: it has its name as a label.
+                (kind != Kind::Namespace && !self.store.has(kind, &cell.key))
+                    .then(|| (kind, cell.key.clone()))
+            })
+            .collect();
+        let classes = self
+            .store
+            .gateways
+            .values()
+            .map(|gateway| Key::cluster(&gateway.class));
+        missing.extend(
+            classes
+                .filter(|class| !self.store.classes.contains_key(class))
+                .map(|class| (Kind::GatewayClass, class)),
+        );
+        missing
+    }
+
+    /// Returns the Tyk connections of our classes.
+    pub fn connections(&self) -> impl Iterator<Item = &Arc<crate::verdict::Connection>> {
+        let classes = self.answers.classes.values();
+        classes.filter_map(|answer| answer.facts.connection.as_ref().ok())
+    }
+
+    /// Whether a GatewayClass of this installation names an OperatorContext, readable or not.
+    pub fn names(&self, context: &Key) -> bool {
+        let ours = |class: &&GatewayClass| class.controller_name == self.settings.controller_name;
+        let named = |parameters: &ParametersRef| {
+            is_context_ref(parameters)
+                && parameters.name == context.name
+                && parameters.namespace.as_ref() == Some(&context.namespace)
+        };
+        let mut classes = self.store.classes.values().filter(ours);
+        classes.any(|class| class.parameters.as_ref().is_some_and(named))
+    }
+
+    /// The Secret that an OperatorContext names.
+    pub fn secret_of(&self, context: &Key) -> Option<Key> {
+        let (name, namespace) = self.store.contexts.get(context)?.secret_ref.as_ref()?;
+        Some(Key::new(namespace.as_ref().unwrap_or(&context.namespace), name))
+    }
+
+    /// Whether the object was seen, and is not gone.
+    pub fn has(&self, kind: Kind, key: &Key) -> bool {
+        self.store.has(kind, key)
+    }
+
+    /// Returns the uid and generation of the object that a verdict was computed from.
+    pub(crate) fn revision(&self, kind: Kind, key: &Key) -> Option<(&str, i64)> {
+        let meta = match kind {
+            Kind::GatewayClass => &self.store.classes.get(key)?.meta,
+            Kind::Gateway => &self.store.gateways.get(key)?.meta,
+            Kind::HttpRoute => &self.store.routes.get(key)?.meta,
+            Kind::TykOasApiDefinition => &self.store.definitions.get(key)?.meta,
+            _ => return None,
+        };
+        Some((&meta.uid, meta.generation))
+    }
+
+    /// Secrets and ConfigMaps that answers looked for, there or not.
+    pub(crate) fn referenced_contents(&self) -> BTreeSet<(Kind, Key)> {
+        self.graph.contents().clone()
+    }
+
+    /// Returns the objects whose verdict may depend on this object.
+    pub(crate) fn dependents(&self, kind: Kind, key: &Key) -> BTreeSet<(Kind, Key)> {
+        let mut open: Vec<Cell> = match kind {
+            Kind::GatewayClass => vec![
+                Cell::new(CellKind::Object(kind), key),
+                Cell::new(CellKind::Class, key),
+            ],
+            Kind::Gateway => vec![
+                Cell::new(CellKind::Object(kind), key),
+                Cell::new(CellKind::Gateway, key),
+                Cell::new(CellKind::Attachment(TargetKind::Gateway), key),
+            ],
+            Kind::HttpRoute => vec![
+                Cell::new(CellKind::Object(kind), key),
+                Cell::new(CellKind::Route, key),
+            ],
+            Kind::ReferenceGrant => vec![Cell::new(CellKind::Grants, &Key::new(&key.namespace, ""))],
+            // An unread definition may target anything in its namespace.
+            Kind::TykOasApiDefinition => {
+                let here = |of: &&Key| of.namespace == key.namespace;
+                let gateways = self.answers.gateways.keys().filter(here);
+                let routes = self.answers.routes.keys().filter(here);
+                std::iter::once(Cell::new(CellKind::Definition, key))
+                    .chain(gateways.map(|key| Cell::new(CellKind::Attachment(TargetKind::Gateway), key)))
+                    .chain(routes.map(|key| Cell::new(CellKind::Route, key)))
+                    .collect()
+            }
+            _ => vec![Cell::new(CellKind::Object(kind), key)],
+        };
+        let mut visited = BTreeSet::new();
+        while let Some(cell) = open.pop() {
+            if !visited.insert(cell.clone()) {
+                continue;
+            }
+            if cell.kind == CellKind::Route {
+                open.push(Cell::new(CellKind::RouteOurs, &cell.key));
+            }
+            open.extend(self.graph.readers(&cell).cloned());
+        }
+        let object_of = |cell: Cell| match cell.kind {
+            CellKind::Class => Some((Kind::GatewayClass, cell.key)),
+            CellKind::Gateway => Some((Kind::Gateway, cell.key)),
+            CellKind::Route => Some((Kind::HttpRoute, cell.key)),
+            CellKind::Definition => Some((Kind::TykOasApiDefinition, cell.key)),
+            _ => None,
+        };
+        visited.into_iter().filter_map(object_of).collect()
+    }
+}

@@ -1,0 +1,203 @@
+//! Builds the document of an API from its plan and the attached definition's document. Conflicts are found in `attach`.
+
+use serde_json::{Map, Value, json};
+
+use super::{
+    api::{
+        EVERY_PATH, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, certificate_id, identity,
+    },
+    base::{self, FORBIDDEN},
+    middleware::{self, Middleware, not_found_rule, transform},
+    upstream,
+};
+use crate::{
+    Settings,
+    objects::{document::find_token, route::HeaderEdit},
+    verdict::{ApiPlan, CertificateUse},
+};
+
+/// The Tyk OAS API of a plan (source: API Configuration).
+///
+/// Pure; the same plan gives the same bytes. With an attached definition the document is the definition's, completed by
+/// what the route sets; [`super::attach::conflict`] must have found nothing.
+///
+/// # Errors
+///
+/// See [`Refusal`]: refuses a document that holds a substitution token from any source, or whose rewrites would not do what
+/// the route says.
+pub fn translate(plan: &ApiPlan, _settings: &Settings) -> Result<OasApi, Refusal> {
+    if plan.operations.is_empty() {
+        return Err(Refusal::NoMethod);
+    }
+    let id = identity(plan);
+    let theirs = match &plan.base {
+        None => None,
+        Some(base) => match base.document.value() {
+            Value::Object(theirs) => Some(theirs),
+            _ => return Err(Refusal::Base("is not an object".to_owned())),
+        },
+    };
+    let own = middleware::middleware(plan, theirs.as_ref())?;
+    let document = Value::Object(join(theirs.unwrap_or_default(), plan, &id, &own)?);
+    if let Some((place, token)) = find_token(&document) {
+        return Err(Refusal::Token { place, token });
+    }
+    Ok(OasApi { id, document })
+}
+
+/// Completes a definition's document (or an empty one) with the route's settings.
+fn join(
+    mut root: Map<String, Value>,
+    plan: &ApiPlan,
+    id: &str,
+    own: &Middleware,
+) -> Result<Map<String, Value>, Refusal> {
+    let global = [(REQUEST_HEADERS, &own.request), (RESPONSE_HEADERS, &own.response)]
+        .map(|(name, edit)| (name, merged(&root, name, edit)));
+    let unmatched: Vec<String> = base::operations(&root)
+        .iter()
+        .filter(|operation| !own.matched.contains(&operation.method))
+        .filter_map(|operation| operation.id.map(ToOwned::to_owned))
+        .collect();
+
+    root.remove(super::stamp::OWNER);
+    root.remove(super::stamp::HASH);
+    root.entry("openapi").or_insert_with(|| "3.0.3".into());
+
+    let info = object(&mut root, "info")?;
+    info.insert("title".to_owned(), id.into());
+    info.entry("version").or_insert_with(|| "1.0.0".into());
+
+    let item = object(object(&mut root, "paths")?, EVERY_PATH)?;
+    for (method, _) in &own.operations {
+        item.insert(
+            method.as_str().to_owned(),
+            json!({"operationId": method.as_str(), "responses": {"default": {"description": ""}}}),
+        );
+    }
+
+    let extension = object(&mut root, EXTENSION)?;
+    set_routing(extension, plan, id)?;
+    for (name, transform) in global {
+        if let Some(transform) = transform {
+            object(object(extension, "middleware")?, "global")?.insert(name.to_owned(), transform);
+        }
+    }
+    for id in &unmatched {
+        let settings = object(object(object(extension, "middleware")?, "operations")?, id)?;
+        // No middleware may run before the 404. Allow and block lists stay, because they affect other methods.
+        settings.retain(|middleware, _| matches!(middleware.as_str(), "allow" | "block"));
+    }
+    for (method, operation) in &own.operations {
+        let settings = operation.settings();
+        if !settings.is_empty() {
+            object(object(extension, "middleware")?, "operations")?
+                .insert(method.as_str().to_owned(), Value::Object(settings));
+        }
+    }
+    if own.not_found {
+        override_forbidden(extension)?;
+    }
+    Ok(root)
+}
+
+/// Sets the identity, listen path, domain, tags and upstream of an API.
+fn set_routing(extension: &mut Map<String, Value>, plan: &ApiPlan, id: &str) -> Result<(), Refusal> {
+    let org = &plan.connection.org;
+    let info = object(extension, "info")?;
+    info.insert("id".to_owned(), id.into());
+    info.insert("name".to_owned(), id.into());
+    info.insert("state".to_owned(), json!({"active": true}));
+    info.remove("dbId");
+    if org.is_empty() {
+        info.remove("orgId");
+    } else {
+        info.insert("orgId".to_owned(), org.clone().into());
+    }
+
+    let server = object(extension, "server")?;
+    server.insert(
+        "listenPath".to_owned(),
+        json!({"value": plan.path, "strip": true}),
+    );
+    let host = plan.host.as_deref();
+    let domain = host.map(|host| custom_domain(host, org, &plan.certificates));
+    let tags = (!plan.tags.is_empty()).then(|| json!({"enabled": true, "tags": plan.tags}));
+    for (key, value) in [("customDomain", domain), ("gatewayTags", tags)] {
+        match value {
+            Some(value) => server.insert(key.to_owned(), value),
+            None => server.remove(key),
+        };
+    }
+
+    let upstream = object(extension, "upstream")?;
+    upstream.remove("loadBalancing");
+    upstream.extend(upstream::upstream(plan));
+    Ok(())
+}
+
+/// The route's header changes for all operations, the definition's others with them; `None` where the route has none.
+fn merged(theirs: &Map<String, Value>, name: &str, edit: &HeaderEdit) -> Option<Value> {
+    if edit.is_empty() {
+        return None;
+    }
+    let (mut add, mut remove) = base::global(theirs, name);
+    for list in [&mut add, &mut remove] {
+        list.retain(|entry| !base::header(entry).is_some_and(|name| base::touches(edit, name)));
+    }
+    Some(transform(&add, &remove, edit))
+}
+
+/// Puts the rule for forbidden methods in front of the definition's own, since the first that fits counts.
+fn override_forbidden(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
+    let overrides = object(extension, "errorOverrides")?;
+    if overrides.get("enabled").and_then(Value::as_bool) != Some(true) {
+        // Overrides that the definition disabled stay disabled.
+        overrides.clear();
+    }
+    overrides.insert("enabled".to_owned(), Value::Bool(true));
+    let forbidden = object(overrides, "value")?
+        .entry("403")
+        .or_insert_with(|| Value::Array(Vec::new()));
+    if forbidden.is_null() {
+        *forbidden = Value::Array(Vec::new());
+    }
+    match forbidden {
+        Value::Array(rules) => {
+            rules.insert(0, not_found_rule());
+            Ok(())
+        }
+        _ => Err(Refusal::Base(format!("{FORBIDDEN}: must be a list"))),
+    }
+}
+
+/// The object under a key, made when it is absent.
+fn object<'a>(map: &'a mut Map<String, Value>, key: &str) -> Result<&'a mut Map<String, Value>, Refusal> {
+    let value = map.entry(key).or_insert(Value::Null);
+    if value.is_null() {
+        *value = Value::Object(Map::new());
+    }
+    value
+        .as_object_mut()
+        .ok_or_else(|| Refusal::Base(format!("{key}: must be an object")))
+}
+
+fn custom_domain(host: &str, organisation: &str, certificates: &[CertificateUse]) -> Value {
+    let name = match host.strip_prefix("*.") {
+        Some(rest) => format!("{{h:.+}}.{rest}"),
+        None => host.to_owned(),
+    };
+    let mut ids: Vec<String> = certificates
+        .iter()
+        .map(|used| certificate_id(organisation, &used.certificate))
+        .collect();
+    ids.sort();
+    ids.dedup();
+    let mut domain = Map::new();
+    domain.insert("enabled".to_owned(), Value::Bool(true));
+    domain.insert("name".to_owned(), Value::String(name));
+    if !ids.is_empty() {
+        domain.insert("certificates".to_owned(), json!(ids));
+    }
+    Value::Object(domain)
+}

@@ -1,5 +1,5 @@
-//! What the Tyk half counts: requests to Tyk, reloads, batches, documents that changed, drift, and how things stand. A
-//! connection is no label: there are as many as GatewayClasses, and their URLs are none of a dashboard's business.
+//! Metrics of Gateway API on Tyk: requests, reloads, batches, changes, drift and states. The connection is not a label: their
+//! number is unbounded, and their URLs do not belong in a dashboard.
 
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -14,7 +14,7 @@ use reconcile_kit::metrics::Metrics;
 
 use crate::verdict::Mode;
 
-/// The span of a job has failed, with this class; its fields `otel.status_code` and `error.class` have to be there.
+/// Marks a span as failed. The span must declare the fields `otel.status_code` and `error.class`.
 pub fn failed(span: &tracing::Span, class: &'static str) {
     span.record("otel.status_code", "ERROR");
     span.record("error.class", class);
@@ -25,47 +25,14 @@ pub fn failed(span: &tracing::Span, class: &'static str) {
 struct RequestLabel {
     /// `ce` or `pro`.
     mode: &'static str,
-    /// What the client did: `get`, `create`, `update`, `delete`, `reload`, `get_certificate` and so on.
+    /// The client's operation: `get`, `create`, `update`, `delete`, `reload`, `get_certificate` and so on.
     verb: &'static str,
     /// HTTP status code; 0 when no answer came.
     code: u16,
 }
 
-/// Labels of what is counted by kind.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct ChangeLabel {
-    /// `ce` or `pro`.
-    mode: &'static str,
-    /// `created`, `updated`, `removed`, `uploaded`.
-    change: &'static str,
-}
-
-/// Labels of a drift.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct DriftLabel {
-    /// `ce` or `pro`.
-    mode: &'static str,
-    /// `lost`, `changed`, `renamed`, `foreign`.
-    drift: &'static str,
-}
-
-/// Labels of an orphan.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct OrphanLabel {
-    /// `ce` or `pro`.
-    mode: &'static str,
-    /// `forgotten`: its route went without it. `swept`: a list showed it.
-    found: &'static str,
-}
-
-/// Labels of a state.
-#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-struct StateLabel {
-    /// `ce` or `pro`.
-    mode: &'static str,
-    /// APIs: `standing`, `unverified`, `troubled`. Connections: `up`, `down`.
-    state: &'static str,
-}
+/// The label `mode` and one more, as (name, value).
+type ModeLabels = [(&'static str, &'static str); 2];
 
 fn label(mode: Mode) -> &'static str {
     match mode {
@@ -78,11 +45,11 @@ fn label(mode: Mode) -> &'static str {
 #[derive(Clone, Debug)]
 pub struct TykMeter {
     requests: Family<RequestLabel, Counter>,
-    changes: Family<ChangeLabel, Counter>,
-    drifts: Family<DriftLabel, Counter>,
-    orphans: Family<OrphanLabel, Counter>,
-    apis: Family<StateLabel, Gauge>,
-    connections: Family<StateLabel, Gauge>,
+    changes: Family<ModeLabels, Counter>,
+    drifts: Family<ModeLabels, Counter>,
+    orphans: Family<ModeLabels, Counter>,
+    apis: Family<ModeLabels, Gauge>,
+    connections: Family<ModeLabels, Gauge>,
     reloads: Histogram,
     batches: Histogram,
 }
@@ -146,7 +113,7 @@ impl TykMeter {
         this
     }
 
-    /// One request, answered with `code` (0: not answered).
+    /// Counts a request; `code` is 0 without a response.
     pub(crate) fn request(&self, mode: Mode, verb: &'static str, code: u16) {
         let mode = label(mode);
         self.requests
@@ -154,36 +121,36 @@ impl TykMeter {
             .inc();
     }
 
-    /// One document or certificate was written or removed.
+    /// Counts a change to a document or certificate: `created`, `updated`, `removed` or `uploaded`.
     pub(crate) fn changed(&self, mode: Mode, change: &'static str) {
-        let mode = label(mode);
-        self.changes.get_or_create(&ChangeLabel { mode, change }).inc();
+        let labels = [("mode", label(mode)), ("change", change)];
+        self.changes.get_or_create(&labels).inc();
     }
 
-    /// One document is not as it was written.
+    /// Counts a drifted document: `lost`, `changed`, `renamed` or `foreign`.
     pub(crate) fn drifted(&self, mode: Mode, drift: &'static str) {
-        let mode = label(mode);
-        self.drifts.get_or_create(&DriftLabel { mode, drift }).inc();
+        let labels = [("mode", label(mode)), ("drift", drift)];
+        self.drifts.get_or_create(&labels).inc();
     }
 
-    /// One API without a route was removed.
+    /// Counts a removed orphan: `forgotten` if its deleted route left it behind, `swept` if a list showed it.
     pub(crate) fn orphan(&self, mode: Mode, found: &'static str) {
-        let mode = label(mode);
-        self.orphans.get_or_create(&OrphanLabel { mode, found }).inc();
+        let labels = [("mode", label(mode)), ("found", found)];
+        self.orphans.get_or_create(&labels).inc();
     }
 
-    /// A reload took so long.
+    /// Records the duration of a reload.
     pub(crate) fn reloaded(&self, seconds: f64) {
         self.reloads.observe(seconds);
     }
 
-    /// A batch wrote so much.
+    /// Records the size of a batch.
     pub(crate) fn batch(&self, writes: usize) {
         self.batches
             .observe(u32::try_from(writes).map_or(f64::MAX, f64::from));
     }
 
-    /// A part of the gauges that goes with its owner.
+    /// Creates one connection's share of the gauges.
     pub(crate) fn share(&self, mode: Mode) -> Share {
         Share {
             meter: self.clone(),
@@ -193,14 +160,14 @@ impl TykMeter {
     }
 }
 
-/// How the APIs and the link of one connection stand.
+/// The number of APIs and links of one connection, by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Standing {
-    /// As written, looked at.
+    /// APIs that were verified to be as written.
     pub(crate) standing: i64,
-    /// Taken for written.
+    /// APIs that are assumed to be as written.
     pub(crate) unverified: i64,
-    /// Not as wanted, or not known.
+    /// APIs that differ or whose state is unknown.
     pub(crate) troubled: i64,
     /// Links that work.
     pub(crate) up: i64,
@@ -217,12 +184,14 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// It stands like this now.
+    /// Replaces this connection's contribution.
     pub(crate) fn set(&mut self, now: Standing) {
         let mode = self.mode;
-        let add = |family: &Family<StateLabel, Gauge>, state, by: i64| {
+        let add = |family: &Family<ModeLabels, Gauge>, state, by: i64| {
             if by != 0 {
-                family.get_or_create(&StateLabel { mode, state }).inc_by(by);
+                family
+                    .get_or_create(&[("mode", mode), ("state", state)])
+                    .inc_by(by);
             }
         };
         let (meter, last) = (&self.meter, self.last);

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use routewright_tyk::translate::TykApi;
+use routewright_tyk::translate::OasApi;
 use routewright_tyk_double as double;
 use serde_json::Value;
 
@@ -98,7 +98,7 @@ impl Gateway {
         wire::send(self.address, method, target, &headers, body)
     }
 
-    pub(crate) fn post(&self, api: &TykApi) {
+    pub(crate) fn post(&self, api: &OasApi) {
         let answer = self.control("POST", "/tyk/apis/oas", &api.canonical());
         assert_eq!(
             answer.status, 200,

@@ -3,7 +3,7 @@
 use routewright_tyk::{
     client::TykErrorClass,
     objects::Key,
-    translate::{Owner, TykApi, stamp},
+    translate::{Owner, OasApi, stamp},
 };
 use serde_json::json;
 
@@ -147,7 +147,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
         uid: "u".into(),
     };
     let document = |id: &str, owner: &Owner| {
-        let api = TykApi {
+        let api = OasApi {
             id: id.to_owned(),
             document: json!({"info": {"title": id}}),
         };

@@ -20,7 +20,7 @@ use routewright_tyk::{
     metrics::TykMeter,
     objects::{Fingerprint, Key},
     sync::{Actors, Connector, Done, Job, SyncSettings, Syncing as _},
-    translate::{Owner, TykApi as Api},
+    translate::{Owner, OasApi as Api},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Double, Handle, Running};

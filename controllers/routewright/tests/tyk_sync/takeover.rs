@@ -12,7 +12,7 @@ use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykApi, TykError},
     objects::{Fingerprint, Key},
     sync::{Actors, Connector, Job, SyncSettings, Syncing as _, Trouble},
-    translate::{TykApi as Api, stamp},
+    translate::{OasApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Fault, Side};

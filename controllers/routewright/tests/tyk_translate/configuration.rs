@@ -2,7 +2,7 @@
 
 use routewright_tyk::{
     objects::route::Method,
-    translate::{TykApi, UNRESOLVED},
+    translate::{OasApi, UNRESOLVED},
 };
 use serde_json::{Value, json};
 
@@ -47,7 +47,7 @@ fn the_example_of_the_docs_is_what_is_made() {
 
 #[test]
 fn title_id_and_name_are_the_id_and_the_state_is_active() {
-    let TykApi { id, document } = api(&plan());
+    let OasApi { id, document } = api(&plan());
     assert_eq!(document["info"]["title"], json!(id));
     assert_eq!(
         extension(&plan(), "/info"),

@@ -13,7 +13,7 @@ use routewright_tyk::{
         route::{HeaderEdit, Method},
         text,
     },
-    translate::{EVERY_PATH, EXTENSION, Refusal, TykApi, attach, base, certain, identity, translate},
+    translate::{EVERY_PATH, EXTENSION, Refusal, OasApi, attach, base, certain, identity, translate},
     verdict::{ApiPlan, OperationPlan, StaticRedirect, Target},
 };
 use serde_json::{Value, json};
@@ -139,7 +139,7 @@ fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
     }
 }
 
-fn made(plan: &ApiPlan) -> Result<TykApi, Refusal> {
+fn made(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     translate(plan, &Settings::default())
 }
 
@@ -183,7 +183,7 @@ proptest! {
         if let Ok(api) = made(&plan) {
             let bytes = api.canonical();
             prop_assert!(bytes.len() < 64 * 1024, "{} bytes", bytes.len());
-            let again = TykApi { id: api.id.clone(), document: serde_json::from_slice(&bytes).unwrap() };
+            let again = OasApi { id: api.id.clone(), document: serde_json::from_slice(&bytes).unwrap() };
             prop_assert_eq!(again.canonical(), bytes);
             prop_assert_eq!(identity(&plan), api.id);
         }

@@ -10,7 +10,7 @@ use routewright_tyk::{
         core::Certificate,
         route::{HeaderEdit, Method},
     },
-    translate::{EVERY_PATH, EXTENSION, TykApi, translate},
+    translate::{EVERY_PATH, EXTENSION, OasApi, translate},
     verdict::{
         ApiPlan, BaseDocument, CertificateUse, Connection, Mode, OperationPlan, StaticRedirect, Target,
     },
@@ -121,7 +121,7 @@ pub(crate) fn base(document: Value) -> Option<Arc<BaseDocument>> {
     }))
 }
 
-pub(crate) fn api(plan: &ApiPlan) -> TykApi {
+pub(crate) fn api(plan: &ApiPlan) -> OasApi {
     translate(plan, &Settings::default()).unwrap()
 }
 

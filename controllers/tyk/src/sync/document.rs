@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde_json::Value;
 
 use crate::translate::{
-    EXTENSION, Owner, TykApi,
+    EXTENSION, Owner, OasApi,
     stamp::{HASH, digest, stamp},
 };
 
@@ -49,8 +49,8 @@ pub struct PackedApi {
 
 impl PackedApi {
     /// Parses the document again.
-    pub fn unpack(&self) -> TykApi {
-        TykApi {
+    pub fn unpack(&self) -> OasApi {
+        OasApi {
             id: self.id.clone(),
             document: serde_json::from_str(&self.text).unwrap_or_default(),
         }
@@ -62,8 +62,8 @@ impl PackedApi {
     }
 }
 
-impl From<TykApi> for PackedApi {
-    fn from(TykApi { id, document }: TykApi) -> Self {
+impl From<OasApi> for PackedApi {
+    fn from(OasApi { id, document }: OasApi) -> Self {
         Self {
             id,
             digest: digest(&document),
@@ -250,7 +250,7 @@ mod tests {
     use serde_json::json;
 
     fn api() -> PackedApi {
-        TykApi {
+        OasApi {
             id: "gwapi-1".to_owned(),
             document: json!({EXTENSION: {"server": {"listenPath": {"value": "/a"}}, "upstream": {"url": "http://b"}}}),
         }.into()

@@ -364,7 +364,7 @@ mod tests {
     };
     use crate::{
         objects::{Fingerprint, core::Certificate, route::ParentRef},
-        translate::TykApi,
+        translate::OasApi,
         verdict::{CertificateUse, Connection, Mode},
     };
 
@@ -389,7 +389,7 @@ mod tests {
             label: format!("any host, path /{n}"),
             connection: Arc::clone(connection),
             document: Ok(Arc::new(
-                TykApi {
+                OasApi {
                     id: id(n),
                     document: serde_json::json!({}),
                 }

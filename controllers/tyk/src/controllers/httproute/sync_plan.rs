@@ -306,7 +306,7 @@ fn assign_removals(before: &RecordedIds, kept: &BTreeSet<&str>, tasks: &mut Task
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::translate::TykApi;
+    use crate::translate::OasApi;
     use crate::{objects::Fingerprint, verdict::Mode};
     use serde_json::json;
 
@@ -331,7 +331,7 @@ mod tests {
             label: format!("any host, path /{n}"),
             connection: Arc::clone(connection),
             document: Ok(Arc::new(
-                TykApi {
+                OasApi {
                     id: id(n),
                     document: json!({ "n": n }),
                 }
@@ -416,7 +416,7 @@ mod tests {
         // another document, one less, another Tyk, another owner are
         let mut other = made(1, &tyk);
         other.document = Ok(Arc::new(
-            TykApi {
+            OasApi {
                 id: id(1),
                 document: json!({"n": 7}),
             }
@@ -569,7 +569,7 @@ mod tests {
         let tyk = connection("main", "http://tyk");
         let mut api = made(1, &tyk);
         api.document = Ok(Arc::new(
-            TykApi {
+            OasApi {
                 id: id(1),
                 document: json!({"header": "Authorization: s3cret"}),
             }

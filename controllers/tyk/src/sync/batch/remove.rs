@@ -74,7 +74,7 @@ impl Batch<'_> {
                     "state": {"active": false, "internal": true}},
                 "server": {"listenPath": {"value": format!("/{id}-removed/"), "strip": true}},
                 "upstream": {"url": "http://removed.invalid"}}});
-        let api = crate::translate::TykApi {
+        let api = crate::translate::OasApi {
             id: id.to_owned(),
             document,
         };

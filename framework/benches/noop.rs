@@ -1,7 +1,7 @@
 //! What a reconcile costs that has nothing to do: microseconds and allocations of the whole stack around a planner that
 //! does nothing, and (for comparison) with a condition that stands already and with a child that does.
 //!
-//! `cargo bench -p reconcile-kit --bench noop`. Fails if a trivial no-op takes more than 5 allocations; time is printed,
+//! `cargo bench -p reconcile-kit --bench noop`. Fails if a case exceeds its limit of allocations; time is printed,
 //! not judged, because machines differ.
 #![allow(
     unsafe_code, // a counting allocator cannot be written without; it only counts and passes on
@@ -27,12 +27,12 @@ use k8s_openapi::{
 };
 use kube::core::ObjectMeta;
 use reconcile_kit::{
-    children::{ChildCache, Lookup},
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    children::{Applier, ChildCache, ChildLookup},
+    layers::labels::OperatorMetadata,
     metrics::Metrics,
     prelude::*,
     stack::Parts,
-    status::StatusMode,
+    status::{Reporter, StatusMode},
 };
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -59,9 +59,6 @@ unsafe impl GlobalAlloc for Counting {
 static GLOBAL: Counting = Counting;
 
 const ROUNDS: u32 = 60;
-
-/// Goal of the trivial no-op.
-const MOST_ALLOCATIONS: f64 = 5.0;
 
 const MAP: ApiKind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
 
@@ -118,12 +115,17 @@ impl Object for Owner {
 struct Empty;
 
 impl ChildCache for Empty {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::Absent
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::Absent
     }
 }
 
-async fn measure<P: Controller<Object = Owner, Done = ()>>(name: &str, planner: P, runs: u32) -> f64 {
+async fn measure<P: Controller<Object = Owner, Done = ()>>(
+    name: &str,
+    planner: P,
+    runs: u32,
+    limit: f64,
+) -> bool {
     let server = ApiServer::new();
     let object: Owner = serde_json::from_value(server.create(json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "owner", "namespace": "default"},
@@ -166,7 +168,10 @@ async fn measure<P: Controller<Object = Owner, Done = ()>>(name: &str, planner: 
         u32::try_from(allocations).map_or(f64::MAX, f64::from) / f64::from(runs) / f64::from(ROUNDS);
     let asked = server.calls_since(mark).len();
     println!("{name:<34} {best:>8.3} us {allocations:>8.2} allocations {asked:>4} requests");
-    allocations
+    if allocations > limit {
+        println!("{name}: more than {limit} allocations");
+    }
+    allocations <= limit
 }
 
 fn main() {
@@ -179,19 +184,20 @@ fn main() {
         .enable_time()
         .build()
         .unwrap();
-    let trivial = runtime.block_on(async {
-        let trivial = measure("nothing to say, nothing to own", Idle::<false, false>, runs).await;
-        measure("a condition that stands", Idle::<true, false>, runs).await;
-        measure(
-            "a child that stands (just written)",
-            Idle::<false, true>,
-            runs / 10,
-        )
-        .await;
-        trivial
+    let passed = runtime.block_on(async {
+        [
+            measure("no report and no child", Idle::<false, false>, runs, 5.0).await,
+            measure("an unchanged condition", Idle::<true, false>, runs, 8.0).await,
+            measure(
+                "an unchanged child (just written)",
+                Idle::<false, true>,
+                runs / 10,
+                40.0,
+            )
+            .await,
+        ]
     });
-    if trivial > MOST_ALLOCATIONS {
-        println!("more than {MOST_ALLOCATIONS} allocations in a no-op");
+    if passed.contains(&false) {
         std::process::exit(1);
     }
 }

@@ -22,7 +22,7 @@ use crate::{
 #[derive(Clone)]
 pub struct ConcurrencyLimit<W> {
     inner: W,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl<W> ConcurrencyLimit<W> {
@@ -30,7 +30,7 @@ impl<W> ConcurrencyLimit<W> {
     pub fn new(inner: W, most: u16) -> Self {
         Self {
             inner,
-            places: Arc::new(Semaphore::new(usize::from(most.max(1)))),
+            permits: Arc::new(Semaphore::new(usize::from(most.max(1)))),
         }
     }
 }
@@ -44,8 +44,8 @@ impl<W: OwnerWriter> OwnerWriter for ConcurrencyLimit<W> {
         manager: &str,
         write: &OwnerWrite,
     ) -> Result<Value, ReconcileError> {
-        // It is never closed.
-        let _place = self.places.acquire().await;
+        // The semaphore is never closed.
+        let _permit = self.permits.acquire().await;
         self.inner.write(target, version, manager, write).await
     }
 }
@@ -59,7 +59,7 @@ impl<W: StatusWriter> StatusWriter for ConcurrencyLimit<W> {
         version: &str,
         body: &Value,
     ) -> Result<StatusAnswer, StatusError> {
-        let _place = self.places.acquire().await;
+        let _permit = self.permits.acquire().await;
         self.inner.apply(contract, target, version, body).await
     }
 
@@ -70,7 +70,7 @@ impl<W: StatusWriter> StatusWriter for ConcurrencyLimit<W> {
         version: &str,
         paths: &[String],
     ) -> Result<StatusAnswer, StatusError> {
-        let _place = self.places.acquire().await;
+        let _permit = self.permits.acquire().await;
         self.inner.remove(contract, target, version, paths).await
     }
 }

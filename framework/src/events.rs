@@ -9,7 +9,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-use crate::{Note, error::classify, lock};
+use crate::{error::classify, lock};
 
 /// Where events go. A seam, so that layers can be tested alone. Failing to publish is not the reconcile's business.
 #[async_trait]
@@ -96,6 +96,27 @@ impl EventSink for KubeEvents {
             self.warn(&note.reason, &classify(&error).1);
         } else {
             lock(&self.problem).take();
+        }
+    }
+}
+
+/// An event besides the transitions of conditions.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Note {
+    /// `Warning` rather than `Normal`.
+    pub warning: bool,
+    /// CamelCase reason.
+    pub reason: std::borrow::Cow<'static, str>,
+    /// For people.
+    pub message: String,
+}
+
+impl Note {
+    pub(crate) fn warning(reason: &'static str, message: String) -> Self {
+        Self {
+            warning: true,
+            reason: reason.into(),
+            message,
         }
     }
 }

@@ -97,7 +97,7 @@ pub struct KindLabel {
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 pub struct ApplyLabel {
     /// Kind of the child.
-    pub kind: String,
+    pub kind: crate::ApiKind,
     /// `unchanged`, `created`, `updated`, `foreign`, `noop` and so on.
     pub result: &'static str,
 }

@@ -1,4 +1,4 @@
-//! What a reconcile came to, and when to look again. Turned into kube's `Action` at the edge only.
+//! The result of a reconcile, and the time of the next one. Data only.
 
 use std::{fmt, time::Duration};
 
@@ -20,11 +20,12 @@ pub enum Outcome {
     },
     /// Not done here and now, on purpose (not the leader, back-off not over).
     Skipped(&'static str),
-    /// It failed and the failure was handled: said on the object, counted, and to be retried.
+    /// The reconcile failed, and the status shows it. A report may return this: the retry layer then counts the failure and
+    /// backs off by its class, but delays no trigger.
     Failed {
         /// Why, for metrics and traces.
         class: ErrorClass,
-        /// Look again after this time, if at all.
+        /// The delay of the retry. In a report this is an upper limit, and `None` leaves the delay to the retry layer.
         retry: Option<Duration>,
     },
 }

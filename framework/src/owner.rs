@@ -1,10 +1,7 @@
-//! Narrow, resourceVersion-guarded patches of the reconciled object itself: finalizers, annotations, early status
-//! fields. What is written here is never a decision of the framework; layers and effects ask for it.
+//! Patches the reconciled object itself, guarded by its resourceVersion: finalizers, annotations and early status fields.
+//! Decides nothing; layers and effects ask for each patch.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use kube::{Client, Resource, core::ObjectMeta};
@@ -13,6 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::{
     ApiKind, ErrorClass, ReconcileError, Request,
     api::{self, Target},
+    request::Patches,
 };
 
 /// A patch of the owner.
@@ -27,7 +25,7 @@ pub enum OwnerWrite {
         /// Its value; `None` removes it.
         value: Option<String>,
     },
-    /// Finalizers and annotations in one patch, for what must not stand without the other.
+    /// Change finalizers and annotations atomically.
     Metadata {
         /// Replace the list of finalizers; `None` leaves it as it is.
         finalizers: Option<Vec<String>>,
@@ -41,7 +39,7 @@ pub enum OwnerWrite {
 /// Patches of owners. A seam, so that layers can be tested alone.
 #[async_trait]
 pub trait OwnerWriter: Send + Sync + 'static {
-    /// Performs the patch if the object still has this version; the object as it is then.
+    /// Patches the object if it still has this version, and returns the result.
     async fn write(
         &self,
         target: Target<'_>,
@@ -64,74 +62,32 @@ impl OwnerWriter for KubeOwnerWriter {
         manager: &str,
         write: &OwnerWrite,
     ) -> Result<Value, ReconcileError> {
-        let guarded = |mut patch: Value| {
-            if let Some(metadata) = patch
-                .as_object_mut()
-                .map(|p| p.entry("metadata").or_insert_with(|| json!({})))
-                .and_then(Value::as_object_mut)
-            {
-                metadata.insert("resourceVersion".into(), version.into());
-            }
-            patch
-        };
-        let (subresource, patch) = match write {
-            OwnerWrite::Finalizers(list) => (None, guarded(json!({"metadata": {"finalizers": list}}))),
-            OwnerWrite::Annotation { key, value } => (
-                None,
-                guarded(json!({"metadata": {"annotations": {key.as_str(): value}}})),
-            ),
+        let mut metadata = Map::from_iter([("resourceVersion".to_owned(), version.into())]);
+        let mut set = |key: &str, value| drop(metadata.insert(key.into(), value));
+        match write {
+            OwnerWrite::Finalizers(list) => set("finalizers", json!(list)),
+            OwnerWrite::Annotation { key, value } => set("annotations", json!({key.as_str(): value})),
             OwnerWrite::Metadata {
                 finalizers,
                 annotations,
             } => {
-                let mut metadata = Map::new();
                 if let Some(list) = finalizers {
-                    metadata.insert("finalizers".into(), json!(list));
+                    set("finalizers", json!(list));
                 }
-                // An empty map of annotations would be stored as one by some kinds, and that is a write.
+                // Some kinds store an empty map of annotations, and that is a write.
                 if !annotations.is_empty() {
-                    metadata.insert("annotations".into(), json!(annotations));
+                    set("annotations", json!(annotations));
                 }
-                (None, guarded(json!({ "metadata": metadata })))
             }
-            OwnerWrite::Status(fields) => (Some("status"), guarded(json!({"status": fields}))),
+            OwnerWrite::Status(_) => {}
+        }
+        let (subresource, patch) = match write {
+            OwnerWrite::Status(fields) => (Some("status"), json!({"metadata": metadata, "status": fields})),
+            _ => (None, json!({"metadata": metadata})),
         };
         api::merge_patch(&self.0, target, subresource, manager, &patch)
             .await
             .map_err(|error| ReconcileError::from_kube(&format!("patch {target}"), &error))
-    }
-}
-
-/// The owner after the patches of a run. The status write that follows starts from this state, not from the cache.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Patched {
-    /// Its resourceVersion.
-    pub version: String,
-    /// The top-level fields of status that were set.
-    pub status: Map<String, Value>,
-}
-
-/// The owner after the patches of one reconcile, if it made any. Clones share the value, so outer layers see it even if the
-/// layer that patched was dropped or panicked.
-#[derive(Clone, Debug, Default)]
-pub struct Patches(Arc<Mutex<Option<Patched>>>);
-
-impl Patches {
-    fn lock(&self) -> MutexGuard<'_, Option<Patched>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The owner as it is after the latest patch; `None` if there was none.
-    pub fn latest(&self) -> Option<Patched> {
-        self.lock().clone()
-    }
-
-    /// It was patched, and has this version since. `status`: fields of it that were set.
-    pub fn note(&self, version: impl Into<String>, status: Map<String, Value>) {
-        let mut latest = self.lock();
-        let now = latest.get_or_insert_default();
-        now.version = version.into();
-        now.status.extend(status);
     }
 }
 
@@ -142,13 +98,12 @@ pub struct OwnerPatch {
     namespace: String,
     name: String,
     manager: Arc<str>,
-    /// The version in hand when the reconcile began.
-    begun: String,
+    cached_version: String,
     patches: Patches,
 }
 
 impl OwnerPatch {
-    /// For the object of this reconcile, as it is in hand or was patched since.
+    /// Creates the handle for the object of `request`.
     pub fn new<K: Resource<DynamicType = ()>>(
         request: &Request<K>,
         manager: Arc<str>,
@@ -161,12 +116,12 @@ impl OwnerPatch {
             namespace: meta.namespace.clone().unwrap_or_default(),
             name: meta.name.clone().unwrap_or_default(),
             manager,
-            begun: meta.resource_version.clone().unwrap_or_default(),
+            cached_version: meta.resource_version.clone().unwrap_or_default(),
             patches: request.patches.clone(),
         }
     }
 
-    /// Patches the owner if it is still as we know it; the object as it is then. A conflict is an error of that class.
+    /// Patches the owner and returns the result. Fails with a conflict if another client changed the owner.
     pub async fn write(&self, write: &OwnerWrite) -> Result<Value, ReconcileError> {
         let target = Target {
             kind: &self.kind,
@@ -176,7 +131,7 @@ impl OwnerPatch {
         let version = self
             .patches
             .latest()
-            .map_or_else(|| self.begun.clone(), |p| p.version);
+            .map_or_else(|| self.cached_version.clone(), |p| p.version);
         let object = self.writer.write(target, &version, &self.manager, write).await?;
         let version = object
             .pointer("/metadata/resourceVersion")

@@ -68,13 +68,29 @@ impl<T> PerObject<T> {
 
     /// Drops the value under this name, whatever its uid.
     pub fn remove(&self, namespace: &str, name: &str) {
+        self.remove_if(namespace, name, |_, _| true);
+    }
+
+    /// Drops the value under this name if `is_obsolete(uid, value)`, in one step.
+    pub fn remove_if(&self, namespace: &str, name: &str, is_obsolete: impl FnOnce(&str, &mut T) -> bool) {
         let mut all = self.0.lock();
         if let Some(names) = all.get_mut(namespace)
+            && names
+                .get_mut(name)
+                .is_some_and(|(uid, value)| is_obsolete(uid, value))
             && names.remove(name).is_some()
             && names.is_empty()
         {
             all.remove(namespace);
         }
+    }
+
+    /// Keeps only the values for which `keep` holds.
+    pub fn retain(&self, keep: impl Fn(&T) -> bool) {
+        self.0.lock().retain(|_, names| {
+            names.retain(|_, (_, value)| keep(value));
+            !names.is_empty()
+        });
     }
 
     /// Counts the objects that have a value.

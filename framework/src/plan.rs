@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use crate::{ChildPlan, Children, HoldReason};
+use crate::{Child, ChildPlan, Children, HoldReason, children::plan::Barrier};
 
 /// The desired state for one object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan<P> {
     /// The children to apply or to remove, in this order. A held plan touches none.
     pub children: Vec<ChildPlan>,
+    /// The points at which later children wait for an earlier one; see [`after`](Self::after).
+    pub barriers: Vec<Barrier>,
     /// The controller's result, or the reason to hold.
     pub verdict: Verdict<P>,
     /// Reconcile again after this time even if nothing changes. For a held plan, only the report's outcome counts.
@@ -20,6 +22,7 @@ impl<P> Plan<P> {
     pub fn new(result: P) -> Self {
         Self {
             children: Vec::new(),
+            barriers: Vec::new(),
             verdict: Verdict::Planned(result),
             requeue: None,
         }
@@ -29,6 +32,7 @@ impl<P> Plan<P> {
     pub fn hold(reason: HoldReason) -> Self {
         Self {
             children: Vec::new(),
+            barriers: Vec::new(),
             verdict: Verdict::Hold(reason),
             requeue: None,
         }
@@ -39,6 +43,23 @@ impl<P> Plan<P> {
     pub fn with(mut self, child: impl Into<ChildPlan>) -> Self {
         self.children.push(child.into());
         self
+    }
+
+    /// Makes all later children wait until the child that was added last matches the plan and `is_ready`. Until then they are
+    /// untouched and [`Deferred`](crate::ChildState::Deferred). A [`ChildPlan::Gone`] only has to be absent.
+    ///
+    /// Right after an update, a child still has the status of its previous spec: check the observed generation.
+    #[must_use]
+    pub fn after(mut self, is_ready: fn(&Child) -> bool) -> Self {
+        let position = self.children.len();
+        self.barriers.push(Barrier { position, is_ready });
+        self
+    }
+
+    /// Like [`after`](Self::after), without a test of readiness.
+    #[must_use]
+    pub fn then(self) -> Self {
+        self.after(|_| true)
     }
 }
 

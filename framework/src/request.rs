@@ -1,10 +1,13 @@
-//! What a reconcile is asked to do. Nothing about how it was triggered: level, not edge.
+//! The input of one reconcile. Holds nothing about its trigger: reconciles are level-based.
 
 use std::sync::Arc;
 
+use kube::core::ObjectMeta;
+use parking_lot::Mutex;
+use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::{Outcome, ReconcileError, owner::Patches};
+use crate::{Outcome, PerObject, ReconcileError};
 
 /// One reconcile of one object, as the cache knew it when it began.
 #[derive(Debug)]
@@ -39,11 +42,74 @@ impl<K> Clone for Request<K> {
     fn clone(&self) -> Self {
         Self {
             object: Arc::clone(&self.object),
-            attempt: self.attempt,
-            failing_since: self.failing_since,
-            deleting: self.deleting,
             patches: self.patches.clone(),
+            ..*self
         }
+    }
+}
+
+/// The owner after the patches of a run. The status write that follows starts from this state, not from the cache.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Patched {
+    /// Its resourceVersion.
+    pub version: String,
+    /// The top-level fields of status that were set.
+    pub status: Map<String, Value>,
+}
+
+/// The owner after the patches of one reconcile, if it made any. Clones share the value, so outer layers see it even if the
+/// layer that patched was dropped or panicked.
+#[derive(Clone, Debug, Default)]
+pub struct Patches(Arc<Mutex<Option<Patched>>>);
+
+impl Patches {
+    /// The owner as it is after the latest patch; `None` if there was none.
+    pub fn latest(&self) -> Option<Patched> {
+        self.0.lock().clone()
+    }
+
+    /// Records a patch that led to `version` and set these `status` fields.
+    pub fn note(&self, version: impl Into<String>, status: Map<String, Value>) {
+        let mut latest = self.0.lock();
+        let now = latest.get_or_insert_default();
+        now.version = version.into();
+        now.status.extend(status);
+    }
+}
+
+/// Identifies the object of a request, and the generation that the reconcile plans from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ObjectId<'a> {
+    pub namespace: &'a str,
+    pub name: &'a str,
+    pub uid: &'a str,
+    pub generation: Option<i64>,
+}
+
+impl<'a> ObjectId<'a> {
+    pub(crate) fn of(meta: &'a ObjectMeta) -> Self {
+        Self {
+            namespace: meta.namespace.as_deref().unwrap_or_default(),
+            name: meta.name.as_deref().unwrap_or_default(),
+            uid: meta.uid.as_deref().unwrap_or_default(),
+            generation: meta.generation,
+        }
+    }
+
+    pub(crate) fn find<T, R>(self, map: &PerObject<T>, visit: impl FnOnce(&mut T) -> R) -> Option<R> {
+        map.with(self.namespace, self.name, self.uid, visit)
+    }
+
+    pub(crate) fn update<T: Default, R>(self, map: &PerObject<T>, change: impl FnOnce(&mut T) -> R) -> R {
+        map.update(self.namespace, self.name, self.uid, change)
+    }
+}
+
+/// Whether version `a` is older than `b`. Versions of one server compare as numbers; others only by equality.
+pub(crate) fn is_older(a: &str, b: &str) -> bool {
+    match (a.parse::<u128>(), b.parse::<u128>()) {
+        (Ok(a), Ok(b)) => a < b,
+        _ => a != b,
     }
 }
 

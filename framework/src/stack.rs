@@ -7,8 +7,9 @@ use tower::{Layer, Service, ServiceBuilder, util::BoxCloneSyncService};
 use crate::{
     ApiKind, BoxReconcile, Controller, Effects, ReconcileError, Request, Settled,
     cache::presence::{ApiState, PresenceSnapshot},
+    children::Applier,
     layers::{
-        children::{Applier, ChildrenLayer, OwnedChildren},
+        children::{ChildrenLayer, OwnedChildren},
         effects::EffectsLayer,
         finalizer::FinalizerLayer,
         labels::{Labels, LabelsLayer, OperatorMetadata},
@@ -16,14 +17,15 @@ use crate::{
         metrics::MetricsLayer,
         panic::CatchPanicLayer,
         plan::PlanService,
-        report::{ReportLayer, Reporter},
+        report::ReportLayer,
         requirements::{Features, RequirementsLayer, RequirementsService},
-        retry::{Backoff, RetryLayer},
+        retry::{FailureCounts, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
     },
     metrics::Metrics,
     owner::OwnerWriter,
+    status::Reporter,
 };
 
 /// The default limit for plan, children and effects. The status reports a reconcile that takes longer.
@@ -56,27 +58,27 @@ impl Default for Timeouts {
     }
 }
 
-/// What a stack is made of.
+/// The parts from which a stack is built.
 pub struct Parts<C: Controller> {
     /// The controller.
     pub controller: Arc<C>,
     /// Features that are on.
     pub features: Features,
-    /// What the API server serves.
+    /// The kinds that the API server serves.
     pub presence: Arc<dyn PresenceSnapshot>,
-    /// What every child carries.
+    /// The labels and annotations of every child.
     pub metadata: Arc<OperatorMetadata>,
-    /// Applying children.
+    /// Writes the children.
     pub applier: Arc<Applier>,
-    /// Reporter.
+    /// Writes the status.
     pub reporter: Arc<Reporter>,
     /// Whether this process may act.
     pub lease: Arc<dyn Lease>,
     /// Counters.
     pub metrics: Metrics,
     /// Failures per object.
-    pub backoff: Backoff,
-    /// When a run is given up.
+    pub backoff: FailureCounts,
+    /// The time limits.
     pub timeouts: Timeouts,
 }
 
@@ -98,7 +100,7 @@ impl<C: Controller> Parts<C> {
             reporter: Arc::new(reporter),
             lease: Arc::new(|| true),
             metrics,
-            backoff: Backoff::default(),
+            backoff: FailureCounts::default(),
             timeouts: Timeouts::default(),
         }
     }

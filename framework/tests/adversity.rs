@@ -22,8 +22,8 @@ use common::{INGRESS, Lab, MAP, Site, USER, lines, quiet, ready, server, site, u
 use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};
 use reconcile_kit::{
     cache::{Scope, Selector, WatchHub},
-    children::blocker::Blockers,
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    children::{Applier, ChildCaches, blocker::Blockers},
+    layers::labels::OperatorMetadata,
     metrics::Metrics,
     prelude::*,
     run::{
@@ -31,7 +31,7 @@ use reconcile_kit::{
         workqueue::{on_change_of_child, on_change_of_self},
     },
     stack::Parts,
-    status::StatusMode,
+    status::{Reporter, StatusMode},
 };
 use serde_json::{Value, json};
 
@@ -139,7 +139,7 @@ fn start_by(client: kube::Client, how: How) -> Running {
         client.clone(),
         how.manager,
         "example.org",
-        Arc::new(caches),
+        Arc::new(ChildCaches::new(caches)),
         &metrics,
     );
     owned.blockers = how.blockers.then(|| Blockers::new(client.clone(), wake));
@@ -826,7 +826,10 @@ async fn a_kind_that_is_forbidden_is_said_on_the_object() {
     let maps = hub.children(MAP, &Scope::All, &ours);
     let ingresses = hub.children(INGRESS, &Scope::All, &ours);
     let triggers = WorkQueue::<Site>::default();
-    let caches = Arc::new(vec![(MAP, maps.clone()), (INGRESS, ingresses.clone())]);
+    let caches = Arc::new(ChildCaches::new([
+        (MAP, maps.clone()),
+        (INGRESS, ingresses.clone()),
+    ]));
     let owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
     let kept = (
         maps.listen(on_change_of_child(&triggers)),
@@ -958,7 +961,7 @@ async fn a_port_that_another_manager_adds_is_nobodys_contest() {
     let sites = hub.typed::<Site>(&Scope::All, &Selector::default());
     let services = hub.children(SERVICE, &Scope::All, &ours);
     let triggers = WorkQueue::<Site>::default();
-    let caches = Arc::new(vec![(SERVICE, services.clone())]);
+    let caches = Arc::new(ChildCaches::new([(SERVICE, services.clone())]));
     let owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
     let kept = (
         services.listen(owned.memory.follow(SERVICE)),

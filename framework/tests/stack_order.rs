@@ -36,10 +36,10 @@ use reconcile_kit::{
     HoldReason, Note, Object, Outcome, Plan, ReconcileError, Report, Request, Requirements, Settled, Undone,
     api::Target,
     cache::ApiState,
-    children::{ChildCache, ChildWriter, Lookup, WriteMemory, decide::Intent, writer::WriteError},
+    children::{Applier, ChildCache, ChildLookup, ChildWriter, Intent, WriteMemory, writer::WriteError},
     events::EventSink,
     layers::{
-        children::{Applier, ChildrenLayer},
+        children::ChildrenLayer,
         effects::EffectsLayer,
         finalizer::FinalizerLayer,
         labels::{Labelled, LabelsLayer, OperatorMetadata},
@@ -47,9 +47,9 @@ use reconcile_kit::{
         metrics::MetricsLayer,
         panic::CatchPanicLayer,
         plan::PlanService,
-        report::{ReportLayer, Reporter},
+        report::ReportLayer,
         requirements::RequirementsLayer,
-        retry::{Backoff, RetryLayer},
+        retry::{FailureCounts, RetryLayer},
         timeout::TimeoutLayer,
         trace::TraceLayer,
     },
@@ -57,7 +57,7 @@ use reconcile_kit::{
     owner::{OwnerPatch, OwnerWrite, OwnerWriter},
     stack::{INNER_TIMEOUT, Timeouts},
     status::{
-        StatusContract, StatusMode,
+        Reporter, StatusContract, StatusMode,
         writer::{StatusAnswer, StatusError, StatusWriter},
     },
 };
@@ -268,7 +268,7 @@ struct World {
     mode: &'static str,
     deleted: bool,
     metrics: Metrics,
-    backoff: Backoff,
+    backoff: FailureCounts,
     log: Arc<Mutex<Vec<String>>>,
 }
 
@@ -280,7 +280,7 @@ fn world(mode: &'static str) -> World {
         mode,
         deleted: false,
         metrics: Metrics::new("kit"),
-        backoff: Backoff::default(),
+        backoff: FailureCounts::default(),
         log: Arc::default(),
     }
 }
@@ -384,8 +384,8 @@ impl Object for Owner {
 }
 
 impl ChildCache for World {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::Absent
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::Absent
     }
 }
 
@@ -393,7 +393,12 @@ impl ChildCache for World {
 impl ChildWriter for World {
     async fn create(&self, _: Target<'_>, intent: &Intent) -> Result<Child, WriteError> {
         assert_ne!(self.mode, "child-write-panics", "the writer broke");
-        self.note(format!("create with {} labels", intent.labels.len()));
+        self.note(format!(
+            "create with {} labels",
+            intent.body["metadata"]["labels"]
+                .as_object()
+                .map_or(0, |labels| labels.len())
+        ));
         let mut object = intent.body.clone();
         object["metadata"]["uid"] = json!("c");
         object["metadata"]["resourceVersion"] = json!("6");

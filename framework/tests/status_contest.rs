@@ -21,11 +21,10 @@ use fake_apiserver::{ApiServer, Call, ResourceDef};
 use reconcile_kit::{
     Entries, Entry,
     cache::{Scope, Selector, WatchHub, hub::Cached},
-    layers::report::Reporter,
     metrics::Metrics,
     prelude::*,
     run::{ControllerSpec, WorkQueue, workqueue::on_change_of_self},
-    status::StatusMode,
+    status::{Reporter, StatusMode},
 };
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;

@@ -17,14 +17,13 @@ use fake_apiserver::{ApiServer, Call, ResourceDef, Verb};
 use reconcile_kit::{
     BoxReconcile, Entries, Entry, Note,
     cache::{Scope, Selector, WatchHub},
-    layers::report::Reporter,
     metrics::Metrics,
     owner::{KubeOwnerWriter, OwnerWrite, OwnerWriter},
     prelude::*,
     run::{ControllerSpec, WorkQueue, run_controller, workqueue::on_change_of_self},
     stack::Parts,
     status::{
-        StatusMode,
+        Reporter, StatusMode,
         writer::{KubeStatusWriter, StatusError, StatusWriter},
     },
 };

@@ -241,21 +241,14 @@ fn every_event_is_explained_and_no_other() {
         .split(".note(")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1));
-    let framework = page("framework/src/layers/report.rs");
-    let contested = framework
-        .split("reason: \"")
-        .skip(1)
-        .filter_map(|rest| rest.split_once("\".into()"))
-        .map(|(reason, _)| reason);
-    let constants = framework
-        .split("/// Reason of the event")
+    let framework = ["children/state", "status/notes", "status/reporter"]
+        .map(|file| page(&format!("framework/src/{file}.rs")))
+        .concat();
+    let warnings = framework
+        .split("Note::warning(")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1));
-    let published: BTreeSet<String> = noted
-        .chain(contested)
-        .chain(constants)
-        .map(str::to_owned)
-        .collect();
+    let published: BTreeSet<String> = noted.chain(warnings).map(str::to_owned).collect();
     assert!(
         published.len() > 3,
         "found only {published:?}: the test looks for the wrong text"

@@ -1,12 +1,7 @@
-//! While a foreign object stands in the way of a child: one metadata watch on that name, so that ours is created within
-//! seconds of its going. The same for an own object that is terminating and in no cache. Bounded; beyond the bound
-//! the slow retry of the Conditions layer has to do.
+//! Watches an object that has the name of a child, so that the child is created within seconds of its deletion. The object
+//! is foreign, or terminating and in no cache. Beyond [`MAX_WATCHES`], only the slow requeue notices. Writes nothing.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt};
 use kube::{
@@ -14,6 +9,7 @@ use kube::{
     core::{DynamicObject, ObjectMeta, PartialObjectMeta},
     runtime::watcher,
 };
+use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::memory::ChildKey;
@@ -36,7 +32,7 @@ pub struct Blockers {
     watched: Arc<Mutex<HashMap<ChildKey, Watched>>>,
 }
 
-/// What stands under a name, as far as it matters; `None` while it is not known.
+/// The object that has the name; `None` while it is unknown.
 type Seen = Arc<Mutex<Option<Arc<Child>>>>;
 
 struct Watched {
@@ -44,13 +40,12 @@ struct Watched {
     _task: AbortOnDropHandle<()>,
 }
 
-fn see(seen: &Seen, meta: Option<&ObjectMeta>) {
-    *seen.lock().unwrap_or_else(PoisonError::into_inner) =
-        meta.map(|meta| Arc::new(Child::of_metadata(whose(meta))));
+fn record_seen(seen: &Seen, meta: Option<&ObjectMeta>) {
+    *seen.lock() = meta.map(|meta| Arc::new(Child::of_metadata(ownership_metadata(meta))));
 }
 
 impl Blockers {
-    /// No watch yet. `wake` must only note the trigger, not work.
+    /// Creates an empty set of watches. `wake` must only enqueue.
     pub fn new(client: Client, wake: Wake) -> Self {
         Self {
             client,
@@ -61,8 +56,8 @@ impl Blockers {
 
     /// Watches the object that has the name. Idempotent. `false`: there are [`MAX_WATCHES`] already, so that only a retry
     /// notices its end.
-    pub fn watch(&self, key: &ChildKey, live: &Child) -> bool {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn watch(&self, key: &ChildKey, live: &Child) -> bool {
+        let mut watched = self.watched.lock();
         if watched.contains_key(key) {
             return true;
         }
@@ -70,8 +65,8 @@ impl Blockers {
             return false;
         }
         let seen = Seen::default();
-        see(&seen, Some(&live.to_metadata()));
-        let task = tokio::spawn(run(
+        record_seen(&seen, Some(&live.to_metadata()));
+        let task = tokio::spawn(watch_name(
             self.client.clone(),
             key.clone(),
             Arc::clone(&self.wake),
@@ -83,43 +78,24 @@ impl Blockers {
     }
 
     /// Returns the object known to have the name. While its watch works, the caller need not ask the API server again.
-    pub fn seen(&self, key: &ChildKey) -> Option<Arc<Child>> {
-        let watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        let seen = &watched.get(key)?.seen;
-        seen.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub(super) fn seen(&self, key: &ChildKey) -> Option<Arc<Child>> {
+        self.watched.lock().get(key)?.seen.lock().clone()
     }
 
     /// Stops the watch once no foreign object has the name. Idempotent.
-    pub fn release(&self, key: &ChildKey) {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        watched.remove(key);
-    }
-
-    /// Stops watching the names that a deleted owner was waiting for.
-    pub fn forget_owner(&self, namespace: &str, owner: &str) {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
-        watched.retain(|key, _| key.namespace != namespace || key.owner != owner);
+    pub(super) fn release(&self, key: &ChildKey) {
+        self.watched.lock().remove(key);
     }
 
     /// Releases the names of this owner that are not among these.
-    pub fn keep_wanted(&self, namespace: &str, owner: &str, is_wanted: impl Fn(&ChildKey) -> bool) {
-        let mut watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn keep_wanted(&self, namespace: &str, owner: &str, is_wanted: impl Fn(&ChildKey) -> bool) {
+        let mut watched = self.watched.lock();
         watched.retain(|key, _| key.namespace != namespace || key.owner != owner || is_wanted(key));
-    }
-
-    /// Names that are watched now.
-    pub fn len(&self) -> usize {
-        self.watched.lock().unwrap_or_else(PoisonError::into_inner).len()
-    }
-
-    /// No name is watched.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 }
 
-/// What decides whose an object is. Anything else about it (its status, say) is no reason to look again.
-fn whose(meta: &ObjectMeta) -> ObjectMeta {
+/// Keeps the metadata that decides ownership. No other change needs a reconcile.
+fn ownership_metadata(meta: &ObjectMeta) -> ObjectMeta {
     ObjectMeta {
         uid: meta.uid.clone(),
         owner_references: meta.owner_references.clone(),
@@ -129,13 +105,13 @@ fn whose(meta: &ObjectMeta) -> ObjectMeta {
     }
 }
 
-async fn run(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
+async fn watch_name(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
     let client = paced(&client, false, &Pulse::default());
     let api: Api<PartialObjectMeta<DynamicObject>> =
         Api::namespaced_with(client, &key.namespace, &key.kind.api_resource());
     let config = watcher::Config::default().fields(&format!("metadata.name={}", key.name));
     let wake = || wake(&key.namespace, &key.owner);
-    let first = seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let first = seen.lock().clone();
     let mut known = first.map(|child| child.to_metadata());
     let mut listed = false;
     let mut pause = Duration::from_secs(1);
@@ -143,8 +119,8 @@ async fn run(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
     loop {
         match events.try_next().await {
             Ok(Some(watcher::Event::Apply(o) | watcher::Event::InitApply(o))) => {
-                let now = whose(&o.metadata);
-                see(&seen, Some(&now));
+                let now = ownership_metadata(&o.metadata);
+                record_seen(&seen, Some(&now));
                 if known.as_ref().is_some_and(|known| *known != now) {
                     wake();
                 }
@@ -153,7 +129,7 @@ async fn run(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
             }
             Ok(Some(watcher::Event::Delete(_))) => {
                 known = None;
-                see(&seen, None);
+                record_seen(&seen, None);
                 wake();
             }
             Ok(Some(watcher::Event::Init)) => listed = false,
@@ -162,13 +138,13 @@ async fn run(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
                 // Gone between the refusal and this list, or during a disconnection.
                 if !listed {
                     known = None;
-                    see(&seen, None);
+                    record_seen(&seen, None);
                     wake();
                 }
             }
             Ok(None) => return,
             Err(error) => {
-                see(&seen, None);
+                record_seen(&seen, None);
                 tracing::debug!(kind = key.kind.kind, name = key.name, %error, "watch on a foreign object");
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(Duration::from_secs(60));
@@ -202,10 +178,10 @@ mod tests {
         );
         assert!(blockers.watch(&key(0, "o"), &live), "this one is watched");
         blockers.keep_wanted("ns", "another", |_| false);
-        assert_eq!(blockers.len(), MAX_WATCHES);
+        assert_eq!(blockers.watched.lock().len(), MAX_WATCHES);
         blockers.keep_wanted("ns", "o", |key| key.name == "7");
-        assert_eq!(blockers.len(), 1);
+        assert_eq!(blockers.watched.lock().len(), 1);
         blockers.keep_wanted("ns", "o", |_| false);
-        assert!(blockers.is_empty());
+        assert!(blockers.watched.lock().is_empty());
     }
 }

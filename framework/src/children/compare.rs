@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 
 /// Every field that `desired` names has the same value in `live`. Lists pairwise and of one length; fields that only
 /// `live` has (server defaults, other writers' keys) do not count.
-pub fn is_subset(desired: &Value, live: &Value) -> bool {
+pub(super) fn is_subset(desired: &Value, live: &Value) -> bool {
     match (desired, live) {
         (Value::Object(want), Value::Object(have)) => want
             .iter()
@@ -20,7 +20,7 @@ pub fn is_subset(desired: &Value, live: &Value) -> bool {
 
 /// Where `live` holds more than `desired` at and below a JSON pointer, as JSON pointers, outermost first. Values that
 /// differ are no surplus; empty values count as absent.
-pub fn surplus(desired: &Value, live: &Value, pointer: &str) -> Vec<String> {
+pub(super) fn surplus(desired: &Value, live: &Value, pointer: &str) -> Vec<String> {
     let mut found = Vec::new();
     collect(
         desired.pointer(pointer),
@@ -59,7 +59,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// Whether a JSON pointer leads through a list of `value`.
-pub fn crosses_list(value: &Value, pointer: &str) -> bool {
+pub(super) fn crosses_list(value: &Value, pointer: &str) -> bool {
     let mut at = value;
     for key in pointer.split('/').skip(1) {
         let next = match at {
@@ -72,46 +72,55 @@ pub fn crosses_list(value: &Value, pointer: &str) -> bool {
     false
 }
 
-/// Hash of an intent, independent of the order of keys. 32 hex digits.
-pub fn intent_hash(intent: &Value) -> String {
-    let mut hasher = Sha256::new();
-    feed(intent, &mut hasher);
-    hasher
-        .finalize()
-        .iter()
-        .take(16)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
-}
+/// Hashes JSON, independently of the order of keys. Children carry the result, so a change here rewrites all of them.
+#[derive(Default)]
+pub(super) struct JsonHasher(Sha256);
 
-fn feed(value: &Value, hasher: &mut Sha256) {
-    match value {
-        Value::Object(map) => {
-            hasher.update(b"{");
-            let mut keys: Vec<_> = map.iter().collect();
-            keys.sort_by_key(|(key, _)| key.as_str());
-            for (key, value) in keys {
-                feed(&Value::String(key.clone()), hasher);
-                feed(value, hasher);
+impl JsonHasher {
+    /// Adds brackets, or another token that needs no length.
+    pub(super) fn raw(&mut self, token: &str) -> &mut Self {
+        self.0.update(token);
+        self
+    }
+
+    /// Adds a string or a key. The keys of an object must come in sorted order.
+    pub(super) fn text(&mut self, text: &str) -> &mut Self {
+        // The length keeps neighbours apart.
+        self.raw("s").0.update(text.len().to_le_bytes());
+        self.raw(text)
+    }
+
+    pub(super) fn value(&mut self, value: &Value) -> &mut Self {
+        match value {
+            Value::Object(map) if map.keys().is_sorted() => map
+                .iter()
+                .fold(self.raw("{"), |hasher, (key, value)| {
+                    hasher.text(key).value(value)
+                })
+                .raw("}"),
+            // Another crate has enabled serde_json's `preserve_order`.
+            Value::Object(_) => {
+                let mut sorted = value.clone();
+                sorted.sort_all_objects();
+                self.value(&sorted)
             }
-            hasher.update(b"}");
-        }
-        Value::Array(list) => {
-            hasher.update(b"[");
-            list.iter().for_each(|item| feed(item, hasher));
-            hasher.update(b"]");
-        }
-        Value::String(text) => {
-            // The length keeps neighbours apart.
-            hasher.update(b"s");
-            hasher.update(text.len().to_le_bytes());
-            hasher.update(text.as_bytes());
-        }
-        other => {
-            hasher.update(other.to_string().as_bytes());
-            hasher.update(b";");
+            Value::Array(list) => list.iter().fold(self.raw("["), Self::value).raw("]"),
+            Value::String(text) => self.text(text),
+            other => self.raw(&other.to_string()).raw(";"),
         }
     }
+
+    /// Returns the first 16 bytes of the digest.
+    pub(super) fn finish(&mut self) -> Fingerprint {
+        let digest = self.0.finalize_reset();
+        digest.first_chunk().copied().unwrap_or_default()
+    }
+}
+
+pub(super) type Fingerprint = [u8; 16];
+
+pub(super) fn intent_hash(intent: &Value) -> Fingerprint {
+    JsonHasher::default().value(intent).finish()
 }
 
 #[cfg(test)]

@@ -1,215 +1,55 @@
-//! What to do about one child, from its plan, the cache and what is remembered. Pure: no call, no clock.
+//! Decides the action for one child from its plan, the cache and the write memory. Pure: no request, no clock.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
-    compare::{crosses_list, intent_hash, is_subset, surplus},
-    memory::{Remembered, Written},
+    compare::{Fingerprint, crosses_list, intent_hash, is_subset, surplus},
+    intent::{ADOPT, HASH, Stamp},
+    memory::Remembered,
 };
-use crate::{ApiKind, Child, Desired, cache::child::KeyValues};
+use crate::{Child, Desired, hex::hex};
 
-/// What the framework writes on every child besides what the plan wants.
+/// The action for a wanted child.
 #[derive(Clone, Debug)]
-pub struct Stamp {
-    /// Kind of the owner.
-    pub kind: ApiKind,
-    /// The owner, with `controller: true` and without `blockOwnerDeletion`.
-    pub owner: OwnerReference,
-    /// The owner's generation that was planned from, where its kind has one.
-    pub generation: Option<i64>,
-    /// The owner is being deleted.
-    pub terminating: bool,
-    /// Prefix of our annotations: `<prefix>/applied-hash` carries the hash of the applied intent, `<prefix>/applied-generation`
-    /// the owner's generation that it was planned from, and by `<prefix>/adopt` an object's own side allows us, by our
-    /// owner's uid, to take it over.
-    pub prefix: Arc<str>,
-    /// Our field manager.
-    pub manager: Arc<str>,
-}
-
-const HASH: &str = "applied-hash";
-const GENERATION: &str = "applied-generation";
-const ADOPT: &str = "adopt";
-
-impl Stamp {
-    /// The value of our annotation with this name.
-    fn annotation<'a>(&self, live: &'a Child, name: &str) -> Option<&'a str> {
-        let is_it = |key: &str| {
-            let rest = key
-                .strip_prefix(&*self.prefix)
-                .and_then(|rest| rest.strip_prefix('/'));
-            rest == Some(name)
-        };
-        let mut all = live.annotations.iter();
-        all.find(|(key, _)| is_it(key)).map(|(_, value)| value)
-    }
-
-    /// Whether the object says that it was applied for a later generation of this very owner: then the cache that was
-    /// planned from is behind, and what it plans is over. An annotation is a claim: the API server is asked before it counts.
-    pub fn is_behind(&self, live: &Child) -> bool {
-        let owned = live.controller().is_some_and(|owner| owner.uid == self.owner.uid);
-        let applied = self
-            .annotation(live, GENERATION)
-            .and_then(|g| g.parse::<i64>().ok());
-        owned
-            && applied
-                .zip(self.generation)
-                .is_some_and(|(applied, known)| applied > known)
-    }
-}
-
-/// A child's intent, ready to be compared and sent.
-#[derive(Clone, Debug)]
-pub struct Intent {
-    /// Labels as they should be.
-    pub labels: BTreeMap<String, String>,
-    /// Annotations as they should be, hash included.
-    pub annotations: BTreeMap<String, String>,
-    /// The whole body for server-side apply, without uid and resourceVersion.
-    pub body: Value,
-    /// Hash of the body without the hash annotation.
-    pub hash: String,
-    /// Annotation that every write adds and no comparison looks at: the owner's generation.
-    generation: Option<(Arc<str>, i64)>,
-}
-
-impl Intent {
-    /// Stamps owner and hash on the desired object. Omits empty maps: the API server would count them as a change at every
-    /// apply.
-    pub fn new(desired: &Desired, stamp: &Stamp) -> Self {
-        let mut metadata = Map::new();
-        metadata.insert("name".into(), desired.name.clone().into());
-        metadata.insert("namespace".into(), desired.namespace.clone().into());
-        if !desired.labels.is_empty() {
-            metadata.insert("labels".into(), json!(desired.labels));
-        }
-        if !desired.annotations.is_empty() {
-            metadata.insert("annotations".into(), json!(desired.annotations));
-        }
-        metadata.insert("ownerReferences".into(), json!([owner_json(&stamp.owner)]));
-        let mut body = match desired.body.clone() {
-            Value::Object(map) => map,
-            _ => Map::new(),
-        };
-        body.insert("apiVersion".into(), desired.kind.api_version().into());
-        body.insert("kind".into(), desired.kind.kind.into());
-        body.insert("metadata".into(), Value::Object(metadata));
-        let mut body = Value::Object(body);
-        let hash = intent_hash(&body);
-        let mut annotations = desired.annotations.clone();
-        annotations.insert(format!("{}/{HASH}", stamp.prefix), hash.clone());
-        if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.insert("annotations".into(), json!(annotations));
-        }
-        Self {
-            labels: desired.labels.clone(),
-            annotations,
-            body,
-            hash,
-            generation: stamp.generation.map(|g| (Arc::clone(&stamp.prefix), g)),
-        }
-    }
-
-    /// Adds the parts of the live object that the options keep. The result is valid for that version of the object only.
-    #[must_use]
-    pub fn keeping(mut self, desired: &Desired, live: &Child) -> Self {
-        if let Some(keep) = desired.options.keep {
-            keep(&mut self.body, &live.rest());
-        }
-        self
-    }
-
-    /// The body to send, with these metadata fields as preconditions.
-    pub fn body_with(&self, preconditions: &[(&str, &str)]) -> Value {
-        let mut body = self.body.clone();
-        if let Some(metadata) = body.get_mut("metadata").and_then(Value::as_object_mut) {
-            for &(field, value) in preconditions {
-                metadata.insert(field.to_owned(), value.into());
-            }
-            if let (Some((prefix, generation)), Some(Value::Object(annotations))) =
-                (&self.generation, metadata.get_mut("annotations"))
-            {
-                annotations.insert(format!("{prefix}/{GENERATION}"), generation.to_string().into());
-            }
-        }
-        body
-    }
-}
-
-fn owner_json(owner: &OwnerReference) -> Value {
-    json!({
-        "apiVersion": owner.api_version, "kind": owner.kind, "name": owner.name, "uid": owner.uid,
-        "controller": true,
-    })
-}
-
-/// What to do about a wanted child.
-#[derive(Clone, Debug)]
-pub enum Decision {
-    /// It stands as wanted. `compared`: found so just now, worth remembering.
-    Unchanged {
-        /// As it stands.
-        live: Arc<Child>,
-        /// Compared rather than recalled.
-        compared: bool,
-    },
+pub(super) enum Decision {
+    /// The child matches the plan. `compared`: the result is new and worth remembering.
+    Unchanged { live: Arc<Child>, compared: bool },
     /// Create it, and only create.
     Create,
-    /// Change exactly this object.
-    Update {
-        /// As it stands.
-        live: Arc<Child>,
-        /// The desired state is unchanged: another client edited one of our fields.
-        outside_edit: bool,
-    },
+    /// Change exactly this object. `outside_edit`: the plan is unchanged, and another client edited one of our fields.
+    Update { live: Arc<Child>, outside_edit: bool },
     /// Ours, but written by another field manager: take over its fields first, or dropped keys would never go.
-    TakeOver {
-        /// As it stands.
-        live: Arc<Child>,
-    },
-    /// Says all that is wanted, and more where it should hold nothing else: take these JSON pointers away.
+    TakeOver { live: Arc<Child> },
+    /// The child has all wanted fields, and a surplus at these JSON pointers.
     Trim {
-        /// As it stands.
         live: Arc<Child>,
-        /// What to remove.
+        #[cfg_attr(
+            not(test),
+            expect(dead_code, reason = "explains the decision in its Debug output")
+        )]
         surplus: Vec<String>,
     },
     /// Written for a later generation of the owner than the one that was planned from: wait for the cache.
-    Behind {
-        /// As it stands.
-        live: Arc<Child>,
-    },
+    Behind { live: Arc<Child> },
     /// The owner is being deleted: leave the child to the garbage collector.
-    Held {
-        /// As it stands, if it does.
-        live: Option<Arc<Child>>,
-    },
-    /// Ours and on its way out: wait.
-    Terminating {
-        /// As it stands.
-        live: Arc<Child>,
-    },
+    Held { live: Option<Arc<Child>> },
+    /// Our child is terminating: wait.
+    Terminating { live: Arc<Child> },
     /// Not ours: leave alone.
-    Foreign {
-        /// As it stands.
-        live: Arc<Child>,
-        /// Who owns it, for people.
-        owner: String,
-    },
+    Foreign { live: Arc<Child>, owner: String },
 }
 
-/// What to do about a child that should stand like `intent`.
-pub fn want(
+/// Decides the action for a child whose intent has this `hash`.
+pub(super) fn decide_child(
     desired: &Desired,
-    intent: &Intent,
+    hash: Fingerprint,
     stamp: &Stamp,
     cached: Option<&Arc<Child>>,
     known: &Remembered,
 ) -> Decision {
-    let decision = compare(desired, intent, stamp, cached, known);
+    let decision = compare(desired, hash, stamp, cached, known);
     let live = match &decision {
         Decision::Create => None,
         Decision::Update { live, .. } | Decision::TakeOver { live } | Decision::Trim { live, .. } => {
@@ -230,14 +70,14 @@ pub fn want(
 
 fn compare(
     desired: &Desired,
-    intent: &Intent,
+    hash: Fingerprint,
     stamp: &Stamp,
     cached: Option<&Arc<Child>>,
     known: &Remembered,
 ) -> Decision {
     // Our last write is newer than the cache until the cache shows it.
     let (live, written) = match (&known.written, cached) {
-        (Some(Written { live, hash, .. }), _) => (live, Some(hash)),
+        (Some(written), _) => (&written.live, Some(written.hash)),
         (None, Some(live)) => (live, None),
         (None, None) => return Decision::Create,
     };
@@ -257,17 +97,11 @@ fn compare(
         }
         Ownership::Ours => {}
     }
-    if written == Some(&intent.hash) {
-        return Decision::Unchanged {
-            live,
-            compared: false,
-        };
-    }
     let equal = known
         .equal
         .as_ref()
-        .filter(|equal| equal.uid == live.uid() && equal.hash == intent.hash);
-    if equal.is_some_and(|equal| equal.version == live.version()) {
+        .filter(|equal| equal.uid == live.uid() && equal.hash == hash);
+    if written == Some(hash) || equal.is_some_and(|equal| equal.version == live.version()) {
         return Decision::Unchanged {
             live,
             compared: false,
@@ -276,64 +110,58 @@ fn compare(
     if !live.appliers.iter().any(|manager| **manager == *stamp.manager) {
         return Decision::TakeOver { live };
     }
-    let rendering = equal.and_then(|equal| equal.rendering.as_deref());
-    let same_intent = stamp.annotation(&live, HASH) == Some(intent.hash.as_str());
-    let standing = if same_intent {
-        standing(desired, intent, stamp, &live, rendering)
+    let rendering = equal.and_then(|equal| equal.rendering);
+    let same_intent = stamp.annotation(&live, HASH) == Some(hex(&hash).as_str());
+    let drift = if same_intent {
+        find_drift(desired, stamp, &live, rendering)
     } else {
-        Standing::Differs
+        Drift::Differs
     };
-    match standing {
-        Standing::AsWanted => Decision::Unchanged { live, compared: true },
-        Standing::WithSurplus(surplus) => Decision::Trim { live, surplus },
-        Standing::Differs => Decision::Update {
+    match drift {
+        Drift::None => Decision::Unchanged { live, compared: true },
+        Drift::Surplus(surplus) => Decision::Trim { live, surplus },
+        Drift::Differs => Decision::Update {
             live,
             outside_edit: same_intent,
         },
     }
 }
 
-/// What a live object says of an intent.
-enum Standing {
-    /// All of it, and nothing else where it should hold nothing else.
-    AsWanted,
-    /// All of it, and more at these JSON pointers.
-    WithSurplus(Vec<String>),
-    /// Something else.
+/// How a live object differs from an intent.
+enum Drift {
+    None,
+    /// Only by extra fields at these JSON pointers.
+    Surplus(Vec<String>),
     Differs,
 }
 
-/// What the live object says, tolerated differences aside. `known`: the rendering of the same intent by the server.
-fn standing(
-    desired: &Desired,
-    intent: &Intent,
-    stamp: &Stamp,
-    live: &Child,
-    known: Option<&str>,
-) -> Standing {
-    let has = |have: &KeyValues, want: &BTreeMap<String, String>| {
-        want.iter().all(|(key, value)| have.get(key) == Some(value))
+/// Ignores tolerated differences. `known` is the API server's rendering of the same intent.
+fn find_drift(desired: &Desired, stamp: &Stamp, live: &Child, known: Option<Fingerprint>) -> Drift {
+    let has_label = |(key, value): (&String, &String)| live.labels.get(key) == Some(value);
+    // Our hash replaces a planned annotation with the same key.
+    let has_annotation = |(key, value): (&String, &String)| {
+        live.annotations.get(key) == Some(value) || stamp.is_key(key, HASH)
     };
     let owned = live.controller().is_some_and(|o| {
         o.name == stamp.owner.name && o.kind == stamp.owner.kind && o.api_version == stamp.owner.api_version
     });
-    if !owned || !has(&live.labels, &intent.labels) || !has(&live.annotations, &intent.annotations) {
-        return Standing::Differs;
+    if !owned || !desired.labels.iter().all(has_label) || !desired.annotations.iter().all(has_annotation) {
+        return Drift::Differs;
     }
     let rest = tolerated(desired, live);
     let surplus = if is_subset(&desired.body, &rest) {
         surplus_of(desired, &rest)
     } else {
-        // Whatever it is, it is more than a surplus.
+        // The empty pointer means the whole object.
         Vec::from([String::new()])
     };
     if surplus.is_empty() || known.is_some_and(|known| known == hash_of(rest.clone())) {
-        Standing::AsWanted
+        Drift::None
     } else if surplus.iter().any(|at| at.is_empty() || crosses_list(&rest, at)) {
         // An apply replaces lists as a whole, and keeps in them what is tolerated.
-        Standing::Differs
+        Drift::Differs
     } else {
-        Standing::WithSurplus(surplus)
+        Drift::Surplus(surplus)
     }
 }
 
@@ -350,7 +178,7 @@ fn surplus_of(desired: &Desired, rest: &Value) -> Vec<String> {
     whole.flat_map(|at| surplus(&desired.body, rest, at)).collect()
 }
 
-fn hash_of(mut rest: Value) -> String {
+fn hash_of(mut rest: Value) -> Fingerprint {
     if let Some(map) = rest.as_object_mut() {
         map.remove("status");
     }
@@ -359,13 +187,12 @@ fn hash_of(mut rest: Value) -> String {
 
 /// Hash of the object without metadata and status, tolerated differences aside: the API server's spelling of an intent, if
 /// it is the answer to a write of it.
-pub fn rendering(desired: &Desired, live: &Child) -> String {
+pub(super) fn rendering(desired: &Desired, live: &Child) -> Fingerprint {
     hash_of(tolerated(desired, live))
 }
 
-/// The JSON patch that takes away what an apply has left over of the parts that hold nothing but what is desired; `None`
-/// if there is nothing.
-pub fn trimming(desired: &Desired, live: &Child) -> Option<Vec<Value>> {
+/// Builds the JSON patch that removes the surplus below the `whole` pointers, if there is any.
+pub(super) fn build_trim_patch(desired: &Desired, live: &Child) -> Option<Vec<Value>> {
     if desired.options.whole.is_empty() {
         return None;
     }
@@ -387,7 +214,7 @@ pub fn trimming(desired: &Desired, live: &Child) -> Option<Vec<Value>> {
     (!operations.is_empty()).then_some(operations)
 }
 
-/// The desired body with what of the live object is to be kept.
+/// Returns the desired body plus the live parts that the options keep.
 fn kept(desired: &Desired, live: &Child) -> Value {
     let mut body = desired.body.clone();
     if let Some(keep) = desired.options.keep {
@@ -396,9 +223,9 @@ fn kept(desired: &Desired, live: &Child) -> Value {
     body
 }
 
-/// Whose an object is.
+/// The relation of an object to our owner.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ownership {
+pub(super) enum Ownership {
     /// Its controller is our owner.
     Ours,
     /// The object has no controller, and its annotation names our owner's uid.
@@ -407,8 +234,7 @@ pub enum Ownership {
     Foreign(String),
 }
 
-/// Whose this object is, from the side of `stamp.owner`.
-pub fn ownership(live: &Child, stamp: &Stamp) -> Ownership {
+pub(super) fn ownership(live: &Child, stamp: &Stamp) -> Ownership {
     match live.controller() {
         Some(owner) if owner.uid == stamp.owner.uid => Ownership::Ours,
         Some(owner) => Ownership::Foreign(format!("{} {}", owner.kind, owner.name)),
@@ -420,7 +246,15 @@ pub fn ownership(live: &Child, stamp: &Stamp) -> Ownership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::children::plan::ApplyOptions;
+    use crate::{
+        ApiKind,
+        children::{
+            intent::{Intent, hash_desired},
+            plan::ApplyOptions,
+        },
+    };
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+    use std::collections::BTreeMap;
 
     const KIND: ApiKind = ApiKind::new("networking.k8s.io", "v1", "Ingress", "ingresses");
 
@@ -462,9 +296,9 @@ mod tests {
         Arc::new(Child::from_value(object).unwrap())
     }
     fn decide(cached: Option<&Arc<Child>>, known: &Remembered) -> Decision {
-        want(
+        decide_child(
             &desired(),
-            &Intent::new(&desired(), &stamp()),
+            hash_desired(&desired(), &stamp()),
             &stamp(),
             cached,
             known,
@@ -596,8 +430,14 @@ mod tests {
             ..stamp()
         };
         let decide = |desired: &Desired, cached: Option<&Arc<Child>>| {
-            let intent = Intent::new(desired, &stamp);
-            name(&want(desired, &intent, &stamp, cached, &Remembered::default()))
+            let hash = hash_desired(desired, &stamp);
+            name(&decide_child(
+                desired,
+                hash,
+                &stamp,
+                cached,
+                &Remembered::default(),
+            ))
         };
         let mut desired = desired();
         let edited = live(|o| o["spec"]["a"] = json!([1]));
@@ -623,10 +463,10 @@ mod tests {
             })
         };
         let decide = |edit: fn(&mut Value)| {
-            let intent = Intent::new(&desired, &stamp());
-            want(
+            let hash = hash_desired(&desired, &stamp());
+            decide_child(
                 &desired,
-                &intent,
+                hash,
                 &stamp(),
                 Some(&stood(edit)),
                 &Remembered::default(),
@@ -647,18 +487,18 @@ mod tests {
             o["spec"]["c"] = json!({"catch": "all"});
         });
         assert_eq!(
-            trimming(&desired, &left),
+            build_trim_patch(&desired, &left),
             Some(vec![
                 json!({"op": "replace", "path": "/spec/a", "value": [{"x": 1}]}),
                 json!({"op": "remove", "path": "/spec/c"}),
             ])
         );
-        assert_eq!(trimming(&desired, &stood(|_| {})), None);
+        assert_eq!(build_trim_patch(&desired, &stood(|_| {})), None);
     }
 
     #[test]
     fn the_servers_own_spelling_of_an_intent_is_no_edit() {
-        let intent = Intent::new(&desired(), &stamp());
+        let hash = hash_desired(&desired(), &stamp());
         let spelled = |status: i32| {
             live(|o| {
                 o["spec"]["a"] = json!(["1", "2"]);
@@ -669,7 +509,7 @@ mod tests {
         let equal = super::super::memory::Equal {
             uid: "u".into(),
             version: "0".into(),
-            hash: intent.hash.clone(),
+            hash,
             rendering: Some(rendering(&desired(), &spelled(7))),
         };
         let mut known = Remembered::default();
@@ -689,8 +529,8 @@ mod tests {
             name: "n".into(),
             owner: "o".into(),
         };
-        let hash = Intent::new(&desired(), &stamp()).hash;
-        memory.wrote(&key, live(|_| {}), hash, None);
+        let hash = hash_desired(&desired(), &stamp());
+        memory.record_write(&key, live(|_| {}), hash, None);
         let stale = live(|o| {
             o["metadata"]["resourceVersion"] = json!("4");
             o["spec"]["a"] = json!([]);
@@ -720,12 +560,34 @@ mod tests {
         let intent = || Intent::new(&desired, &stamp());
         // When nothing was added, then the intent is what it was
         let same = intent().keeping(&desired, &live(|_| {}));
-        assert_eq!((&same.body, &same.hash), (&intent().body, &intent().hash));
+        assert_eq!(same.body, intent().body);
         // When something was, then it is in the body, and the intent is still the same one
         let kept = intent().keeping(&desired, &live(|o| o["spec"]["a"] = json!([9, 1, 2])));
         assert_eq!(kept.body["spec"]["a"], json!([1, 2, 9]));
-        assert_eq!(kept.hash, intent().hash);
-        assert_eq!(kept.annotations, intent().annotations);
+        assert_eq!(kept.body["metadata"], intent().body["metadata"]);
+    }
+
+    #[test]
+    fn the_streamed_hash_is_the_hash_of_the_body_and_never_changes() {
+        assert_eq!(
+            hex(&hash_desired(&desired(), &stamp())),
+            "976686e689945c95636be44a2557b8a1"
+        );
+        let mut desired = desired();
+        desired.labels.clear();
+        desired.annotations.insert("a".into(), "b".into());
+        for body in [
+            json!(null),
+            json!({"a": 1.5, "data": {}, "kind": "X", "l": [true], "metadata": 1, "z": null}),
+        ] {
+            desired.body = body;
+            let mut body = Intent::new(&desired, &stamp()).body;
+            body["metadata"]["annotations"]
+                .as_object_mut()
+                .unwrap()
+                .remove("kit/applied-hash");
+            assert_eq!(hash_desired(&desired, &stamp()), intent_hash(&body));
+        }
     }
 
     #[test]

@@ -1,75 +1,35 @@
-//! Owned children: what to do about one child (`decide`, pure), what was written and not seen back yet (`memory`),
-//! how equal is equal (`compare`), the calls (`writer`), and the watch on a foreign object in the way (`blocker`).
+//! The objects that a reconciled object owns. A plan lists them as data. The [`Applier`] creates, updates and deletes them,
+//! and never touches a foreign object. This file only re-exports.
+//!
+//! This plan deletes an old ConfigMap only after its replacement exists:
+//!
+//! ```
+//! use k8s_openapi::api::core::v1::ConfigMap;
+//! use reconcile_kit::prelude::*;
+//! # let owner = k8s_openapi::api::core::v1::Secret::default();
+//!
+//! let new = Desired::of(&owner, &ConfigMap::default())?;
+//! let old = ChildPlan::Gone { kind: new.kind, namespace: new.namespace.clone(), name: "old".into(), verify: false };
+//! let plan = Plan::new(()).with(new).then().with(old);
+//! assert_eq!(plan.children.len(), 2);
+//! # Ok::<(), ReconcileError>(())
+//! ```
 
+mod apply;
 pub mod blocker;
 pub mod caches;
-pub mod compare;
-pub mod decide;
-pub mod memory;
+mod compare;
+mod decide;
+mod intent;
+mod memory;
+mod order;
 pub mod plan;
 pub mod state;
+mod wanted;
 pub mod writer;
 
-pub use decide::{Decision, Stamp};
+pub use apply::Applier;
+pub use caches::{ChildCache, ChildCaches, ChildLookup};
+pub use intent::Intent;
 pub use memory::WriteMemory;
 pub use writer::{ChildWriter, KubeChildWriter};
-
-use std::sync::Arc;
-
-use crate::{
-    ApiKind, Child,
-    cache::{Handle, hub::Found},
-};
-
-/// What the cache says about a child.
-#[derive(Clone, Debug)]
-pub enum Lookup {
-    /// It is there.
-    Present(Arc<Child>),
-    /// The cache is complete and it is not there.
-    Absent,
-    /// There is no complete cache of this kind (yet).
-    NotReady,
-    /// The controller has no watch of this kind: a bug of the operator, which no retry cures.
-    Unwatched,
-}
-
-impl From<Found<Child>> for Lookup {
-    fn from(found: Found<Child>) -> Self {
-        match found {
-            Found::Present(child) => Self::Present(child),
-            Found::Absent => Self::Absent,
-            // Nothing is known of it, or only that it is there.
-            Found::NotWatched | Found::NotPermitted(_) | Found::NotDecodable { .. } | Found::Unknown => {
-                Self::NotReady
-            }
-        }
-    }
-}
-
-/// Caches of children, by kind. No API call.
-pub trait ChildCache: Send + Sync + 'static {
-    /// The child of this name, as cached.
-    fn child(&self, kind: &ApiKind, namespace: &str, name: &str) -> Lookup;
-
-    /// Why the cache of this kind is not complete, where that is known.
-    fn problem(&self, kind: &ApiKind) -> Option<String> {
-        let _ = kind;
-        None
-    }
-}
-
-/// Watches of whole kinds, which must have been asked for with the labels that every child carries.
-impl ChildCache for Vec<(ApiKind, Handle<Child>)> {
-    fn child(&self, kind: &ApiKind, namespace: &str, name: &str) -> Lookup {
-        match self.iter().find(|(known, _)| known == kind) {
-            Some((_, handle)) => handle.find(namespace, name).into(),
-            None => Lookup::Unwatched,
-        }
-    }
-
-    fn problem(&self, kind: &ApiKind) -> Option<String> {
-        let (_, handle) = self.iter().find(|(known, _)| known == kind)?;
-        handle.problem().map(|problem| problem.message)
-    }
-}

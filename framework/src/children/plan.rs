@@ -7,14 +7,15 @@ use kube::{
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{ApiKind, ErrorClass, ReconcileError};
+use super::state::{ChildState, SettledChild};
+use crate::{ApiKind, Child, ErrorClass, ReconcileError};
 
 /// One child of a plan.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ChildPlan {
-    /// This object should stand like this.
+    /// This object should exist in this state.
     Want(Box<Desired>),
-    /// This object should not stand, if it is ours.
+    /// This object should be deleted, if the owner controls it.
     Gone {
         /// Kind of the child.
         kind: ApiKind,
@@ -26,6 +27,32 @@ pub enum ChildPlan {
         /// running.
         verify: bool,
     },
+}
+
+/// Makes the later children of a plan wait for one child. [`Plan::after`](crate::Plan::after) creates it.
+#[derive(Clone, Copy, Debug)]
+pub struct Barrier {
+    /// The number of children before the barrier. The last of them is awaited.
+    pub(crate) position: usize,
+    pub(crate) is_ready: fn(&Child) -> bool,
+}
+
+impl Barrier {
+    pub(super) fn is_open(&self, awaited: &SettledChild) -> bool {
+        match awaited.state {
+            ChildState::Unchanged | ChildState::Created | ChildState::Updated => {
+                awaited.live.as_deref().is_some_and(self.is_ready)
+            }
+            _ => awaited.state == ChildState::Absent,
+        }
+    }
+}
+
+impl PartialEq for Barrier {
+    // Function addresses are no identity.
+    fn eq(&self, other: &Self) -> bool {
+        self.position == other.position
+    }
 }
 
 /// A child as it should be.
@@ -127,10 +154,10 @@ impl Desired {
     }
 }
 
-/// Removes from a live object what is tolerated though it differs; gets the live object and the desired body.
+/// Removes the tolerated differences from a live object before the comparison.
 pub type Tolerate = fn(live: &mut Value, desired: &Value);
 
-/// Puts into a body that is about to be applied what of the live object is tolerated; gets the body and the live object.
+/// Copies the tolerated parts of the live object into a body before the apply.
 pub type Keep = fn(body: &mut Value, live: &Value);
 
 /// How a child is compared and applied.
@@ -138,7 +165,7 @@ pub type Keep = fn(body: &mut Value, live: &Value);
 pub struct ApplyOptions {
     /// Differences that are not reverted.
     pub tolerate: Option<Tolerate>,
-    /// What keeps them when something else of the object is applied: an atomic list would lose them otherwise.
+    /// Preserves the tolerated differences during an apply: an atomic list would lose them otherwise.
     pub keep: Option<Keep>,
     /// JSON pointers (`/spec/rules`) below which the child holds what is desired and nothing else, tolerated differences
     /// aside: a field that the body does not name is removed there, whichever manager set it. Elsewhere the fields of other
@@ -156,5 +183,51 @@ impl PartialEq for ApplyOptions {
             && self.keep.is_some() == other.keep.is_some()
             && self.whole == other.whole
             && self.while_deleting == other.while_deleting
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::layers::tests::object;
+    use k8s_openapi::api::core::v1::Service;
+    use serde_json::json;
+
+    fn of(service: Value) -> Result<Desired, ReconcileError> {
+        Desired::of(
+            &*object("owner").object,
+            &serde_json::from_value::<Service>(service).unwrap(),
+        )
+    }
+
+    #[test]
+    fn a_typed_child_takes_its_owners_name_and_loses_its_status() {
+        let desired = of(json!({"spec": {"type": "NodePort"}, "status": {"conditions": []}})).unwrap();
+        assert_eq!(
+            (desired.kind.kind, &*desired.namespace, &*desired.name),
+            ("Service", "ns", "owner")
+        );
+        assert_eq!(desired.body, json!({"spec": {"type": "NodePort"}}));
+    }
+
+    #[test]
+    fn a_typed_child_keeps_its_name_labels_and_annotations_and_may_set_no_other_metadata() {
+        let desired =
+            of(json!({"metadata": {"name": "n", "labels": {"l": "1"}, "annotations": {"a": "2"}}})).unwrap();
+        assert_eq!(
+            (&*desired.name, &*desired.labels["l"], &*desired.annotations["a"]),
+            ("n", "1", "2")
+        );
+        assert_eq!(
+            of(json!({"metadata": {"finalizers": ["f"]}})).unwrap_err().class,
+            ErrorClass::Invalid
+        );
+    }
+
+    #[test]
+    fn null_fields_are_removed_at_any_depth() {
+        let mut body = json!({"a": null, "b": [{"c": null, "d": 1}]});
+        remove_nulls(&mut body);
+        assert_eq!(body, json!({"b": [{"d": 1}]}));
     }
 }

@@ -1,10 +1,13 @@
-//! What stands after applying: one state per child, with the live object. Data only.
+//! The state of each child after applying, and its consequences for the report. Sends no request.
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{ApiKind, Child, ErrorClass, HoldReason};
+use crate::{ApiKind, Child, ErrorClass, HoldReason, Note, Report};
 
-/// What became of the children of a plan.
+/// The requeue for a child that waits for another object, in case no watch reports that object's change.
+pub(crate) const BLOCKED_RETRY: Duration = Duration::from_secs(300);
+
+/// The results for the children of a plan, in the plan's order.
 #[derive(Clone, Debug, Default)]
 pub struct Children(pub Vec<SettledChild>);
 
@@ -17,26 +20,26 @@ pub struct SettledChild {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// What became of it.
+    /// The result.
     pub state: ChildState,
-    /// As it stands, where known.
+    /// The live object, if known.
     pub live: Option<Arc<Child>>,
 }
 
-/// What became of one child.
+/// The result of applying or removing one child.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChildState {
-    /// It stood as wanted; nothing was called.
+    /// The child matched the plan and needed no request.
     Unchanged,
-    /// It was created.
+    /// The child was created.
     Created,
-    /// It was changed.
+    /// The child was updated.
     Updated,
-    /// It is ours and on its way out; creation waits for its end.
+    /// The previous child is terminating; the creation waits for its end.
     Waiting,
-    /// It does not stand, as wanted.
+    /// The child does not exist, as planned.
     Absent,
-    /// It was ours, was not wanted, and its removal was asked for.
+    /// The child's deletion was requested.
     Removed,
     /// A foreign object has the name; it was not touched.
     Foreign {
@@ -45,15 +48,17 @@ pub enum ChildState {
     },
     /// Another client keeps reverting our fields.
     Contested {
-        /// The other field manager, where it could be told.
+        /// The other field manager, if known.
         manager: String,
         /// Look again after this time.
         retry: Duration,
     },
     /// The call failed.
     Failed(ErrorClass, String),
-    /// It was left alone.
+    /// The child is untouched for this reason.
     Held(HoldReason),
+    /// The child is untouched: it waits for this earlier child (`Kind name`). See [`Plan::after`](crate::Plan::after).
+    Deferred(String),
 }
 
 impl ChildState {
@@ -70,6 +75,7 @@ impl ChildState {
             Self::Contested { .. } => "contested",
             Self::Failed(..) => "failed",
             Self::Held(_) => "held",
+            Self::Deferred(_) => "deferred",
         }
     }
 }
@@ -86,6 +92,7 @@ impl Children {
                 }
                 ChildState::Waiting => ("Terminating", "is still being deleted".into()),
                 ChildState::Held(reason) => ("Waiting", format!("is left as it is: {reason}")),
+                ChildState::Deferred(earlier) => ("Waiting", format!("waits for {earlier}")),
                 ChildState::Unchanged
                 | ChildState::Created
                 | ChildState::Updated
@@ -94,6 +101,25 @@ impl Children {
             };
             Some((reason, format!("{} {} {detail}", child.kind.kind, child.name)))
         })
+    }
+
+    /// Adds the requeue and the event for each blocked child. The framework finds these obstacles, so it also retries.
+    pub(crate) fn add_retries(&self, report: &mut Report) {
+        for child in &self.0 {
+            let retry = match &child.state {
+                ChildState::Contested { retry, .. } => *retry,
+                ChildState::Foreign { .. } | ChildState::Waiting | ChildState::Deferred(_) => BLOCKED_RETRY,
+                _ => continue,
+            };
+            report.outcome = report.outcome.clone().no_later_than(Some(retry));
+            if let ChildState::Contested { manager, .. } = &child.state {
+                let text = format!(
+                    "{} {}/{}: {manager} keeps undoing what this operator sets; it is set again every 5 minutes",
+                    child.kind.kind, child.namespace, child.name
+                );
+                report.notes.push(Note::warning("ContestedField", text));
+            }
+        }
     }
 
     /// The child of this kind and name, if the plan named it.

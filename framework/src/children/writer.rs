@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use kube::{Client, core::ObjectMeta};
 use serde_json::{Value, json};
 
-use super::decide::Intent;
+use super::intent::Intent;
 use crate::{Child, ErrorClass, ReconcileError, api, api::Target};
 
 /// A failed write.

@@ -1,5 +1,4 @@
-//! Plan → Settled: applies what is wanted, removes what is not, refuses what is foreign. The decisions are pure
-//! (`owned::decide`), the calls sit behind `ChildWriter`; here they meet. A held plan touches nothing.
+//! Turns a labelled plan into a settled one by handing its children to the [`Applier`]. A held plan touches nothing.
 
 use std::{
     pin::Pin,
@@ -7,47 +6,11 @@ use std::{
     task::{Context, Poll, ready},
 };
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::{Client, Resource, core::ObjectMeta};
+use kube::{Resource, core::ObjectMeta};
 use tower::{Layer, Service};
 
 use super::{labels::Labelled, plan::Boxed};
-use crate::{
-    ApiKind, Child, ChildPlan, ChildState, Children, Desired, ErrorClass, HoldReason, Plan, ReconcileError,
-    Request, Settled, Verdict,
-    api::Target,
-    children::{
-        ChildCache, ChildWriter, Decision, KubeChildWriter, Lookup, Stamp, WriteMemory,
-        blocker::Blockers,
-        decide::{Intent, Ownership, ownership, rendering, trimming, want},
-        memory::{ChildKey, Remembered},
-        state::SettledChild,
-        writer::WriteError,
-    },
-    metrics::{ApplyLabel, Metrics},
-};
-
-/// Everything that applying children needs besides the plan.
-#[derive(Clone)]
-pub struct Applier {
-    /// The field manager. It must never change.
-    pub manager: Arc<str>,
-    /// Prefix of our annotations on children, e.g. `example.org` for `example.org/applied-hash`.
-    pub prefix: Arc<str>,
-    /// Caches of children.
-    pub cache: Arc<dyn ChildCache>,
-    /// The calls.
-    pub writer: Arc<dyn ChildWriter>,
-    /// What was written and not seen back.
-    pub memory: WriteMemory,
-    /// Counters.
-    pub metrics: Metrics,
-    /// Watches on foreign objects; without them only the slow retry notices that one went.
-    pub blockers: Option<Blockers>,
-}
-
-/// No name is known where a child is deleted, or made to leave the cache, over and over.
-const DELETER: &str = "another client that deletes it or changes its labels";
+use crate::{Applied, Children, Plan, ReconcileError, Request, Settled, Verdict, children::Applier};
 
 /// Layer of [`OwnedChildren`].
 #[derive(Clone)]
@@ -58,7 +21,7 @@ impl<S> Layer<S> for ChildrenLayer {
     fn layer(&self, inner: S) -> Self::Service {
         OwnedChildren {
             inner,
-            owned: Arc::clone(&self.0),
+            applier: Arc::clone(&self.0),
         }
     }
 }
@@ -67,7 +30,7 @@ impl<S> Layer<S> for ChildrenLayer {
 #[derive(Clone)]
 pub struct OwnedChildren<S> {
     inner: S,
-    owned: Arc<Applier>,
+    applier: Arc<Applier>,
 }
 
 impl<S, K, V> Service<Request<K>> for OwnedChildren<S>
@@ -88,7 +51,7 @@ where
     fn call(&mut self, request: Request<K>) -> Self::Future {
         ChildrenFuture {
             owner: Arc::clone(&request.object),
-            owned: Arc::clone(&self.owned),
+            applier: Arc::clone(&self.applier),
             plan: self.inner.call(request),
             applying: None,
         }
@@ -101,7 +64,7 @@ pin_project_lite::pin_project! {
         #[pin]
         plan: F,
         owner: Arc<K>,
-        owned: Arc<Applier>,
+        applier: Arc<Applier>,
         applying: Option<Boxed<Settled<V>>>,
     }
 }
@@ -119,629 +82,47 @@ where
         if let Some(applying) = this.applying {
             return applying.as_mut().poll(cx);
         }
-        let Labelled(mut plan) = ready!(this.plan.poll(cx))?;
+        let Labelled(plan) = ready!(this.plan.poll(cx))?;
         if plan.children.is_empty() || matches!(plan.verdict, Verdict::Hold(_)) {
-            return Poll::Ready(Ok(this.owned.finish_plan(this.owner.meta(), plan, Vec::new())));
+            let settled = finish_plan(this.applier, this.owner.meta(), plan, Children::default());
+            return Poll::Ready(Ok(settled));
         }
-        let (owner, owned) = (Arc::clone(this.owner), Arc::clone(this.owned));
+        let (owner, applier) = (Arc::clone(this.owner), Arc::clone(this.applier));
         let applying = this.applying.insert(Box::pin(async move {
-            let stamp = owned.stamp(owner.as_ref())?;
-            let mut children = Vec::with_capacity(plan.children.len());
-            for child in std::mem::take(&mut plan.children) {
-                let child = owned
-                    .settle(&stamp, owner.meta().namespace.as_deref(), child)
-                    .await;
-                owned.count(&child);
-                children.push(child);
-            }
-            Ok(owned.finish_plan(owner.meta(), plan, children))
+            let children = applier
+                .apply_children(&*owner, &plan.children, &plan.barriers)
+                .await?;
+            Ok(finish_plan(&applier, owner.meta(), plan, children))
         }));
         applying.as_mut().poll(cx)
     }
 }
 
-impl Applier {
-    /// Through this client as field manager `manager`, with nothing remembered and no watch on foreign objects.
-    pub fn new(
-        client: Client,
-        manager: &str,
-        prefix: &str,
-        cache: Arc<dyn ChildCache>,
-        metrics: &Metrics,
-    ) -> Self {
-        Self {
-            manager: manager.into(),
-            prefix: prefix.into(),
-            cache,
-            writer: Arc::new(KubeChildWriter::new(client, manager)),
-            memory: WriteMemory::default(),
-            metrics: metrics.clone(),
-            blockers: None,
-        }
-    }
-
-    /// The owner is gone: forget its children.
-    pub fn forget(&self, namespace: &str, owner: &str) {
-        self.memory.forget_owner(namespace, owner);
-        if let Some(blockers) = &self.blockers {
-            blockers.forget_owner(namespace, owner);
-        }
-    }
-
-    fn finish_plan<V>(&self, owner: &ObjectMeta, plan: Plan<V>, children: Vec<SettledChild>) -> Settled<V> {
-        self.keep_planned(owner, &plan.verdict, &children);
-        match plan.verdict {
-            Verdict::Hold(reason) => Settled::Held(reason),
-            Verdict::Planned(result) => Settled::Applied(
-                crate::Applied {
-                    plan: result,
-                    children: Children(children),
-                    requeue: plan.requeue,
-                },
-                (),
-            ),
-        }
-    }
-
-    /// Drops what is remembered and watched about children that the plan no longer names. A held plan says nothing about
-    /// names; it wants none of them now.
-    fn keep_planned<V>(&self, owner: &ObjectMeta, verdict: &Verdict<V>, children: &[SettledChild]) {
-        let namespace = owner.namespace.as_deref().unwrap_or_default();
-        let name = owner.name.as_deref().unwrap_or_default();
-        let is_planned = |key: &ChildKey| {
-            children
-                .iter()
-                .any(|child| child.kind == key.kind && child.name == key.name)
-        };
-        if !matches!(verdict, Verdict::Hold(_)) {
-            self.memory
-                .keep_planned(namespace, name, children.len(), is_planned);
-        }
-        if let Some(blockers) = &self.blockers {
-            blockers.keep_wanted(namespace, name, is_planned);
-        }
-    }
-
-    /// Applies or removes one child of a plan. `namespace` is the owner's: its children live there, or the garbage collector
-    /// would take them.
-    async fn settle(&self, stamp: &Stamp, namespace: Option<&str>, child: ChildPlan) -> SettledChild {
-        let (kind, of, name) = match &child {
-            ChildPlan::Want(desired) => (desired.kind, &desired.namespace, &desired.name),
-            ChildPlan::Gone {
-                kind,
-                namespace,
-                name,
-                ..
-            } => (*kind, namespace, name),
-        };
-        let key = ChildKey {
-            kind,
-            namespace: of.clone(),
-            name: name.clone(),
-            owner: stamp.owner.name.clone(),
-        };
-        let is_own = namespace.is_some_and(|own| !own.is_empty() && own == of);
-        if !is_own {
-            let text = format!(
-                "{} is no possible child of {} {}: owners and children are namespaced and of one namespace",
-                target(&key),
-                stamp.owner.kind,
-                stamp.owner.name
-            );
-            return settled(key, ChildState::Failed(ErrorClass::Invalid, text), None);
-        }
-        match child {
-            ChildPlan::Want(desired) => self.want(stamp, key, &desired).await,
-            ChildPlan::Gone { verify, .. } => self.gone(stamp, key, verify).await,
-        }
-    }
-
-    fn count(&self, child: &SettledChild) {
-        let label = ApplyLabel {
-            kind: child.kind.to_string(),
-            result: child.state.label(),
-        };
-        self.metrics.child_apply.get_or_create(&label).inc();
-    }
-
-    fn stamp<K: Resource<DynamicType = ()>>(&self, owner: &K) -> Result<Stamp, ReconcileError> {
-        let meta = owner.meta();
-        let (Some(name), Some(uid)) = (&meta.name, &meta.uid) else {
-            return Err(ReconcileError::new(
-                ErrorClass::Invalid,
-                "the owner has no name or no uid",
-            ));
-        };
-        Ok(Stamp {
-            kind: ApiKind::of::<K>(),
-            owner: OwnerReference {
-                api_version: K::api_version(&()).into_owned(),
-                kind: K::kind(&()).into_owned(),
-                name: name.clone(),
-                uid: uid.clone(),
-                controller: Some(true),
-                block_owner_deletion: None,
+fn finish_plan<V>(applier: &Applier, owner: &ObjectMeta, plan: Plan<V>, children: Children) -> Settled<V> {
+    let Plan { verdict, requeue, .. } = plan;
+    applier.keep_planned(owner, matches!(verdict, Verdict::Planned(_)).then_some(&children));
+    match verdict {
+        Verdict::Hold(reason) => Settled::Held(reason),
+        Verdict::Planned(plan) => Settled::Applied(
+            Applied {
+                plan,
+                children,
+                requeue,
             },
-            generation: meta.generation,
-            terminating: meta.deletion_timestamp.is_some(),
-            prefix: Arc::clone(&self.prefix),
-            manager: Arc::clone(&self.manager),
-        })
-    }
-
-    /// Class and message for a child that no cache shows.
-    fn unseen(&self, lookup: &Lookup, kind: &ApiKind) -> (ErrorClass, String) {
-        match lookup {
-            Lookup::Unwatched => (
-                ErrorClass::Invalid,
-                format!(
-                    "the operator has no watch of {kind}, so it can own none: register one with the caches of the controller"
-                ),
-            ),
-            _ => {
-                let text = match self.cache.problem(kind) {
-                    Some(problem) => format!("the cache of {kind} is not complete yet: {problem}"),
-                    None => format!("the cache of {kind} is not complete yet"),
-                };
-                (ErrorClass::NotReady, text)
-            }
-        }
-    }
-
-    async fn want(&self, stamp: &Stamp, key: ChildKey, desired: &Desired) -> SettledChild {
-        let cached = match self.cache.child(&key.kind, &key.namespace, &key.name) {
-            Lookup::Present(child) => Some(child),
-            Lookup::Absent => None,
-            unseen => {
-                let (class, text) = self.unseen(&unseen, &key.kind);
-                return settled(key, ChildState::Failed(class, text), None);
-            }
-        };
-        let known = self.memory.recall(&key, cached.as_deref());
-        let run = Run {
-            owned: self,
-            key: &key,
-            stamp,
-            desired,
-            intent: &Intent::new(desired, stamp),
-            known: &known,
-        };
-        let (state, live) = run.settle(cached.as_ref()).await;
-        if let Some(blockers) = &self.blockers {
-            match (&state, &live) {
-                (ChildState::Foreign { .. }, Some(live)) => drop(blockers.watch(&key, live)),
-                // The watch of children does not show it, so that it does not show its end either.
-                (ChildState::Waiting, Some(live)) if cached.is_none() => drop(blockers.watch(&key, live)),
-                _ => blockers.release(&key),
-            }
-        }
-        settled(key, state, live)
-    }
-
-    async fn gone(&self, stamp: &Stamp, key: ChildKey, mut verify: bool) -> SettledChild {
-        if let Some(blockers) = &self.blockers {
-            blockers.release(&key);
-        }
-        let live = match self.cache.child(&key.kind, &key.namespace, &key.name) {
-            Lookup::Present(child) => {
-                let known = self.memory.recall(&key, Some(&child));
-                if known.removed.is_some() {
-                    return settled(key, ChildState::Removed, Some(child));
-                }
-                // Our last write is newer than the cache until the cache shows it.
-                Some(known.written.map_or(child, |w| w.live))
-            }
-            Lookup::Absent => {
-                let known = self.memory.recall(&key, None);
-                if known.removed.is_some() {
-                    return settled(key, ChildState::Absent, None);
-                }
-                // A child also leaves the cache when another client strips its labels.
-                verify |= known.vanished.is_some() || known.is_unremoved;
-                known.written.map(|w| w.live)
-            }
-            // Without a cache of this kind, nothing is removed blindly.
-            unseen => {
-                let (class, text) = self.unseen(&unseen, &key.kind);
-                if verify {
-                    self.memory.record_unremoved(&key);
-                }
-                return settled(key, ChildState::Failed(class, text), None);
-            }
-        };
-        let live = match live {
-            None if verify => match self.writer.metadata(target(&key)).await {
-                Ok(found) => {
-                    self.memory.forget(&key);
-                    found.map(|metadata| Arc::new(Child::of_metadata(metadata)))
-                }
-                Err(error) => return self.fail_removal(&key, error_of(error, target(&key)), None),
-            },
-            live => live,
-        };
-        let Some(live) = live else {
-            self.memory.forget(&key);
-            return settled(key, ChildState::Absent, None);
-        };
-        if ownership(&live, stamp) != Ownership::Ours {
-            // The object of this name is foreign, so we must not remove it.
-            return settled(key, ChildState::Absent, None);
-        }
-        if live.terminating() {
-            return settled(key, ChildState::Removed, Some(live));
-        }
-        if self.is_behind(stamp, &key, &live).await {
-            let text = behind(target(&key));
-            return self.fail_removal(&key, (ErrorClass::NotReady, text), Some(live));
-        }
-        match self.writer.delete(target(&key), live.uid(), live.version()).await {
-            Ok(()) => {
-                self.memory.removed(&key, live.uid());
-                tracing::info!(
-                    kind = key.kind.kind,
-                    namespace = key.namespace,
-                    name = key.name,
-                    "child removed"
-                );
-                settled(key, ChildState::Removed, None)
-            }
-            // Replaced meanwhile: what stands there now is looked at when the cache shows it.
-            Err(error) => self.fail_removal(&key, error_of(error, target(&key)), Some(live)),
-        }
-    }
-
-    /// Reports a failed removal and remembers it: the next plan may no longer ask to verify.
-    fn fail_removal(
-        &self,
-        key: &ChildKey,
-        (class, text): (ErrorClass, String),
-        live: Option<Arc<Child>>,
-    ) -> SettledChild {
-        self.memory.record_unremoved(key);
-        settled(key.clone(), ChildState::Failed(class, text), live)
-    }
-
-    /// Whether a child was written for a later generation of its owner than the one that was planned from. The child only claims
-    /// it, by an annotation that anybody may edit: the API server knows the generation.
-    async fn is_behind(&self, stamp: &Stamp, key: &ChildKey, live: &Child) -> bool {
-        if !stamp.is_behind(live) {
-            return false;
-        }
-        let owner = Target {
-            kind: &stamp.kind,
-            namespace: &key.namespace,
-            name: &stamp.owner.name,
-        };
-        match self.writer.owner(owner).await {
-            Ok(Some(newest)) => {
-                newest.uid.as_ref() != Some(&stamp.owner.uid) || newest.generation > stamp.generation
-            }
-            // The owner is gone, or the API server does not answer.
-            Ok(None) | Err(_) => true,
-        }
-    }
-
-    /// Who undoes our changes: asked once per contest.
-    async fn opponent(&self, key: &ChildKey) -> String {
-        if let Some(known) = self.memory.recall(key, None).opponent {
-            return known;
-        }
-        let meta = self.writer.metadata(target(key)).await.ok().flatten();
-        let latest = meta
-            .and_then(|m| m.managed_fields)
-            .unwrap_or_default()
-            .into_iter()
-            .filter(|e| {
-                e.manager.as_deref() != Some(&*self.manager)
-                    && e.subresource.as_deref().is_none_or(str::is_empty)
-            })
-            .max_by_key(|e| e.time.clone());
-        let name = latest
-            .and_then(|e| e.manager)
-            .unwrap_or_else(|| "another field manager".to_owned());
-        self.memory.set_opponent(key, &name);
-        name
-    }
-}
-
-/// One wanted child in one reconcile.
-struct Run<'a> {
-    owned: &'a Applier,
-    key: &'a ChildKey,
-    stamp: &'a Stamp,
-    desired: &'a Desired,
-    intent: &'a Intent,
-    known: &'a Remembered,
-}
-
-/// What became of a wanted child.
-type Ended = (ChildState, Option<Arc<Child>>);
-
-impl Run<'_> {
-    async fn settle(&self, cached: Option<&Arc<Child>>) -> Ended {
-        let mut decision = want(self.desired, self.intent, self.stamp, cached, self.known);
-        if let Decision::Behind { live } = &decision
-            && !self.owned.is_behind(self.stamp, self.key, live).await
-        {
-            let unclaimed = Stamp {
-                generation: None,
-                ..self.stamp.clone()
-            };
-            decision = want(self.desired, self.intent, &unclaimed, cached, self.known);
-        }
-        match decision {
-            Decision::Unchanged { live, compared } => {
-                if compared {
-                    self.owned.memory.equal(self.key, &live, &self.intent.hash);
-                }
-                (ChildState::Unchanged, Some(live))
-            }
-            Decision::Terminating { live } => (ChildState::Waiting, Some(live)),
-            Decision::Foreign { live, owner } => (ChildState::Foreign { owner }, Some(live)),
-            Decision::Held { live } => (ChildState::Held(HoldReason::Terminating), live),
-            Decision::Behind { live } => self.behind(live),
-            Decision::Create => match self.squatter() {
-                Some(taken) => taken,
-                None => self.create_again().await,
-            },
-            Decision::TakeOver { live } => match self.contested(&live, false).await {
-                Some(contested) => contested,
-                // The rewrite of who owns what is a version of its own, so nothing can be kept here.
-                None => self.take_over(live).await,
-            },
-            Decision::Trim { live, .. } => match self.contested(&live, true).await {
-                Some(contested) => contested,
-                None => {
-                    self.finish(Ok(Arc::clone(&live)), ChildState::Updated, Some(&live))
-                        .await
-                }
-            },
-            Decision::Update { live, outside_edit } => match self.contested(&live, outside_edit).await {
-                Some(contested) => contested,
-                None => {
-                    let intent = self.intent.clone().keeping(self.desired, &live);
-                    let answer = self
-                        .owned
-                        .writer
-                        .update(target(self.key), &intent, live.uid(), live.version())
-                        .await;
-                    let reverts = outside_edit || self.has_applied(&live);
-                    let before = reverts.then_some(&live);
-                    self.finish(answer.map(Arc::new), ChildState::Updated, before)
-                        .await
-                }
-            },
-        }
-    }
-
-    /// Whether this very object was made to say this very intent before: a write now undoes what another client did,
-    /// whichever field of it that was.
-    fn has_applied(&self, live: &Child) -> bool {
-        self.known.has_applied(live.uid(), &self.intent.hash)
-    }
-
-    /// The child is left alone for a while if another client undoes each of our writes.
-    async fn contested(&self, live: &Arc<Child>, outside_edit: bool) -> Option<Ended> {
-        if !outside_edit && !self.has_applied(live) {
-            return None;
-        }
-        let retry = self.owned.memory.contest(self.key)?;
-        let manager = self.owned.opponent(self.key).await;
-        Some((ChildState::Contested { manager, retry }, Some(Arc::clone(live))))
-    }
-
-    fn behind(&self, live: Arc<Child>) -> Ended {
-        let text = behind(target(self.key));
-        (ChildState::Failed(ErrorClass::NotReady, text), Some(live))
-    }
-
-    /// What is known to have the name and not to be ours to change.
-    fn squatter(&self) -> Option<Ended> {
-        let live = self.owned.blockers.as_ref()?.seen(self.key)?;
-        match ownership(&live, self.stamp) {
-            Ownership::Foreign(owner) => Some((ChildState::Foreign { owner }, Some(live))),
-            _ if live.terminating() => Some((ChildState::Waiting, Some(live))),
-            _ => None,
-        }
-    }
-
-    /// Creates it, unless another client deletes it as fast as we create it: another operator, or the garbage collector
-    /// because the end of the owner has not been heard of yet. An installation with other labels takes it out of our cache
-    /// in the same way.
-    async fn create_again(&self) -> Ended {
-        let vanished = self.known.vanished.as_ref() == Some(&self.stamp.owner.uid);
-        if let Some(retry) = vanished.then(|| self.owned.memory.contest(self.key)).flatten() {
-            let manager = DELETER.to_owned();
-            return (ChildState::Contested { manager, retry }, None);
-        }
-        let made = self.create().await;
-        if vanished && matches!(made.0, ChildState::Created | ChildState::Updated) {
-            self.owned.memory.reverted(self.key);
-        }
-        made
-    }
-
-    async fn create(&self) -> Ended {
-        let (target, writer) = (target(self.key), &self.owned.writer);
-        match writer.create(target, self.intent).await {
-            Err(WriteError::Stale) => {}
-            other => return self.finish(other.map(Arc::new), ChildState::Created, None).await,
-        }
-        // The name is taken, and the cache does not show by whom: it lacks our labels.
-        let meta = match writer.metadata(target).await {
-            Ok(Some(meta)) => meta,
-            Ok(None) => return stale(target),
-            Err(error) => return self.finish(Err(error), ChildState::Created, None).await,
-        };
-        let live = Child::of_metadata(meta);
-        match ownership(&live, self.stamp) {
-            Ownership::Foreign(owner) => (ChildState::Foreign { owner }, Some(Arc::new(live))),
-            _ if live.terminating() => (ChildState::Waiting, Some(Arc::new(live))),
-            _ if self.owned.is_behind(self.stamp, self.key, &live).await => self.behind(Arc::new(live)),
-            _ => {
-                // After our apply, no field tells that another manager wrote it for our owner.
-                let taken = if applied_by(&live.metadata, &self.owned.manager) {
-                    Ok(live.version().to_owned())
-                } else {
-                    writer.take_over(target, &live.metadata).await
-                };
-                let answer = match taken {
-                    Ok(version) => writer.update(target, self.intent, live.uid(), &version).await,
-                    Err(error) => Err(error),
-                };
-                self.finish(answer.map(Arc::new), ChildState::Updated, None).await
-            }
-        }
-    }
-
-    async fn take_over(&self, live: Arc<Child>) -> Ended {
-        let (target, writer) = (target(self.key), &self.owned.writer);
-        let known = match live.with_managed_fields() {
-            Some(meta) => Ok(Some(meta)),
-            None => writer.metadata(target).await,
-        };
-        let taken = match known {
-            // A later version may have another owner.
-            Ok(Some(meta)) if meta.resource_version == live.metadata.resource_version => {
-                writer.take_over(target, &meta).await
-            }
-            Ok(_) => Err(WriteError::Stale),
-            Err(error) => Err(error),
-        };
-        let answer = match taken {
-            Ok(version) => writer.update(target, self.intent, live.uid(), &version).await,
-            Err(error) => Err(error),
-        };
-        let before = self.has_applied(&live).then_some(&live);
-        self.finish(answer.map(Arc::new), ChildState::Updated, before)
-            .await
-    }
-
-    /// Takes away what the apply could not, because another manager owns it, and remembers how it stands then. `before`:
-    /// the write undoes what another client did to this version.
-    async fn finish(
-        &self,
-        answer: Result<Arc<Child>, WriteError>,
-        state: ChildState,
-        before: Option<&Arc<Child>>,
-    ) -> Ended {
-        let (key, memory) = (self.key, &self.owned.memory);
-        let answer = match answer {
-            Ok(live) => match trimming(self.desired, &live) {
-                Some(operations) => {
-                    let patched = self
-                        .owned
-                        .writer
-                        .patch(target(key), live.version(), operations)
-                        .await;
-                    patched.map(Arc::new)
-                }
-                None => Ok(live),
-            },
-            Err(error) => Err(error),
-        };
-        match answer {
-            Ok(live) => {
-                let rendering = rendering(self.desired, &live);
-                memory.wrote(key, Arc::clone(&live), self.intent.hash.clone(), Some(rendering));
-                // The watch event may have overtaken the answer.
-                if let Lookup::Present(cached) = self.owned.cache.child(&key.kind, &key.namespace, &key.name)
-                {
-                    memory.share_cached(key, &cached);
-                }
-                // An apply that changes nothing undoes nothing: the API server has a spelling of its own.
-                if before.is_some_and(|before| before.version() != live.version()) {
-                    memory.reverted(key);
-                }
-                let action = if state == ChildState::Created {
-                    "created"
-                } else {
-                    "updated"
-                };
-                tracing::info!(
-                    kind = key.kind.kind,
-                    namespace = key.namespace,
-                    name = key.name,
-                    "child {action}"
-                );
-                (state, Some(live))
-            }
-            Err(WriteError::Stale) => stale(target(key)),
-            Err(WriteError::Failed(error)) => {
-                log_detail(target(key), &error);
-                (ChildState::Failed(error.class, error.message), None)
-            }
-        }
-    }
-}
-
-/// What of an answer changes from try to try is in the log alone.
-fn log_detail(target: Target<'_>, error: &ReconcileError) {
-    if let Some(detail) = &error.detail {
-        tracing::info!(
-            kind = target.kind.kind,
-            namespace = target.namespace,
-            name = target.name,
-            "the API server said: {detail}"
-        );
-    }
-}
-
-fn behind(target: Target<'_>) -> String {
-    format!("{target} was written for a later generation of its owner than the one that the cache shows")
-}
-
-/// Whether the main resource has an `Apply` entry of this manager.
-fn applied_by(meta: &ObjectMeta, manager: &str) -> bool {
-    meta.managed_fields.iter().flatten().any(|entry| {
-        entry.manager.as_deref() == Some(manager)
-            && entry.operation.as_deref() == Some("Apply")
-            && entry.subresource.as_deref().is_none_or(str::is_empty)
-    })
-}
-
-fn target(key: &ChildKey) -> Target<'_> {
-    Target {
-        kind: &key.kind,
-        namespace: &key.namespace,
-        name: &key.name,
-    }
-}
-
-fn settled(key: ChildKey, state: ChildState, live: Option<Arc<Child>>) -> SettledChild {
-    SettledChild {
-        kind: key.kind,
-        namespace: key.namespace,
-        name: key.name,
-        state,
-        live,
-    }
-}
-
-fn error_of(error: WriteError, target: Target<'_>) -> (ErrorClass, String) {
-    match error {
-        WriteError::Stale => (
-            ErrorClass::Conflict,
-            format!("{target} was changed or replaced meanwhile"),
+            (),
         ),
-        WriteError::Failed(error) => {
-            log_detail(target, &error);
-            (error.class, error.message)
-        }
     }
-}
-
-fn stale(target: Target<'_>) -> (ChildState, Option<Arc<Child>>) {
-    let (class, text) = error_of(WriteError::Stale, target);
-    (ChildState::Failed(class, text), None)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        HoldReason, Plan,
+        Child, ChildPlan, ChildState, Desired, ErrorClass, HoldReason,
+        api::Target,
+        children::{ChildCache, ChildLookup, ChildWriter, Intent, WriteMemory, writer::WriteError},
         layers::tests::{TOY_API, children_of, desired, object},
+        metrics::Metrics,
     };
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::ConfigMap;
@@ -784,7 +165,7 @@ mod tests {
             let object = self.stands.lock().unwrap().clone().unwrap();
             object["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
         }
-        fn owned(&self) -> Arc<Applier> {
+        fn applier(&self) -> Arc<Applier> {
             Arc::new(Applier {
                 manager: "kit-toy".into(),
                 prefix: "kit".into(),
@@ -829,10 +210,10 @@ mod tests {
         }
     }
     impl ChildCache for World {
-        fn child(&self, _: &crate::ApiKind, _: &str, _: &str) -> Lookup {
+        fn child(&self, _: &crate::ApiKind, _: &str, _: &str) -> ChildLookup {
             match &*self.cached.lock().unwrap() {
-                Some(object) => Lookup::Present(Arc::new(Child::from_value(object.clone()).unwrap())),
-                None => Lookup::Absent,
+                Some(object) => ChildLookup::Present(Arc::new(Child::from_value(object.clone()).unwrap())),
+                None => ChildLookup::Absent,
             }
         }
     }
@@ -903,12 +284,12 @@ mod tests {
 
     /// The layer alone around a planner that always wants this.
     fn stack(world: &World, children: Vec<ChildPlan>) -> Stack {
-        stack_on(world.owned(), children)
+        stack_on(world.applier(), children)
     }
-    fn stack_on(owned: Arc<Applier>, children: Vec<ChildPlan>) -> Stack {
+    fn stack_on(applier: Arc<Applier>, children: Vec<ChildPlan>) -> Stack {
         Stack::new(
             ServiceBuilder::new()
-                .layer(ChildrenLayer(owned))
+                .layer(ChildrenLayer(applier))
                 .service(service_fn(move |_| {
                     let plan = Plan {
                         children: children.clone(),
@@ -1088,9 +469,9 @@ mod tests {
     #[tokio::test]
     async fn what_was_removed_is_neither_removed_again_nor_changed_while_the_cache_lags() {
         let world = World::default();
-        let owned = world.owned();
-        let wanting = stack_on(Arc::clone(&owned), wanted());
-        let unwanting = stack_on(owned, unwanted(false));
+        let applier = world.applier();
+        let wanting = stack_on(Arc::clone(&applier), wanted());
+        let unwanting = stack_on(applier, unwanted(false));
         run(&wanting).await;
         world.sync();
         world.calls();
@@ -1111,14 +492,14 @@ mod tests {
             if is_cached {
                 world.sync();
             }
-            let owned = world.owned();
+            let applier = world.applier();
             world.breaks(true);
-            run(&stack_on(Arc::clone(&owned), unwanted(!is_cached))).await;
+            run(&stack_on(Arc::clone(&applier), unwanted(!is_cached))).await;
             // when it has lost its labels, and the status names its successor
             *world.cached.lock().unwrap() = None;
             world.breaks(false);
             world.calls();
-            let stack = stack_on(owned, unwanted(false));
+            let stack = stack_on(applier, unwanted(false));
             assert_eq!(run(&stack).await, ChildState::Removed);
             assert_eq!(run(&stack).await, ChildState::Absent);
             assert_eq!(world.calls(), ["metadata", "delete child-uid"]);
@@ -1128,14 +509,14 @@ mod tests {
     #[tokio::test]
     async fn a_written_child_is_in_memory_once_when_the_cache_has_it() {
         let world = World::default();
-        let owned = world.owned();
-        let settled = stack_on(Arc::clone(&owned), wanted())
+        let applier = world.applier();
+        let settled = stack_on(Arc::clone(&applier), wanted())
             .oneshot(object("owner"))
             .await;
         let answer = children_of(settled.unwrap()).0.remove(0).live.unwrap();
         assert_eq!(Arc::strong_count(&answer), 2);
         let new = Arc::new(Child::clone(&answer));
-        owned.memory.follow(TOY_API)(&crate::cache::Change::Applied { old: None, new });
+        applier.memory.follow(TOY_API)(&crate::cache::Change::Applied { old: None, new });
         assert_eq!(Arc::strong_count(&answer), 1);
     }
 
@@ -1315,6 +696,91 @@ mod tests {
         assert_eq!(run(&stack(&world, unwanted(false))).await, ChildState::Removed);
     }
 
+    /// Two children, each in a world of its own.
+    struct Pair {
+        new: World,
+        old: World,
+    }
+    impl ChildCache for Pair {
+        fn child(&self, kind: &crate::ApiKind, namespace: &str, name: &str) -> ChildLookup {
+            let world = if name == "new" { &self.new } else { &self.old };
+            world.child(kind, namespace, name)
+        }
+    }
+
+    async fn run_plan(applier: &Arc<Applier>, plan: &Plan<u32>) -> Vec<ChildState> {
+        let inner = service_fn(|_| std::future::ready(Ok(Labelled(plan.clone()))));
+        let settled = ChildrenLayer(Arc::clone(applier))
+            .layer(inner)
+            .oneshot(object("owner"))
+            .await;
+        children_of(settled.unwrap())
+            .0
+            .into_iter()
+            .map(|child| child.state)
+            .collect()
+    }
+
+    #[tokio::test]
+    async fn an_old_child_is_removed_only_after_its_replacement_is_ready() {
+        // given an old child, and a plan that replaces it
+        let (world, old) = (World::default(), World::default());
+        run(&stack(&old, wanted())).await;
+        old.sync();
+        let applier = Arc::new(Applier {
+            cache: Arc::new(Pair {
+                new: world.clone(),
+                old,
+            }),
+            ..Applier::clone(&world.applier())
+        });
+        let plan = Plan::new(0)
+            .with(desired("new"))
+            .after(|child| child.part("status") == "ready")
+            .with(unwanted(false).remove(0));
+        let deferred = || ChildState::Deferred("Toy new".into());
+        // when the replacement is not ready, then the old child stays
+        assert_eq!(run_plan(&applier, &plan).await, [ChildState::Created, deferred()]);
+        // when the replacement is ready but cannot be brought in line with the plan, then it stays too
+        world.edit(|o| (o["status"], o["spec"]["size"]) = (json!("ready"), json!(2)));
+        world.sync();
+        world.breaks(true);
+        assert_eq!(run_plan(&applier, &plan).await[1], deferred());
+        assert_eq!(world.calls(), ["create Toy ns/new", "update child-uid"]);
+        // when the replacement is ready and as planned, then the old child goes
+        world.edit(|o| o["spec"]["size"] = json!(1));
+        world.sync();
+        world.breaks(false);
+        assert_eq!(
+            run_plan(&applier, &plan).await,
+            [ChildState::Unchanged, ChildState::Removed]
+        );
+        assert_eq!(world.calls(), ["delete child-uid"]);
+    }
+
+    #[tokio::test]
+    async fn a_child_that_waits_for_a_removal_is_created_when_the_old_one_is_absent() {
+        let world = World::default();
+        run(&stack(&world, wanted())).await;
+        world.sync();
+        let (applier, plan) = (
+            world.applier(),
+            Plan::new(0)
+                .with(unwanted(false).remove(0))
+                .then()
+                .with(desired("new")),
+        );
+        assert_eq!(
+            run_plan(&applier, &plan).await,
+            [ChildState::Removed, ChildState::Deferred("Toy n".into())]
+        );
+        world.sync();
+        assert_eq!(
+            run_plan(&applier, &plan).await,
+            [ChildState::Absent, ChildState::Created]
+        );
+    }
+
     #[tokio::test]
     async fn a_held_plan_touches_nothing() {
         let world = World::default();
@@ -1322,7 +788,7 @@ mod tests {
         world.sync();
         world.calls();
         let held = ServiceBuilder::new()
-            .layer(ChildrenLayer(world.owned()))
+            .layer(ChildrenLayer(world.applier()))
             .service(service_fn(|_: Request<ConfigMap>| async {
                 Ok(Labelled(Plan::<u32>::hold(HoldReason::FeatureOff("f"))))
             }))

@@ -1,5 +1,4 @@
-//! A controller's own external systems: called after the children are settled, with a narrow patch of the owner.
-//! What the system is and how it is talked to is the controller's; errors come back with a class like any other.
+//! Calls a controller's effects after the children are settled. Knows nothing of the external system.
 
 use std::{
     marker::PhantomData,
@@ -16,18 +15,18 @@ use crate::{
 };
 
 /// Layer of [`EffectsService`].
-pub struct EffectsLayer<P, E> {
-    planner: PhantomData<fn() -> P>,
+pub struct EffectsLayer<C, E> {
+    controller: PhantomData<fn() -> C>,
     effects: Arc<E>,
     writer: Arc<dyn OwnerWriter>,
     manager: Arc<str>,
 }
 
-impl<P, E> EffectsLayer<P, E> {
+impl<C, E> EffectsLayer<C, E> {
     /// Owner patches are written as `manager`.
     pub fn new(effects: Arc<E>, writer: Arc<dyn OwnerWriter>, manager: &str) -> Self {
         Self {
-            planner: PhantomData,
+            controller: PhantomData,
             effects,
             writer,
             manager: manager.into(),
@@ -35,59 +34,47 @@ impl<P, E> EffectsLayer<P, E> {
     }
 }
 
-impl<P, E, S> Layer<S> for EffectsLayer<P, E> {
-    type Service = EffectsService<P, E, S>;
+impl<C, E, S> Layer<S> for EffectsLayer<C, E> {
+    type Service = EffectsService<C, E, S>;
     fn layer(&self, inner: S) -> Self::Service {
-        EffectsService {
-            planner: PhantomData,
-            inner,
+        let shared = Self {
+            controller: PhantomData,
             effects: Arc::clone(&self.effects),
             writer: Arc::clone(&self.writer),
             manager: Arc::clone(&self.manager),
-        }
+        };
+        EffectsService(inner, Arc::new(shared))
     }
 }
 
 /// Runs a controller's effects on external systems after the children are settled.
-pub struct EffectsService<P, E, S> {
-    planner: PhantomData<fn() -> P>,
-    inner: S,
-    effects: Arc<E>,
-    writer: Arc<dyn OwnerWriter>,
-    manager: Arc<str>,
-}
+pub struct EffectsService<C, E, S>(S, Arc<EffectsLayer<C, E>>);
 
-impl<P, E, S: Clone> Clone for EffectsService<P, E, S> {
+impl<C, E, S: Clone> Clone for EffectsService<C, E, S> {
     fn clone(&self) -> Self {
-        Self {
-            planner: PhantomData,
-            inner: self.inner.clone(),
-            effects: Arc::clone(&self.effects),
-            writer: Arc::clone(&self.writer),
-            manager: Arc::clone(&self.manager),
-        }
+        Self(self.0.clone(), Arc::clone(&self.1))
     }
 }
 
-impl<P, E, S> Service<Request<P::Object>> for EffectsService<P, E, S>
+impl<C, E, S> Service<Request<C::Object>> for EffectsService<C, E, S>
 where
-    P: Controller,
-    E: Effects<P>,
-    S: Service<Request<P::Object>, Response = Settled<P::Plan>, Error = ReconcileError>,
+    C: Controller,
+    E: Effects<C>,
+    S: Service<Request<C::Object>, Response = Settled<C::Plan>, Error = ReconcileError>,
     S::Future: Send + 'static,
 {
-    type Response = Settled<P::Plan, P::Done>;
+    type Response = Settled<C::Plan, C::Done>;
     type Error = ReconcileError;
     type Future = Boxed<Self::Response>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
+        self.0.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<P::Object>) -> Self::Future {
-        let inner = self.inner.call(request.clone());
-        let effects = Arc::clone(&self.effects);
-        let owner = OwnerPatch::new(&request, Arc::clone(&self.manager), Arc::clone(&self.writer));
+    fn call(&mut self, request: Request<C::Object>) -> Self::Future {
+        let inner = self.0.call(request.clone());
+        let effects = Arc::clone(&self.1.effects);
+        let owner = OwnerPatch::new(&request, Arc::clone(&self.1.manager), Arc::clone(&self.1.writer));
         Box::pin(async move {
             let applied = match inner.await? {
                 Settled::Applied(applied, ()) => applied,
@@ -112,7 +99,8 @@ mod tests {
     use crate::{
         End, ErrorClass, Outcome, Plan, Report,
         layers::tests::{OwnerLog, applied, object},
-        owner::{OwnerWrite, Patched},
+        owner::OwnerWrite,
+        request::Patched,
     };
     use k8s_openapi::api::core::v1::ConfigMap;
     use tower::{ServiceBuilder, ServiceExt, service_fn};

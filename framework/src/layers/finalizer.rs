@@ -44,34 +44,22 @@ impl<K> FinalizerLayer<K> {
 impl<K, S> Layer<S> for FinalizerLayer<K> {
     type Service = Finalizer<K, S>;
     fn layer(&self, inner: S) -> Self::Service {
-        Finalizer {
-            inner,
+        let shared = Self {
             name: Arc::clone(&self.name),
             wanted: self.wanted,
             writer: Arc::clone(&self.writer),
             manager: Arc::clone(&self.manager),
-        }
+        };
+        Finalizer(inner, Arc::new(shared))
     }
 }
 
 /// Adds a finalizer before the first external effect, and removes it once the effects have cleaned up.
-pub struct Finalizer<K, S> {
-    inner: S,
-    name: Arc<str>,
-    wanted: fn(&K) -> bool,
-    writer: Arc<dyn OwnerWriter>,
-    manager: Arc<str>,
-}
+pub struct Finalizer<K, S>(S, Arc<FinalizerLayer<K>>);
 
 impl<K, S: Clone> Clone for Finalizer<K, S> {
     fn clone(&self) -> Self {
-        Self {
-            inner: self.inner.clone(),
-            name: Arc::clone(&self.name),
-            wanted: self.wanted,
-            writer: Arc::clone(&self.writer),
-            manager: Arc::clone(&self.manager),
-        }
+        Self(self.0.clone(), Arc::clone(&self.1))
     }
 }
 
@@ -88,25 +76,25 @@ where
     type Future = Boxed<Settled<V, D>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
+        self.0.poll_ready(cx)
     }
 
     fn call(&mut self, mut request: Request<K>) -> Self::Future {
         let meta = request.object.meta();
         let list = meta.finalizers.clone().unwrap_or_default();
-        let has = list.iter().any(|f| **f == *self.name);
+        let has = list.iter().any(|f| **f == *self.1.name);
         let deleting = meta.deletion_timestamp.is_some();
         if deleting && !has {
             // We have nothing to clean up; the remaining finalizers belong to other controllers.
             return Box::pin(std::future::ready(Ok(Settled::Released)));
         }
-        let add = !deleting && !has && (self.wanted)(&request.object);
+        let add = !deleting && !has && (self.1.wanted)(&request.object);
         request.deleting = deleting;
         // The clone takes part in the await below; the ready one is the one that is called.
-        let clone = self.inner.clone();
-        let mut inner = std::mem::replace(&mut self.inner, clone);
-        let owner = OwnerPatch::new(&request, Arc::clone(&self.manager), Arc::clone(&self.writer));
-        let name = Arc::clone(&self.name);
+        let clone = self.0.clone();
+        let mut inner = std::mem::replace(&mut self.0, clone);
+        let owner = OwnerPatch::new(&request, Arc::clone(&self.1.manager), Arc::clone(&self.1.writer));
+        let name = Arc::clone(&self.1.name);
         Box::pin(async move {
             if add {
                 let finalizers = list.iter().cloned().chain([name.to_string()]).collect();

@@ -13,7 +13,7 @@ use tower::{Layer, Service};
 
 use crate::{ChildPlan, Plan, ReconcileError, Request};
 
-/// What every child of one controller carries.
+/// The labels and annotations on every child of one controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorMetadata {
     /// Labels that win over the plan's.

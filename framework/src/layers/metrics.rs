@@ -14,12 +14,12 @@ use tower::{Layer, Service};
 
 use crate::{
     ErrorClass, Outcome, ReconcileError, Request,
-    metrics::{ClassLabel, ControllerLabel, Metrics as Registry, ResultLabel},
+    metrics::{ClassLabel, ControllerLabel, Metrics, ResultLabel},
 };
 
 const ERROR: &str = "error";
 
-/// Layer of [`Metrics`].
+/// Layer of [`MetricsService`].
 #[derive(Clone)]
 pub struct MetricsLayer(Arc<Counters>);
 
@@ -31,12 +31,12 @@ struct Counters {
     done: Counter,
     /// Looked up so that it is there, and 0, before the first failure: an increase can be seen.
     failed: Counter,
-    all: Registry,
+    all: Metrics,
 }
 
 impl MetricsLayer {
     /// Counts under the label `controller`.
-    pub fn new(controller: &'static str, metrics: &Registry) -> Self {
+    pub fn new(controller: &'static str, metrics: &Metrics) -> Self {
         let label = ControllerLabel {
             controller: controller.to_owned(),
         };
@@ -60,9 +60,9 @@ impl MetricsLayer {
 }
 
 impl<S> Layer<S> for MetricsLayer {
-    type Service = Metrics<S>;
+    type Service = MetricsService<S>;
     fn layer(&self, inner: S) -> Self::Service {
-        Metrics {
+        MetricsService {
             inner,
             counters: Arc::clone(&self.0),
         }
@@ -71,7 +71,7 @@ impl<S> Layer<S> for MetricsLayer {
 
 /// Records active reconciles, durations, outcomes, error classes and panics.
 #[derive(Clone)]
-pub struct Metrics<S> {
+pub struct MetricsService<S> {
     inner: S,
     counters: Arc<Counters>,
 }
@@ -121,7 +121,7 @@ impl Drop for Active {
     }
 }
 
-impl<S, K> Service<Request<K>> for Metrics<S>
+impl<S, K> Service<Request<K>> for MetricsService<S>
 where
     S: Service<Request<K>, Response = Outcome, Error = ReconcileError>,
 {
@@ -145,7 +145,7 @@ where
 }
 
 pin_project! {
-    /// Future of [`Metrics`].
+    /// Future of [`MetricsService`].
     pub struct MetricsFuture<F> {
         #[pin]
         inner: F,
@@ -179,7 +179,7 @@ mod tests {
 
     #[tokio::test]
     async fn results_classes_and_panics_are_counted() {
-        let metrics = Registry::new("kit");
+        let metrics = Metrics::new("kit");
         let stack = ServiceBuilder::new()
             .layer(MetricsLayer::new("c", &metrics))
             .service(service_fn(|r: Request<Result<Outcome, ErrorClass>>| async move {
@@ -216,7 +216,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_dropped_reconcile_is_not_active_any_more() {
-        let metrics = Registry::new("kit");
+        let metrics = Metrics::new("kit");
         let stack = ServiceBuilder::new()
             .layer(MetricsLayer::new("c", &metrics))
             .service(service_fn(|_: Request<()>| {

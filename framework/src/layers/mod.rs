@@ -1,5 +1,5 @@
-//! One concern, one layer, one file. Outermost first: Trace, Metrics, Retry, LeaderGate, CatchPanic, Timeout,
-//! Conditions, Timeout, CatchPanic, Finalizer, Effects, OwnedChildren, Metadata, Requirements, planner.
+//! One concern, one layer, one file. Outermost first: Trace, Metrics, Retry, LeaderGate, CatchPanic, Timeout, Report,
+//! Timeout, CatchPanic, Finalizer, Effects, Children, Labels, Requirements, and the controller's plan.
 
 /// One example of [`order`]: a stack that must (or must not) answer `$answer`.
 macro_rules! story {
@@ -9,7 +9,7 @@ macro_rules! story {
             $kind,
             "\n",
             "# use std::sync::Arc;\n",
-            "# use reconcile_kit::{*, owner::OwnerWriter, cache::presence::PresenceSnapshot, layers::{report::*, effects::*,\n",
+            "# use reconcile_kit::{*, children::Applier, status::Reporter, owner::OwnerWriter, cache::presence::PresenceSnapshot, layers::{report::*, effects::*,\n",
             "# requirements::*, labels::*, children::*, plan::*, retry::*}};\n",
             "# use tower::{Service, ServiceBuilder};\n",
             "# fn answers<P: Controller, S>(_: S) where S: Service<Request<P::Object>, Response = ",

@@ -2,11 +2,11 @@
 //! `tests/stack_order.rs`, where removing any layer or swapping any two neighbours makes a named property fail.
 //! Documentation only; there is no code here.
 //!
-//! Stages have types of their own: a planner answers a [`Plan`](crate::Plan), `Labels` turns it into
-//! [`Labelled`](super::labels::Labelled), `OwnedChildren` into [`Settled`](crate::Settled), `Conditions` into
+//! Stages have types of their own: a controller returns a [`Plan`](crate::Plan), `Labels` turns it into
+//! [`Labelled`](super::labels::Labelled), `OwnedChildren` into [`Settled`](crate::Settled), `Report` into
 //! [`Outcome`](crate::Outcome). This order compiles:
 #![doc = story!("", "Outcome", "
-    .layer(RetryLayer(Backoff::default()))
+    .layer(RetryLayer(FailureCounts::default()))
     .layer(ReportLayer::new(planner.clone(), reporting))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(ChildrenLayer(owned))
@@ -14,9 +14,9 @@
     .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
 //! # Removed
 //!
-//! Without `Conditions`, no layer turns the settled result into an outcome:
+//! Without `Report`, no layer turns the settled result into an outcome:
 #![doc = story!("compile_fail", "Outcome", "
-    .layer(RetryLayer(Backoff::default()))
+    .layer(RetryLayer(FailureCounts::default()))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
     .layer(RequirementsLayer::new(planner.clone(), presence, features))")]

@@ -1,169 +1,35 @@
-//! Settled or error → Outcome: asks the planner for the report and writes it to the object, once. This layer is the only
-//! writer of own status, and publishes events on transitions. It reports a failure on the object and passes the failure on
-//! to Retry. Writes back off when another client keeps overwriting the status.
+//! Turns a settled plan or an error into an outcome: asks the controller for its report and hands it to the [`Reporter`].
+//! A failure appears on the object and then passes on to the retry layer. No status logic lives here.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
-use k8s_openapi::{
-    apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, Time},
-    jiff::Timestamp,
-};
-use kube::{Client, Resource};
 use prometheus_client::metrics::counter::Counter;
-use serde_json::{Map, Value};
 use tokio::time::Instant;
 use tower::{Layer, Service};
 
 use super::{plan::Boxed, retry::delay};
 use crate::{
-    ApiKind, ChildState, Children, Controller, End, ErrorClass, Note, Object, Outcome, ReconcileError,
-    Report, Request, Settled, StatusField,
-    api::Target,
-    events::{EventSink, KubeEvents, reference},
+    ChildState, Children, Controller, End, ErrorClass, Outcome, ReconcileError, Request, Settled,
     metrics::{ControllerLabel, Metrics},
-    owner::Patched,
-    status::{
-        LiveStatus, StatusChange, StatusContract, StatusMemory, StatusMode, Transition, change,
-        condition::find,
-        is_stale, outside,
-        overwrites::{self, About, Left, Word, keep_own, parts, timeless},
-        undeclared::{Refusals, Undeclared, without},
-        writer::{KubeStatusWriter, StatusAnswer, StatusError, StatusWriter},
-    },
+    status::Reporter,
 };
 
-/// Everything that reporting needs besides the planner.
-pub struct Reporter {
-    /// What is ours in status.
-    pub contract: StatusContract,
-    /// The calls.
-    pub writer: Arc<dyn StatusWriter>,
-    /// Where events go.
-    pub events: Arc<dyn EventSink>,
-    /// What was written and not seen back.
-    pub memory: StatusMemory,
-    undeclared: Undeclared,
-    // By namespace, then name: looked up without building a key.
-    said: Mutex<HashMap<String, HashMap<String, Remembered>>>,
-    pace: Option<Pace>,
-}
-
-/// No object's status is written more often than this.
-struct Pace {
-    least: Duration,
-    // By namespace and name: uid and time of the last write.
-    last: Mutex<HashMap<(String, String), (String, Instant)>>,
-}
-
-/// How it ended to say something.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Said {
-    /// It was written once more over what another client had written.
-    rewrote: bool,
-    /// Something of it was held back or refused; it may be said this much later.
-    later: Option<Duration>,
-}
-
-impl Said {
-    const DONE: Self = Self {
-        rewrote: false,
-        later: None,
-    };
-
-    fn held(wait: Duration) -> Self {
-        Self {
-            later: Some(wait),
-            ..Self::DONE
-        }
-    }
-}
-
-/// What was said about one object.
-#[derive(Default)]
-struct Remembered {
-    uid: String,
-    notes: HashSet<Note>,
-    /// The resourceVersion and the body of a write that another manager's ownership refused.
-    refused: Option<(String, Value)>,
-    /// Values of this object that the schema does not take.
-    mistyped: Refusals,
-}
-
-impl Reporter {
-    /// With nothing remembered.
-    pub fn new(contract: StatusContract, writer: Arc<dyn StatusWriter>, events: Arc<dyn EventSink>) -> Self {
-        Self {
-            contract,
-            writer,
-            events,
-            memory: StatusMemory::default(),
-            undeclared: Undeclared::default(),
-            said: Mutex::default(),
-            pace: None,
-        }
-    }
-
-    /// Through this client, as `controller`; with nothing remembered.
-    pub fn kube(client: Client, contract: StatusContract, controller: &str) -> Self {
-        let events = KubeEvents::new(client.clone(), controller, None);
-        Self::new(contract, Arc::new(KubeStatusWriter(client)), Arc::new(events))
-    }
-
-    /// Shares what was written with another controller of the same contract.
-    #[must_use]
-    pub fn sharing(mut self, memory: &StatusMemory) -> Self {
-        self.memory = memory.clone();
-        self
-    }
-
-    /// Writes the status of one object at most this often, for what changes in bursts (a count of attached objects):
-    /// the first write goes out at once, the next no earlier than this much later, with what holds by then. A write
-    /// that is held back makes the outcome look again when it is due, and its events wait with it. What a failed
-    /// reconcile says is not held back: its retries are paced by Retry.
-    #[must_use]
-    pub fn paced(mut self, least: Duration) -> Self {
-        self.pace = Some(Pace {
-            least,
-            last: Mutex::default(),
-        });
-        self
-    }
-
-    /// The object is gone: forget what was said about it.
-    pub fn forget(&self, namespace: &str, name: &str) {
-        self.memory.forget(namespace, name);
-        if let Some(pace) = &self.pace {
-            let mut last = pace.last.lock().unwrap_or_else(PoisonError::into_inner);
-            last.remove(&(namespace.to_owned(), name.to_owned()));
-        }
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(names) = said.get_mut(namespace) {
-            names.remove(name);
-            if names.is_empty() {
-                said.remove(namespace);
-            }
-        }
-    }
-}
-
-/// Layer of [`Conditions`].
-pub struct ReportLayer<P> {
-    reporting: Arc<Reporter>,
+/// Layer of [`ReportService`].
+pub struct ReportLayer<C> {
+    reporter: Arc<Reporter>,
     rewrites: Counter,
-    controller: Arc<P>,
+    controller: Arc<C>,
 }
 
-impl<P> ReportLayer<P> {
-    /// Reports through this.
-    pub fn new(controller: Arc<P>, reporting: Arc<Reporter>) -> Self {
+impl<C: Controller> ReportLayer<C> {
+    /// Creates a layer that writes the controller's reports through `reporter`.
+    pub fn new(controller: Arc<C>, reporter: Arc<Reporter>) -> Self {
         Self {
-            reporting,
+            reporter,
             rewrites: Counter::default(),
             controller,
         }
@@ -171,52 +37,33 @@ impl<P> ReportLayer<P> {
 
     /// Counts in `metrics` how often a status is rewritten because another client changed it.
     #[must_use]
-    pub fn counting(mut self, metrics: &Metrics) -> Self
-    where
-        P: Controller,
-    {
+    pub fn counting(mut self, metrics: &Metrics) -> Self {
         let label = ControllerLabel {
-            controller: P::NAME.to_owned(),
+            controller: C::NAME.to_owned(),
         };
         self.rewrites = metrics.status_rewrites.get_or_create_owned(&label);
         self
     }
 }
 
-impl<P, S> Layer<S> for ReportLayer<P> {
-    type Service = Conditions<P, S>;
+impl<C, S> Layer<S> for ReportLayer<C> {
+    type Service = ReportService<C, S>;
     fn layer(&self, inner: S) -> Self::Service {
-        Conditions {
-            inner,
-            reporting: Arc::clone(&self.reporting),
+        let shared = Self {
+            reporter: Arc::clone(&self.reporter),
             rewrites: self.rewrites.clone(),
             controller: Arc::clone(&self.controller),
-        }
+        };
+        ReportService(inner, Arc::new(shared))
     }
 }
 
-/// Writes the planner's report to the object's status and publishes events on transitions.
-pub struct Conditions<P, S> {
-    inner: S,
-    reporting: Arc<Reporter>,
-    rewrites: Counter,
-    controller: Arc<P>,
-}
+/// Writes the controller's report to the object's status and publishes events on transitions.
+pub struct ReportService<C, S>(S, Arc<ReportLayer<C>>);
 
-impl<P, S: Clone> Clone for Conditions<P, S> {
+impl<C, S: Clone> Clone for ReportService<C, S> {
     fn clone(&self) -> Self {
-        Self {
-            inner: self.inner.clone(),
-            reporting: Arc::clone(&self.reporting),
-            rewrites: self.rewrites.clone(),
-            controller: Arc::clone(&self.controller),
-        }
-    }
-}
-
-impl<P, S: fmt::Debug> fmt::Debug for Conditions<P, S> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Conditions").field(&self.inner).finish()
+        Self(self.0.clone(), Arc::clone(&self.1))
     }
 }
 
@@ -225,16 +72,11 @@ const QUIET_CONFLICTS: u32 = 3;
 /// A failure that usually passes appears on the object after this time: a hiccup of an API server is no status write, no
 /// event and no alert, least of all while the server is overloaded.
 const QUIET_FOR: Duration = Duration::from_secs(10);
-/// A foreign object in the way of a child, or an old child that has not gone yet, is looked at again after this: no watch
-/// may tell of its end.
-const BLOCKED_RETRY: Duration = Duration::from_secs(300);
-/// A status that belongs to another field manager is looked at again after this; a write is tried if the object changed.
-const REFUSED_RETRY: Duration = Duration::from_secs(300);
 
-impl<P, S> Service<Request<P::Object>> for Conditions<P, S>
+impl<C, S> Service<Request<C::Object>> for ReportService<C, S>
 where
-    P: Controller,
-    S: Service<Request<P::Object>, Response = Settled<P::Plan, P::Done>, Error = ReconcileError>,
+    C: Controller,
+    S: Service<Request<C::Object>, Response = Settled<C::Plan, C::Done>, Error = ReconcileError>,
     S::Future: Send + 'static,
 {
     type Response = Outcome;
@@ -242,17 +84,17 @@ where
     type Future = Boxed<Outcome>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
+        self.0.poll_ready(cx)
     }
 
-    fn call(&mut self, request: Request<P::Object>) -> Self::Future {
+    fn call(&mut self, request: Request<C::Object>) -> Self::Future {
         let object = Arc::clone(&request.object);
         let (attempt, patches) = (request.attempt, request.patches.clone());
         let since = request.failing_since.unwrap_or_else(Instant::now);
-        let inner = self.inner.call(request);
-        let (reporting, rewrites) = (Arc::clone(&self.reporting), self.rewrites.clone());
-        let controller = Arc::clone(&self.controller);
+        let inner = self.0.call(request);
+        let shared = Arc::clone(&self.1);
         Box::pin(async move {
+            let (controller, reporter) = (&shared.controller, &shared.reporter);
             let (report, failure, of_api_server) = match inner.await {
                 Ok(Settled::Released) => return Ok(Outcome::Done),
                 Ok(Settled::Held(reason)) => (controller.report(&object, End::Held(&reason)), None, true),
@@ -260,21 +102,19 @@ where
                     let (plan, children) = (&settled.plan, &settled.children);
                     let mut report = controller.report(&object, End::Settled { plan, children, done });
                     report.outcome = report.outcome.no_later_than(settled.requeue);
-                    add_retries(&mut report, &settled.children);
-                    let mut failure = failed_child(&settled.children);
+                    children.add_retries(&mut report);
+                    let mut failure = find_deciding_failure(&settled.children);
                     if let Some(error) = &mut failure {
                         error.no_later_than = report.outcome.retry();
                     }
                     (report, failure, true)
                 }
-                Err(error) => (
-                    Report {
-                        keep_conditions: true,
-                        ..controller.report(&object, End::Failed(&error))
-                    },
-                    Some(error.clone()),
-                    error.of_api_server,
-                ),
+                Err(error) => {
+                    let mut report = controller.report(&object, End::Failed(&error));
+                    report.keep_conditions = true;
+                    let of_api_server = error.of_api_server;
+                    (report, Some(error), of_api_server)
+                }
             };
             if let Some(error) = &failure
                 && is_quiet(error.class, of_api_server, attempt, since.elapsed())
@@ -285,20 +125,21 @@ where
             let paced = failure.is_none();
             // However the run ended, the status write must use the version that the run's own patches produced.
             let patched = patches.latest();
-            let said = reporting.say::<P>(&object, report, patched, paced).await?;
-            if said.rewrote {
-                rewrites.inc();
+            let reported = reporter
+                .write_report(C::NAME, &*object, report, patched, paced)
+                .await?;
+            if reported.is_rewrite {
+                shared.rewrites.inc();
             }
             match failure {
                 Some(error) => Err(error),
-                None => Ok(outcome.no_later_than(said.later)),
+                None => Ok(outcome.no_later_than(reported.requeue)),
             }
         })
     }
 }
 
-/// Failures that are not worth a word on the object, `lasted` since the first of them. What a controller's own external
-/// systems answer is.
+/// Whether a failure that has `lasted` this long stays off the object. A failure of an external system appears at once.
 fn is_quiet(class: ErrorClass, of_api_server: bool, attempt: u32, lasted: Duration) -> bool {
     match class {
         ErrorClass::Shutdown => true,
@@ -311,8 +152,8 @@ fn is_quiet(class: ErrorClass, of_api_server: bool, attempt: u32, lasted: Durati
     }
 }
 
-/// The failure that decides when to look again: the one that passes first, but a server that asks for patience gets it.
-fn failed_child(children: &Children) -> Option<ReconcileError> {
+/// Returns the child's failure with the shortest retry, unless a server asked for a pause.
+fn find_deciding_failure(children: &Children) -> Option<ReconcileError> {
     let urgency = |class: &ErrorClass| match class {
         ErrorClass::Shutdown => (0, Duration::ZERO),
         ErrorClass::RateLimited(Some(wait)) => (1, Duration::MAX.saturating_sub(*wait)),
@@ -326,685 +167,14 @@ fn failed_child(children: &Children) -> Option<ReconcileError> {
     Some(ReconcileError::new(*class, message.clone()))
 }
 
-/// What stands in the way of a child is the framework's own finding, so that its retry and its event are the framework's
-/// too.
-fn add_retries(report: &mut Report, children: &Children) {
-    for child in &children.0 {
-        let retry = match &child.state {
-            ChildState::Contested { retry, .. } => *retry,
-            ChildState::Foreign { .. } | ChildState::Waiting => BLOCKED_RETRY,
-            _ => continue,
-        };
-        let outcome = std::mem::replace(&mut report.outcome, Outcome::Done);
-        report.outcome = outcome.no_later_than(Some(retry));
-        if let ChildState::Contested { manager, .. } = &child.state {
-            let text = format!(
-                "{} {}/{}: {manager} keeps undoing what this operator sets; it is set again every 5 minutes",
-                child.kind.kind, child.namespace, child.name
-            );
-            report.notes.push(Note {
-                warning: true,
-                reason: "ContestedField".into(),
-                message: text,
-            });
-        }
-    }
-}
-
-/// How often a status body is cut down to what the installed schema takes.
-const MAX_CUTS: usize = 6;
-
-impl Pace {
-    /// How long a write about this object has to wait still.
-    fn wait(&self, namespace: &str, name: &str, uid: &str) -> Option<Duration> {
-        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let (of, at) = last.get(&(namespace.to_owned(), name.to_owned()))?;
-        let wait = (*at + self.least).saturating_duration_since(Instant::now());
-        (of == uid && !wait.is_zero()).then_some(wait)
-    }
-
-    fn wrote(&self, namespace: &str, name: &str, uid: &str) {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (namespace.to_owned(), name.to_owned());
-        last.insert(key, (uid.to_owned(), Instant::now()));
-    }
-}
-
-impl Reporter {
-    /// Writes the report to the object. Postpones the write if it is `paced` and the last one was too recent, or if another
-    /// client keeps overwriting the status.
-    async fn say<P: Controller>(
-        &self,
-        object: &P::Object,
-        mut report: Report,
-        patched: Option<Patched>,
-        paced: bool,
-    ) -> Result<Said, ReconcileError> {
-        let meta = object.meta();
-        let kind = ApiKind::of::<P::Object>();
-        let (namespace, name) = (
-            meta.namespace.as_deref().unwrap_or(""),
-            meta.name.as_deref().unwrap_or(""),
-        );
-        let (uid, cached) = (
-            meta.uid.as_deref().unwrap_or(""),
-            meta.resource_version.as_deref().unwrap_or(""),
-        );
-        let target = Target {
-            kind: &kind,
-            namespace,
-            name,
-        };
-        let mut notes = std::mem::take(&mut report.notes);
-        if report.untouched {
-            // Said even on the first look: nothing on the object tells of it.
-            self.publish(object, notes, &[], true).await;
-            return Ok(Said::DONE);
-        }
-        if let Some(what) = outside(&self.contract, &report) {
-            let text = format!("the controller {} reports {what}; nothing is written", P::NAME);
-            self.publish_alone(object, notes, OUTSIDE_CONTRACT, &text).await;
-            return Err(ReconcileError::new(ErrorClass::Invalid, text));
-        }
-        let pending = self.memory.recall(namespace, name, uid, cached);
-        let mut live = match &pending {
-            Some(pending) => pending.live.clone(),
-            None => self.live::<P>(object),
-        };
-        if pending.is_some() && is_stale(&self.contract, &report, meta.generation, &live) {
-            // The cache shows an object from before our last write: its next event looks again.
-            return Ok(Said::held(STALE_RETRY));
-        }
-        // The version that `live` is of, if the cache shows it.
-        let shown = (pending.is_none() && patched.is_none()).then_some(cached);
-        let (version, set) = patched.map(|p| (p.version, p.status)).unzip();
-        for (name, value) in set.into_iter().flatten() {
-            // What the run wrote itself, and the report does not name, is there and stays.
-            if let Some(name) = self.contract.fields.iter().find(|field| **field == name) {
-                live.fields.insert(name, value);
-            }
-        }
-        // The newest version that we know of is the one that the write must find.
-        let mut version = version
-            .or(pending.map(|p| p.version))
-            .unwrap_or_else(|| cached.to_owned());
-        let about = About {
-            namespace,
-            name,
-            uid,
-            generation: meta.generation,
-        };
-        let (mut written, mut refused, mut relieved) = (false, None, false);
-        for text in overflows(&report, &live) {
-            // Said even on the first look: nothing on the object tells of it.
-            written = true;
-            notes.push(warning(TRUNCATED, text));
-        }
-        let mut logged = Vec::new();
-        let mut said = Said::DONE;
-        let whole = report;
-        for round in 0_usize.. {
-            let cut = self.cut(namespace, name, uid, &whole);
-            if let Some((_, until)) = &cut {
-                said.later = Some(until.saturating_duration_since(Instant::now()).max(QUIET_FOR));
-            }
-            let report = cut.as_ref().map_or(&whole, |(report, _)| report);
-            let now = Time(Timestamp::now());
-            let Some(mut change) = change(&self.contract, report, meta.generation, &live, &now) else {
-                break;
-            };
-            if self.was_refused(namespace, name, uid, &version, &change.body) {
-                notes.extend(self.refusals(namespace, name));
-                said.later = Some(REFUSED_RETRY);
-                break;
-            }
-            let word = Word::new(&self.contract, report, &live);
-            if self.memory.contests().stands(about, &word, shown) {
-                break;
-            }
-            let judged = self.memory.contests().judge(about, &word, Instant::now());
-            if judged.tell {
-                self.tell(object, target, &change, &live).await;
-            }
-            if let Some(wait) = judged.wait {
-                self.publish(object, notes, &[], false).await;
-                return Ok(Said::held(wait));
-            }
-            if let Some(before) = &judged.said {
-                keep_own(&self.contract, before, &mut change.transitions);
-            }
-            let pace = self.pace.as_ref();
-            if let Some(wait) = pace.filter(|_| paced).and_then(|p| p.wait(namespace, name, uid)) {
-                return Ok(Said::held(wait));
-            }
-            match self
-                .writer
-                .apply(&self.contract, target, &version, &change.body)
-                .await
-            {
-                Ok(answer) => {
-                    written = true;
-                    if let Some(pace) = pace {
-                        pace.wrote(namespace, name, uid);
-                    }
-                    let left = leftovers(&self.contract, report, &change, &answer);
-                    let answer = if left.is_empty() {
-                        answer
-                    } else {
-                        self.writer
-                            .remove(&self.contract, target, &answer.version, &left)
-                            .await
-                            .map_err(|error| refusal(target, error))?
-                    };
-                    logged = transition_notes(&change, report);
-                    notes.extend(logged.iter().cloned());
-                    let status = LiveStatus {
-                        conditions: answer.conditions,
-                        fields: as_answered(report, change.fields, answer.fields),
-                    };
-                    let left = Left {
-                        parts: parts(&self.contract, report, &status),
-                        said: overwrites::said(&self.contract, &change.conditions),
-                        version: &answer.version,
-                    };
-                    // A write that changes nothing undoes nothing.
-                    let rewrote = judged.again && answer.version != version;
-                    let contests = self.memory.contests();
-                    contests.wrote(about, &word, rewrote, left, Instant::now());
-                    self.memory
-                        .wrote(namespace, name, uid, (&version, &answer.version), status);
-                    for t in &change.transitions {
-                        log(target, None, t);
-                    }
-                    if rewrote {
-                        said.rewrote = true;
-                        log_again(target);
-                        break;
-                    }
-                    for t in &change.entry_transitions {
-                        log(target, Some((t.field, &t.entry)), &t.condition);
-                    }
-                    break;
-                }
-                Err(StatusError::Undeclared(paths)) => {
-                    let is_new = round < MAX_CUTS && self.undeclared.learn(&paths);
-                    learnt(target, &paths, "does not know this field", is_new)?;
-                }
-                Err(StatusError::Mistyped(paths)) => {
-                    let is_new = round < MAX_CUTS
-                        && self.remembered(namespace, name, uid, |known| {
-                            known.mistyped.learn(&paths, Some(&whole))
-                        });
-                    learnt(target, &paths, "wants another type here", is_new)?;
-                }
-                Err(StatusError::NoSubresource) => {
-                    let text = format!(
-                        "write status of {target}: {} has no status subresource, so its objects have no status: add \
-                         `subresources: {{status: {{}}}}` to its CRD",
-                        target.kind
-                    );
-                    self.publish_alone(object, notes, NOT_WRITTEN, &text).await;
-                    return Err(ReconcileError::new(ErrorClass::Invalid, text));
-                }
-                Err(StatusError::OwnedByAnother(text)) => {
-                    let text = format!(
-                        "status of {target} belongs to another field manager and is left alone: {text}"
-                    );
-                    notes.push(warning(OWNED_BY_ANOTHER, text));
-                    said.later = Some(REFUSED_RETRY);
-                    refused = Some((version.clone(), timeless(&change.body)));
-                    // Said even on the first look: nothing else tells of it.
-                    written = true;
-                    break;
-                }
-                Err(StatusError::Gone) => return Ok(Said::DONE),
-                Err(StatusError::Failed(error)) if error.class == ErrorClass::Invalid && !relieved => {
-                    // An entry that we leave out stays as far as others own it, and lacks then what the schema wants.
-                    let over = self.held_back(report, &live);
-                    if over.is_empty() {
-                        return Err(error);
-                    }
-                    let removed = self.writer.remove(&self.contract, target, &version, &over).await;
-                    let removed = removed.map_err(|error| refusal(target, error))?;
-                    relieved = true;
-                    let before = std::mem::replace(&mut version, removed.version);
-                    live = LiveStatus {
-                        conditions: removed.conditions,
-                        fields: as_answered(report, live.fields, removed.fields),
-                    };
-                    self.memory
-                        .wrote(namespace, name, uid, (&before, &version), live.clone());
-                }
-                Err(error) => return Err(refusal(target, error)),
-            }
-        }
-        self.publish(object, notes, &logged, written).await;
-        if refused.is_some() {
-            self.remembered(namespace, name, uid, |known| known.refused = refused);
-        }
-        Ok(said)
-    }
-
-    /// Publishes one more note, although nothing is written that would tell of it.
-    async fn publish_alone<K: Resource<DynamicType = ()>>(
-        &self,
-        object: &K,
-        mut notes: Vec<Note>,
-        reason: &'static str,
-        text: &str,
-    ) {
-        notes.push(warning(reason, text.to_owned()));
-        self.publish(object, notes, &[], true).await;
-    }
-
-    /// The report without what the installed schema does not take, if there is any: every look would be a write. Until when.
-    fn cut(&self, namespace: &str, name: &str, uid: &str, report: &Report) -> Option<(Report, Instant)> {
-        let mine = self.said_of(namespace, name, uid, |known| known.mistyped.over(report));
-        let mut over = mine.unwrap_or_default();
-        over.extend(self.undeclared.over(report));
-        let until = over.iter().map(|(_, until)| *until).min()?;
-        Some((without(report, &over), until))
-    }
-
-    /// What was said of this very object, if anything.
-    fn said_of<T>(
-        &self,
-        namespace: &str,
-        name: &str,
-        uid: &str,
-        look: impl FnOnce(&Remembered) -> T,
-    ) -> Option<T> {
-        let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        let names = said.get(namespace)?;
-        names.get(name).filter(|said| said.uid == uid).map(look)
-    }
-
-    /// The same, with an empty memory of an object of which nothing was said.
-    fn remembered<T>(
-        &self,
-        namespace: &str,
-        name: &str,
-        uid: &str,
-        change: impl FnOnce(&mut Remembered) -> T,
-    ) -> T {
-        let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        let names = said.entry(namespace.to_owned()).or_default();
-        let known = names.entry(name.to_owned()).or_default();
-        if known.uid != uid {
-            *known = Remembered {
-                uid: uid.to_owned(),
-                ..Remembered::default()
-            };
-        }
-        change(known)
-    }
-
-    /// Warns once that another client writes the same status.
-    async fn tell<K: Resource<DynamicType = ()>>(
-        &self,
-        object: &K,
-        target: Target<'_>,
-        change: &StatusChange,
-        live: &LiveStatus,
-    ) {
-        let note = Note {
-            warning: true,
-            reason: CONTESTED.into(),
-            message: format!(
-                "another client keeps overwriting this status: {}. Does a second operator, or a second \
-                 installation of this one, watch this object? Let only one of them do so. Until then, writes \
-                 back off to one every 10 minutes",
-                contradiction(change, live)
-            ),
-        };
-        tracing::warn!(
-            kind = target.kind.kind,
-            namespace = target.namespace,
-            name = target.name,
-            "{}",
-            note.message
-        );
-        self.events.publish(&reference(object), &note).await;
-    }
-
-    /// Finds our obsolete entries in the live lists.
-    fn held_back(&self, report: &Report, live: &LiveStatus) -> Vec<String> {
-        if self.contract.mode == StatusMode::Patch {
-            return Vec::new();
-        }
-        entries_over(report, |name| live.fields.get(name), self.contract.conditions)
-    }
-
-    /// The very same write was refused: nothing has changed that could make it pass.
-    fn was_refused(&self, namespace: &str, name: &str, uid: &str, version: &str, body: &Value) -> bool {
-        let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        said.get(namespace)
-            .and_then(|names| names.get(name))
-            .filter(|said| said.uid == uid)
-            .and_then(|said| said.refused.as_ref())
-            .is_some_and(|(at, refused)| at == version && *refused == timeless(body))
-    }
-
-    /// What was said of the refusal, to be said no second time.
-    fn refusals(&self, namespace: &str, name: &str) -> Vec<Note> {
-        let said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-        let said = said.get(namespace).and_then(|names| names.get(name));
-        said.into_iter()
-            .flat_map(|said| said.notes.iter().filter(|n| n.reason == OWNED_BY_ANOTHER))
-            .cloned()
-            .collect()
-    }
-
-    fn live<P: Controller>(&self, object: &P::Object) -> LiveStatus {
-        let conditions = object.conditions();
-        // A patch has to carry everybody's conditions.
-        let all = self.contract.mode == StatusMode::Patch;
-        let ours = |c: &&_| all || self.contract.conditions.iter().any(|t| type_is(c, t));
-        LiveStatus {
-            conditions: conditions.iter().filter(ours).cloned().collect(),
-            fields: self
-                .contract
-                .fields
-                .iter()
-                .filter_map(|name| Some((*name, object.status_field(name)?)))
-                .collect(),
-        }
-    }
-
-    /// Events: transitions, and notes that were not in the last report about this object. On the first look after a
-    /// start nothing is repeated unless the status changed too, or the object waits for its deletion: what keeps it is in no
-    /// status, and events are soon forgotten. A warning is a line in the log as well, unless it is `logged` already.
-    async fn publish<K: Resource<DynamicType = ()>>(
-        &self,
-        object: &K,
-        notes: Vec<Note>,
-        logged: &[Note],
-        written: bool,
-    ) {
-        let meta = object.meta();
-        let part = |field: &Option<String>| field.clone().unwrap_or_default();
-        let fresh: Vec<Note> = {
-            let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
-            let before = said
-                .get_mut(meta.namespace.as_deref().unwrap_or_default())
-                .and_then(|names| names.get_mut(meta.name.as_deref().unwrap_or_default()))
-                .filter(|said| Some(said.uid.as_str()) == meta.uid.as_deref());
-            match before {
-                Some(before) => {
-                    let is_new = |note: &&Note| !before.notes.contains(*note);
-                    let fresh = notes.iter().filter(is_new).cloned().collect();
-                    // Build nothing in the common case, which has no notes.
-                    if !notes.is_empty() || !before.notes.is_empty() {
-                        before.notes = notes.into_iter().collect();
-                    }
-                    fresh
-                }
-                // Remember the object even without notes, so that its next note counts as new, not as part of a first
-                // reconcile.
-                None => {
-                    let told = written || meta.deletion_timestamp.is_some();
-                    let fresh = if told { notes.clone() } else { Vec::new() };
-                    let first = Remembered {
-                        uid: part(&meta.uid),
-                        notes: notes.into_iter().collect(),
-                        ..Remembered::default()
-                    };
-                    said.entry(part(&meta.namespace))
-                        .or_default()
-                        .insert(part(&meta.name), first);
-                    fresh
-                }
-            }
-        };
-        if !fresh.is_empty() {
-            let about = reference(object);
-            for note in &fresh {
-                if note.warning && !logged.contains(note) {
-                    tracing::warn!(
-                        kind = %K::kind(&()),
-                        namespace = meta.namespace.as_deref().unwrap_or_default(),
-                        name = meta.name.as_deref().unwrap_or_default(),
-                        reason = %note.reason,
-                        "{}",
-                        note.message
-                    );
-                }
-                self.events.publish(&about, note).await;
-            }
-        }
-    }
-}
-
-/// Reason of the event about a status that is not ours to write.
-const OWNED_BY_ANOTHER: &str = "StatusOwnedByAnother";
-
-/// Reason of the event about a kind without the status subresource.
-const NOT_WRITTEN: &str = "StatusNotWritten";
-
-/// Reason of the event about a report that its contract does not cover.
-const OUTSIDE_CONTRACT: &str = "ReportOutsideContract";
-
-/// Reason of the event about entries for which a list has no room.
-const TRUNCATED: &str = "StatusTruncated";
-
-/// A cache that is older than our last write is looked at again after this, if nothing wakes the controller before.
-const STALE_RETRY: Duration = Duration::from_secs(30);
-
-fn warning(reason: &'static str, message: String) -> Note {
-    Note {
-        warning: true,
-        reason: reason.into(),
-        message,
-    }
-}
-
-/// What of a report the lists that it names have no room for.
-fn overflows(report: &Report, live: &LiveStatus) -> Vec<String> {
-    let over = report.fields.iter().filter_map(|(name, field)| match field {
-        StatusField::Entries(entries) => entries.overflow(name, live.fields.get(name)),
-        _ => None,
-    });
-    over.collect()
-}
-
-/// Says once what is left out. An error if leaving it out has not helped.
-fn learnt(target: Target<'_>, paths: &[String], what: &str, is_new: bool) -> Result<(), ReconcileError> {
-    let text = paths.join(", ");
-    if !is_new {
-        return Err(ReconcileError::new(
-            ErrorClass::Invalid,
-            format!("write status of {target}: the installed CRD {what}: {text}; upgrade the CRD"),
-        ));
-    }
-    tracing::warn!(
-        kind = target.kind.kind,
-        namespace = target.namespace,
-        name = target.name,
-        paths = text,
-        "the installed CRD {what}: left out for an hour; upgrade the CRD"
-    );
-    Ok(())
-}
-
-/// Reason of the event about a status that another client also writes.
-const CONTESTED: &str = "StatusContested";
-
-/// What stands against what we would write: the first thing that differs.
-fn contradiction(change: &StatusChange, live: &LiveStatus) -> String {
-    let word = |c: &MetaCondition| format!("{} ({})", c.status, c.reason);
-    let against = live.conditions.iter().find_map(|theirs| {
-        let ours = find(&change.conditions, &theirs.type_)?;
-        let differs =
-            (&ours.status, &ours.reason, &ours.message) != (&theirs.status, &theirs.reason, &theirs.message);
-        differs.then_some((theirs, ours))
-    });
-    if let Some((theirs, ours)) = against {
-        return format!(
-            "its condition {} is {}, and would be {}",
-            ours.type_,
-            word(theirs),
-            word(ours)
-        );
-    }
-    if let Some(ours) = change
-        .conditions
-        .iter()
-        .find(|c| find(&live.conditions, &c.type_).is_none())
-    {
-        return format!(
-            "its condition {} is not there, and would be {}",
-            ours.type_,
-            word(ours)
-        );
-    }
-    let names = change.fields.keys().chain(live.fields.keys());
-    let differing = names
-        .copied()
-        .find(|name| change.fields.get(name) != live.fields.get(name));
-    match differing {
-        Some(name) => format!("status.{name} differs from what it would be"),
-        None => "a condition is there that would not be".to_owned(),
-    }
-}
-
-fn log_again(target: Target<'_>) {
-    tracing::info!(
-        kind = target.kind.kind,
-        namespace = target.namespace,
-        name = target.name,
-        "another client changed the status; restoring it"
-    );
-}
-
-fn refusal(target: Target<'_>, error: StatusError) -> ReconcileError {
-    match error {
-        StatusError::Failed(error) => error,
-        StatusError::OwnedByAnother(text) => {
-            let text = format!("write status of {target}: it belongs to another field manager: {text}");
-            ReconcileError::new(ErrorClass::Foreign, text)
-        }
-        StatusError::Stale
-        | StatusError::Gone
-        | StatusError::Undeclared(_)
-        | StatusError::Mistyped(_)
-        | StatusError::NoSubresource => {
-            let text = format!("write status of {target}: it was changed meanwhile");
-            ReconcileError::new(ErrorClass::Conflict, text)
-        }
-    }
-}
-
-/// Returns the text of a transition. A condition without a message gets a text too, so that the user sees no empty line.
-fn words(transition: &Transition) -> String {
-    match (&transition.status, transition.message.is_empty()) {
-        (Some(status), true) => format!("condition {} is {status}", transition.type_),
-        (None, true) => format!("condition {} is over", transition.type_),
-        (_, false) => transition.message.clone(),
-    }
-}
-
-/// One line per change.
-fn log(target: Target<'_>, entry: Option<(&str, &str)>, transition: &Transition) {
-    let (field, entry) = entry.unzip();
-    tracing::info!(
-        kind = target.kind.kind,
-        namespace = target.namespace,
-        name = target.name,
-        field,
-        entry,
-        condition = transition.type_,
-        status = transition.status.as_deref().unwrap_or("removed"),
-        reason = transition.reason,
-        "{}",
-        words(transition)
-    );
-}
-
-/// Fields of the report as they were answered, with what the API server filled in; other fields as they were written.
-fn as_answered(
-    report: &Report,
-    mut fields: BTreeMap<&'static str, Value>,
-    mut answered: Map<String, Value>,
-) -> BTreeMap<&'static str, Value> {
-    for (name, _) in &report.fields {
-        if let Some(value) = answered.remove(*name) {
-            fields.insert(name, value);
-        }
-    }
-    fields
-}
-
-/// What is over and still there after our write, because an older manager holds a share of it. Later items of the list
-/// come first, so that removing one moves no other.
-fn leftovers(
-    contract: &StatusContract,
-    report: &Report,
-    change: &StatusChange,
-    answer: &StatusAnswer,
-) -> Vec<String> {
-    // A patch leaves nothing of what it replaces.
-    if contract.mode == StatusMode::Patch {
-        return Vec::new();
-    }
-    let over = |c: &MetaCondition| {
-        contract.conditions.iter().any(|t| type_is(c, t)) && find(&change.conditions, &c.type_).is_none()
-    };
-    let conditions = answer.conditions.iter().enumerate().rev();
-    let conditions = conditions
-        .filter(|(_, c)| over(c))
-        .map(|(index, _)| format!("conditions/{index}"));
-    let fields = answer.fields.keys().filter(|name| {
-        contract.fields.contains(&name.as_str()) && !change.fields.contains_key(name.as_str())
-    });
-    let entries = entries_over(report, |name| answer.fields.get(name), contract.conditions);
-    conditions.chain(fields.cloned()).chain(entries).collect()
-}
-
-/// What is over in the lists of entries that a report names.
-fn entries_over<'a>(
-    report: &Report,
-    list: impl Fn(&str) -> Option<&'a Value>,
-    types: &[&str],
-) -> Vec<String> {
-    let fields = report.fields.iter();
-    let over = fields.filter_map(|(name, field)| match field {
-        StatusField::Entries(entries) => Some(entries.leftovers(name, list(name)?, types)),
-        _ => None,
-    });
-    over.flatten().collect()
-}
-
-fn type_is(condition: &MetaCondition, type_: &str) -> bool {
-    condition.type_ == type_
-}
-
-/// Waiting for something outside is news; anything else that is not true is a warning.
-fn transition_notes(change: &StatusChange, report: &Report) -> Vec<Note> {
-    let waiting = matches!(report.outcome, Outcome::Waiting { .. });
-    change
-        .transitions
-        .iter()
-        .map(|t| match &t.status {
-            Some(status) => Note {
-                warning: status != "True" && !waiting,
-                reason: t.reason.clone().into(),
-                message: words(t),
-            },
-            None => Note {
-                warning: false,
-                reason: format!("{}Removed", t.type_).into(),
-                message: words(t),
-            },
-        })
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        Applied, Effects, Undone,
-        children::state::SettledChild,
+        Applied, Effects, Note, Report, Undone,
+        api::Target,
+        children::state::{BLOCKED_RETRY, SettledChild},
+        events::EventSink,
         layers::{
             effects::EffectsLayer,
             panic::CatchPanicLayer,
@@ -1012,11 +182,22 @@ mod tests {
             timeout::TimeoutLayer,
         },
         owner::OwnerPatch,
+        status::{
+            StatusContract, StatusMode,
+            change::StatusChange,
+            leftovers::find_leftovers,
+            reporter::{MAX_CUTS, REFUSED_RETRY},
+            writer::{StatusAnswer, StatusError, StatusWriter},
+        },
     };
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
-    use serde_json::json;
-    use std::collections::VecDeque;
+    use k8s_openapi::{
+        apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition, Time},
+        jiff::Timestamp,
+    };
+    use serde_json::{Map, Value, json};
+    use std::{collections::VecDeque, sync::Mutex};
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     /// Answers with `answers` in turn, then with success; records bodies and events.
@@ -1120,10 +301,10 @@ mod tests {
 
     /// The layer alone around an inner service that always answers this.
     fn stack(seam: &Seam, answer: impl Fn() -> Answer + Send + Sync + Clone + 'static) -> Stack {
-        let reporting = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
+        let reporter = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
         Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporting)))
+                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporter)))
                 .service(service_fn(move |_| {
                     let answer = answer();
                     async move { answer.map(|applied| Settled::Applied(applied, ())) }
@@ -1165,6 +346,31 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn a_failure_keeps_the_conditions_that_its_report_does_not_name() {
+        let failed = Err(ReconcileError::new(ErrorClass::Invalid, "no"));
+        for (answer, kept) in [(failed, json!(of_type("Other"))), (Ok(7), Value::Null)] {
+            // given a status with a second condition of the contract
+            let seam = Seam::default();
+            seam.left.lock().unwrap().push("Other");
+            let contract = StatusContract::apply("kit", &["Ready", "Other"]);
+            let reporter = Reporter::new(contract, Arc::new(seam.clone()), Arc::new(seam.clone()));
+            let other = Report::new(Outcome::Done).condition(crate::Condition::new("Other", true, "R", ""));
+            reporter
+                .write_report("toy", &*object("n").object, other, None, true)
+                .await
+                .unwrap();
+            // when a report names only Ready, then a failure keeps the other condition and a success drops it
+            let inner =
+                service_fn(|_| std::future::ready(answer.clone().map(|n| Settled::Applied(applied(n), ()))));
+            let _ = ReportLayer::new(Arc::new(Toy), Arc::new(reporter))
+                .layer(inner)
+                .oneshot(object("n"))
+                .await;
+            assert_eq!(seam.bodies()[1]["conditions"][1], kept);
+        }
+    }
+
     /// Records a field of status on the owner, and then ends in this way.
     struct Ending(&'static str);
     impl Effects<Toy> for Ending {
@@ -1198,9 +404,9 @@ mod tests {
     async fn however_a_run_ends_its_failure_is_said_on_top_of_what_the_run_wrote() {
         for how in ["error", "slow", "panic"] {
             let seam = Seam::default();
-            let reporting = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
+            let reporter = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
             let stack = ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporting)))
+                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporter)))
                 .layer(TimeoutLayer(Duration::from_secs(60)))
                 .layer(CatchPanicLayer)
                 .layer(EffectsLayer::<Toy, _>::new(
@@ -1255,7 +461,7 @@ mod tests {
         ];
         for (looks, said) in stories {
             let seam = Seam::default();
-            let reporting = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
+            let reporter = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
             for going in looks {
                 let mut object = ConfigMap::clone(&object("n").object);
                 object.metadata.deletion_timestamp = going.then_some(Time(Timestamp::UNIX_EPOCH));
@@ -1264,7 +470,7 @@ mod tests {
                     reason: "CleanupFailed".into(),
                     message: "by what is left elsewhere".into(),
                 };
-                reporting.publish(&object, vec![held], &[], false).await;
+                reporter.events.publish(&object, &[held], &[], false).await;
             }
             assert_eq!(seam.reasons(), vec!["CleanupFailed true"; said], "{looks:?}");
         }
@@ -1358,7 +564,7 @@ mod tests {
                 state: ChildState::Failed(*class, "x".into()),
                 live: None,
             });
-            let decided = failed_child(&Children(children.collect())).unwrap();
+            let decided = find_deciding_failure(&Children(children.collect())).unwrap();
             assert_eq!(decided.class, decides, "{failed:?}");
         }
     }
@@ -1399,14 +605,14 @@ mod tests {
             conditions: &["Other"],
             ..CONTRACT
         };
-        let reporting = Arc::new(Reporter::new(
+        let reporter = Arc::new(Reporter::new(
             contract,
             Arc::new(seam.clone()),
             Arc::new(seam.clone()),
         ));
         let stack = Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), reporting))
+                .layer(ReportLayer::new(Arc::new(Toy), reporter))
                 .service(service_fn(|_| async { Ok(Settled::Applied(applied(7), ())) })),
         );
         for _ in 0..3 {
@@ -1539,7 +745,7 @@ mod tests {
             entry_transitions: vec![],
         };
         assert_eq!(
-            leftovers(&contract, &Report::new(Outcome::Done), &change, &answer),
+            find_leftovers(&contract, &Report::new(Outcome::Done), &change, &answer),
             ["conditions/2", "conditions/1", "size"]
         );
         let seam = Seam::default();
@@ -1556,7 +762,7 @@ mod tests {
     #[tokio::test]
     async fn what_was_said_of_an_object_goes_with_it() {
         let seam = Seam::default();
-        let reporting = Reporter::new(
+        let reporter = Reporter::new(
             StatusContract {
                 manager: "kit",
                 conditions: &["Ready"],
@@ -1568,13 +774,13 @@ mod tests {
         );
         let object = object("n").object;
         let report = Report::new(Outcome::Done).condition(crate::Condition::new("Ready", true, "Fine", ""));
-        reporting
-            .say::<Toy>(&object, report.clone(), None, true)
+        reporter
+            .write_report("toy", &*object, report.clone(), None, true)
             .await
             .unwrap();
-        assert_eq!(reporting.said.lock().unwrap().len(), 1);
-        reporting.forget("ns", "n");
-        assert_eq!(reporting.said.lock().unwrap().len(), 0);
+        assert_eq!(reporter.events.last.count(), 1);
+        reporter.forget("ns", "n");
+        assert_eq!(reporter.events.last.count(), 0);
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! What runs below ends after a fixed time with an error of class Timeout. Dropping it there must be safe: restartable.
+//! Ends a call after a fixed time with an error of class Timeout. The inner future must be safe to drop at any await.
 
 use std::{
     pin::Pin,

@@ -11,16 +11,16 @@ use crate::{
         ApiState, Handle, Presence,
         hub::{Cached, ListenGuard, SourceStatus, WatchGuard},
     },
-    children::{KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
+    children::{Applier, KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
     concurrency_limit::ConcurrencyLimit,
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    layers::labels::OperatorMetadata,
     owner::{KubeOwnerWriter, OwnerWriter},
     run::{
         ControllerSpec, Supervisor, Unit, WorkQueue, run_controller,
         workqueue::{all_on_ready, on_change_of_self},
     },
     stack::{Parts, Timeouts},
-    status::{StatusMemory, writer::KubeStatusWriter},
+    status::{Reporter, StatusMemory, writer::KubeStatusWriter},
 };
 
 pub(super) type BuildStack<C> =

@@ -9,7 +9,7 @@ use crate::error::condition_text;
 pub enum ConditionStatus {
     /// The condition holds.
     True,
-    /// It does not.
+    /// The condition does not hold.
     False,
     /// Not known yet.
     Unknown,
@@ -32,7 +32,7 @@ impl From<bool> for ConditionStatus {
     }
 }
 
-/// What a controller says about one condition type; generation and times are added when it is written.
+/// A condition as a controller reports it. The framework adds generation and time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// Condition type, e.g. `Ready`.
@@ -46,7 +46,7 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// A condition.
+    /// Creates a condition; `status` may be a `bool`.
     pub fn new(
         type_: &'static str,
         status: impl Into<ConditionStatus>,
@@ -59,6 +59,14 @@ impl Condition {
             reason,
             message: message.into(),
         }
+    }
+
+    /// Whether [`stamped`](Self::stamped) would return `live` unchanged. Copies nothing.
+    pub(super) fn matches(&self, live: &MetaCondition, generation: Option<i64>) -> bool {
+        live.status == self.status.as_str()
+            && live.reason == self.reason
+            && live.observed_generation == generation
+            && live.message == condition_text(&self.message)
     }
 
     /// As the API stores it: `lastTransitionTime` is kept from `live` unless the status flips.
@@ -82,13 +90,23 @@ impl Condition {
     }
 }
 
-/// Equal but for `lastTransitionTime`.
-pub fn same(a: &MetaCondition, b: &MetaCondition) -> bool {
-    a.type_ == b.type_
-        && a.status == b.status
-        && a.reason == b.reason
-        && a.message == b.message
-        && a.observed_generation == b.observed_generation
+/// A condition that changed its status or reason.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Transition {
+    pub type_: String,
+    /// `None` if the condition was removed.
+    pub status: Option<String>,
+    pub reason: String,
+    pub message: String,
+}
+
+impl Transition {
+    pub(super) fn removal(type_: &str) -> Self {
+        Self {
+            type_: type_.to_owned(),
+            ..Self::default()
+        }
+    }
 }
 
 /// The condition of this type, if the list has it.
@@ -118,16 +136,16 @@ mod tests {
 
     #[test]
     fn comparison_ignores_time_and_nothing_else() {
-        let a = Condition::new("Ready", true, "Done", "x").stamped(None, Some(1), &at(10));
+        let a = Condition::new("Ready", true, "Done", "x");
         let b = Condition::new("Ready", true, "Done", "x").stamped(None, Some(1), &at(99));
-        assert!(same(&a, &b));
+        assert!(a.matches(&b, Some(1)));
         for other in [
             Condition::new("Ready", false, "Done", "x").stamped(None, Some(1), &at(10)),
             Condition::new("Ready", true, "Other", "x").stamped(None, Some(1), &at(10)),
             Condition::new("Ready", true, "Done", "y").stamped(None, Some(1), &at(10)),
             Condition::new("Ready", true, "Done", "x").stamped(None, Some(2), &at(10)),
         ] {
-            assert!(!same(&a, &other));
+            assert!(!a.matches(&other, Some(1)));
         }
     }
 

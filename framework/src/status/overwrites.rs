@@ -3,9 +3,7 @@
 //! endlessly. State is in memory, only for objects whose status was written; no I/O, and the caller supplies the time.
 
 use std::{
-    collections::HashMap,
     hash::{DefaultHasher, Hash, Hasher},
-    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -13,93 +11,81 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::{
-    Report, StatusField,
-    backoff::doubled,
-    status::{LiveStatus, StatusContract, Transition, condition::find},
+use super::{
+    change::LiveStatus,
+    condition::{Transition, find},
+    contract::StatusContract,
 };
+use crate::{PerObject, Report, StatusField, backoff::doubled, request::ObjectId};
 
 /// The number of overwrites that are corrected without delay, because they may be a mistake by a user or a tool.
-pub(crate) const FREE_REWRITES: u32 = 2;
+const FREE_REWRITES: u32 = 2;
 /// The next one waits this long since the last write, each further one twice as long.
-pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// But no longer than this.
-pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(600);
-/// What stood as written for so long, and for twice the present pause, is a contest no more. Twice: of two that wait
-/// alike, each sees its own word stand for just about one pause.
-pub(crate) const CALM: Duration = Duration::from_secs(60);
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(600);
+/// The back-off resets once a write has survived this long, and twice the current pause. Twice, because each of two writers
+/// with the same back-off sees its write survive about one pause.
+const CALM: Duration = Duration::from_secs(60);
 /// The number of our latest decisions that are remembered for one generation.
 const DECISIONS: usize = 4;
 
-/// Which object. The generation is the one that was decided on.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct About<'a> {
-    pub(crate) namespace: &'a str,
-    pub(crate) name: &'a str,
-    pub(crate) uid: &'a str,
-    pub(crate) generation: Option<i64>,
-}
-
 /// Parts of status, each by name with a hash of its content: conditions, and the fields that a report names.
-pub(crate) type Parts = Box<[(&'static str, u64)]>;
+pub(crate) type PartHashes = Box<[(&'static str, u64)]>;
 
 /// A report that is about to be written.
 #[derive(Clone, Debug)]
-pub(crate) struct Word {
-    /// What was decided, times aside.
+pub(crate) struct PendingReport {
+    /// Hash of the report.
     decision: u64,
-    /// What stands now of the parts that it is about.
-    standing: Parts,
+    /// The live content of the parts that the report names.
+    live: PartHashes,
 }
 
-/// What a write left behind.
+/// The status after a write.
 #[derive(Debug)]
-pub(crate) struct Left<'a> {
-    pub(crate) parts: Parts,
-    /// What it said of each condition type of the contract.
-    pub(crate) said: Box<[Option<u64>]>,
-    /// The resourceVersion that it led to.
+pub(crate) struct WrittenStatus<'a> {
+    pub(crate) parts: PartHashes,
+    /// See [`hash_conditions`].
+    pub(crate) conditions: Box<[Option<u64>]>,
     pub(crate) version: &'a str,
 }
 
-/// What came of asking whether a word may be written.
+/// Whether and when a report may be written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Judged {
-    /// Not before this much later.
+pub(crate) struct Permit {
     pub(crate) wait: Option<Duration>,
     /// We wrote this report before, and another client has overwritten it since.
-    pub(crate) again: bool,
-    /// This has to be told, once.
-    pub(crate) tell: bool,
+    pub(crate) is_rewrite: bool,
+    /// Set once per contest.
+    pub(crate) should_warn: bool,
     /// Our last report for each condition type of the contract; set if another client has written since.
-    pub(crate) said: Option<Box<[Option<u64>]>>,
+    pub(crate) conditions: Option<Box<[Option<u64>]>>,
 }
 
-/// Contests of all objects of one contract.
-#[derive(Debug, Default)]
-pub(crate) struct Contests(Mutex<HashMap<String, HashMap<String, Record>>>);
+/// The write histories of all objects of one contract.
+// The map gets an empty uid: each object has a record, and the hash in the record is an eighth of the size.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Overwrites(PerObject<WriteHistory>);
 
-/// What was written about one object.
 #[derive(Debug)]
-struct Record {
+struct WriteHistory {
     uid: u64,
     generation: Option<i64>,
     /// The latest decisions about this generation; the last one is what we wrote last.
-    made: Vec<u64>,
-    /// What our last write left behind.
-    left: Parts,
-    /// The resourceVersion that it led to.
+    decisions: Vec<u64>,
+    /// The status after our last write.
+    left: PartHashes,
     version: u64,
-    said: Box<[Option<u64>]>,
+    conditions: Box<[Option<u64>]>,
     written: Instant,
-    /// When the overwriting that is not mended yet was seen first.
+    /// When the uncorrected overwrite was first seen.
     seen: Option<Instant>,
-    /// Overwritings mended since the last calm.
+    /// Corrections since the last reset.
     rewrites: u32,
-    told: bool,
+    has_warned: bool,
 }
 
-fn hash(value: impl Hash) -> u64 {
+pub(super) fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -113,19 +99,18 @@ fn pause(rewrites: u32) -> Duration {
     }
 }
 
-impl Word {
-    /// What `report` says while `live` stands.
+impl PendingReport {
     pub(crate) fn new(contract: &StatusContract, report: &Report, live: &LiveStatus) -> Self {
-        let said = (&report.conditions, report.keep_conditions, &report.fields);
+        let content = (&report.conditions, report.keep_conditions, &report.fields);
         Self {
-            decision: hash(format!("{said:?}")),
-            standing: parts(contract, report, live),
+            decision: hash(format!("{content:?}")),
+            live: hash_parts(contract, report, live),
         }
     }
 }
 
-/// The parts of a status that a report is about.
-pub(crate) fn parts(contract: &StatusContract, report: &Report, live: &LiveStatus) -> Parts {
+/// Hashes the parts of a status that a report names.
+pub(crate) fn hash_parts(contract: &StatusContract, report: &Report, live: &LiveStatus) -> PartHashes {
     let ours = contract
         .conditions
         .iter()
@@ -136,7 +121,7 @@ pub(crate) fn parts(contract: &StatusContract, report: &Report, live: &LiveStatu
     let fields = report.fields.iter().map(|(name, field)| {
         let content = match (live.fields.get(name), field) {
             (Some(Value::Array(list)), StatusField::Entries(entries)) => {
-                Some(timeless(&entries.share(list, contract.conditions)))
+                Some(strip_times(&entries.share(list, contract.conditions)))
             }
             (value, _) => value.cloned(),
         };
@@ -148,18 +133,22 @@ pub(crate) fn parts(contract: &StatusContract, report: &Report, live: &LiveStatu
 }
 
 /// Hashes the condition of each type in the contract.
-pub(crate) fn said(contract: &StatusContract, conditions: &[MetaCondition]) -> Box<[Option<u64>]> {
+pub(crate) fn hash_conditions(contract: &StatusContract, conditions: &[MetaCondition]) -> Box<[Option<u64>]> {
     let types = contract.conditions.iter();
-    let said =
+    let conditions =
         types.map(|type_| find(conditions, type_).map(|c| hash((c.status.as_str(), c.reason.as_str()))));
-    said.collect()
+    conditions.collect()
 }
 
 /// Keeps only transitions from our own last report, not those from another client's overwrite.
-pub(crate) fn keep_own(contract: &StatusContract, said: &[Option<u64>], transitions: &mut Vec<Transition>) {
+pub(crate) fn keep_own(
+    contract: &StatusContract,
+    conditions: &[Option<u64>],
+    transitions: &mut Vec<Transition>,
+) {
     transitions.retain(|t| {
         let place = contract.conditions.iter().position(|type_| *type_ == t.type_);
-        let before = place.and_then(|place| said.get(place).copied().flatten());
+        let before = place.and_then(|place| conditions.get(place).copied().flatten());
         before
             != t.status
                 .as_ref()
@@ -168,151 +157,129 @@ pub(crate) fn keep_own(contract: &StatusContract, said: &[Option<u64>], transiti
 }
 
 /// A status body without its transition times.
-pub(crate) fn timeless(body: &Value) -> Value {
+pub(crate) fn strip_times(body: &Value) -> Value {
     match body {
         Value::Object(map) => {
             let kept = map.iter().filter(|(key, _)| *key != "lastTransitionTime");
-            let kept = kept.map(|(key, value)| (key.clone(), timeless(value)));
+            let kept = kept.map(|(key, value)| (key.clone(), strip_times(value)));
             Value::Object(kept.collect())
         }
-        Value::Array(list) => list.iter().map(timeless).collect(),
+        Value::Array(list) => list.iter().map(strip_times).collect(),
         other => other.clone(),
     }
 }
 
-impl Record {
-    fn judge(&mut self, generation: Option<i64>, word: &Word, now: Instant) -> Judged {
+impl WriteHistory {
+    fn ask_permit(&mut self, generation: Option<i64>, pending: &PendingReport, now: Instant) -> Permit {
         if self.generation != generation {
             self.generation = generation;
-            self.made.clear();
-            self.calm();
+            self.decisions.clear();
+            self.reset_backoff();
         }
-        let standing = |name| word.standing.iter().find(|(other, _)| *other == name);
+        let live = |name| pending.live.iter().find(|(other, _)| *other == name);
         let overwritten = self
             .left
             .iter()
-            .any(|(name, left)| standing(*name).is_some_and(|(_, now)| now != left));
-        let said = overwritten.then(|| self.said.clone());
-        // Our last word stands and is ours to change, or this is news.
-        let is_last = self.made.last() == Some(&word.decision);
-        if !self.made.contains(&word.decision) || !(overwritten || is_last) {
-            return Judged {
-                said,
-                ..Judged::default()
+            .any(|(name, left)| live(*name).is_some_and(|(_, now)| now != left));
+        let conditions = overwritten.then(|| self.conditions.clone());
+        // A new report never waits, nor does a change of a status that is still our own.
+        let is_last = self.decisions.last() == Some(&pending.decision);
+        if !self.decisions.contains(&pending.decision) || !(overwritten || is_last) {
+            return Permit {
+                conditions,
+                ..Permit::default()
             };
         }
         let due = self.written + pause(self.rewrites);
-        // What was seen long ago and not mended when it was due has mended itself meanwhile.
+        // An old overwrite that we never had to correct was undone by its author.
         let seen = self
             .seen
             .filter(|seen| now <= due.max(*seen) + CALM)
             .unwrap_or(now);
         self.seen = Some(seen);
         if seen.duration_since(self.written) >= CALM.max(2 * pause(self.rewrites)) {
-            self.calm();
+            self.reset_backoff();
         }
         let wait = (self.written + pause(self.rewrites)).saturating_duration_since(now);
-        let tell = self.rewrites >= FREE_REWRITES && !self.told;
-        self.told |= tell;
-        Judged {
+        let should_warn = self.rewrites >= FREE_REWRITES && !self.has_warned;
+        self.has_warned |= should_warn;
+        Permit {
             wait: (!wait.is_zero()).then_some(wait),
-            again: true,
-            tell,
-            said,
+            is_rewrite: true,
+            should_warn,
+            conditions,
         }
     }
 
-    fn calm(&mut self) {
-        (self.rewrites, self.told) = (0, false);
+    fn reset_backoff(&mut self) {
+        (self.rewrites, self.has_warned) = (0, false);
     }
 }
 
-impl Contests {
-    fn map(&self) -> MutexGuard<'_, HashMap<String, HashMap<String, Record>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl Overwrites {
+    fn find<R>(&self, id: ObjectId<'_>, visit: impl FnOnce(&mut WriteHistory) -> R) -> Option<R> {
+        let visit = |record: &mut WriteHistory| (record.uid == hash(id.uid)).then(|| visit(record));
+        self.0.with(id.namespace, id.name, "", visit)?
     }
 
-    /// Whether this word may be written now.
-    pub(crate) fn judge(&self, about: About<'_>, word: &Word, now: Instant) -> Judged {
-        let mut map = self.map();
-        let names = map.get_mut(about.namespace);
-        let record = names.and_then(|names| names.get_mut(about.name));
-        match record.filter(|record| record.uid == hash(about.uid)) {
-            Some(record) => record.judge(about.generation, word, now),
-            None => Judged::default(),
-        }
+    pub(crate) fn ask_permit(&self, id: ObjectId<'_>, pending: &PendingReport, now: Instant) -> Permit {
+        self.find(id, |record| record.ask_permit(id.generation, pending, now))
+            .unwrap_or_default()
     }
 
-    /// Whether our last word stands, though it compares as different: the API server spells a value in its own way, adds a
-    /// default, or the type that the cache decodes into loses something. A second write would change nothing. `version`: the
-    /// object's, if what stands is what the cache shows; at the very version of our write it is ours, however it looks.
-    pub(crate) fn stands(&self, about: About<'_>, word: &Word, version: Option<&str>) -> bool {
-        let mut map = self.map();
-        let names = map.get_mut(about.namespace);
-        let record = names.and_then(|names| names.get_mut(about.name));
-        let Some(record) = record.filter(|record| record.uid == hash(about.uid)) else {
-            return false;
-        };
-        if record.generation != about.generation || record.made.last() != Some(&word.decision) {
-            return false;
-        }
-        if version.is_some_and(|version| hash(version) == record.version) {
-            record.left.clone_from(&word.standing);
-            return true;
-        }
-        record.left == word.standing
-    }
-
-    /// It was written, and this stands since.
-    pub(crate) fn wrote(&self, about: About<'_>, word: &Word, again: bool, left: Left, now: Instant) {
-        let Left { parts, said, version } = left;
-        let version = hash(version);
-        let mut map = self.map();
-        if !map.contains_key(about.namespace) {
-            map.insert(about.namespace.to_owned(), HashMap::new());
-        }
-        let Some(names) = map.get_mut(about.namespace) else {
-            return;
-        };
-        let uid = hash(about.uid);
-        match names.get_mut(about.name).filter(|record| record.uid == uid) {
-            Some(record) => {
-                record.made.retain(|made| *made != word.decision);
-                if record.made.len() >= DECISIONS {
-                    record.made.remove(0);
-                }
-                record.made.push(word.decision);
-                record.rewrites = record.rewrites.saturating_add(u32::from(again));
-                (record.left, record.said, record.written, record.seen) = (parts, said, now, None);
-                record.version = version;
+    /// Whether our last report is stored although it compares as different: the API server normalises a value or adds a
+    /// default, or the cached type loses a field. `version` is the cached one; at the version of our write, any content is
+    /// ours.
+    pub(crate) fn is_stored(&self, id: ObjectId<'_>, pending: &PendingReport, version: Option<&str>) -> bool {
+        let is_stored = self.find(id, |record| {
+            if record.generation != id.generation || record.decisions.last() != Some(&pending.decision) {
+                return false;
             }
-            None => {
-                let record = Record {
-                    uid,
-                    generation: about.generation,
-                    made: vec![word.decision],
-                    left: parts,
-                    version,
-                    said,
-                    written: now,
-                    seen: None,
-                    rewrites: 0,
-                    told: false,
-                };
-                names.insert(about.name.to_owned(), record);
+            if version.is_some_and(|version| hash(version) == record.version) {
+                record.left.clone_from(&pending.live);
             }
+            record.left == pending.live
+        });
+        is_stored == Some(true)
+    }
+
+    pub(crate) fn record_write(
+        &self,
+        id: ObjectId<'_>,
+        pending: &PendingReport,
+        is_rewrite: bool,
+        left: WrittenStatus,
+        now: Instant,
+    ) {
+        let mut new = WriteHistory {
+            uid: hash(id.uid),
+            generation: id.generation,
+            decisions: vec![pending.decision],
+            left: left.parts,
+            version: hash(left.version),
+            conditions: left.conditions,
+            written: now,
+            seen: None,
+            rewrites: 0,
+            has_warned: false,
+        };
+        let replaced = self.find(id, |old| {
+            old.decisions.retain(|decisions| *decisions != pending.decision);
+            if old.decisions.len() >= DECISIONS {
+                old.decisions.remove(0);
+            }
+            new.decisions = [old.decisions.as_slice(), &[pending.decision]].concat();
+            new.rewrites = old.rewrites.saturating_add(u32::from(is_rewrite));
+            (new.generation, new.has_warned) = (old.generation, old.has_warned);
+            std::mem::swap(old, &mut new);
+        });
+        if replaced.is_none() {
+            self.0.insert(id.namespace, id.name, "", new);
         }
     }
 
-    /// The object is gone.
     pub(crate) fn forget(&self, namespace: &str, name: &str) {
-        let mut map = self.map();
-        if let Some(names) = map.get_mut(namespace) {
-            names.remove(name);
-            if names.is_empty() {
-                map.remove(namespace);
-            }
-        }
+        self.0.remove(namespace, name);
     }
 }
 
@@ -320,7 +287,7 @@ impl Contests {
 mod tests {
     use super::*;
 
-    const ABOUT: About<'_> = About {
+    const ABOUT: ObjectId<'_> = ObjectId {
         namespace: "ns",
         name: "n",
         uid: "u",
@@ -329,43 +296,44 @@ mod tests {
 
     /// A process that says things about one object. What stands is a number: the decision that was written last.
     struct Process {
-        contests: Contests,
+        contests: Overwrites,
         now: Instant,
     }
 
     impl Process {
         fn begin() -> Self {
             Self {
-                contests: Contests::default(),
+                contests: Overwrites::default(),
                 now: Instant::now(),
             }
         }
-        fn word(decision: u64, standing: u64) -> Word {
-            Word {
+        fn pending(decision: u64, live: u64) -> PendingReport {
+            PendingReport {
                 decision,
-                standing: Box::new([("conditions", standing)]),
+                live: Box::new([("conditions", live)]),
             }
         }
-        fn judge(&self, decision: u64, standing: u64) -> Judged {
+        fn ask_permit(&self, decision: u64, live: u64) -> Permit {
             self.contests
-                .judge(ABOUT, &Self::word(decision, standing), self.now)
+                .ask_permit(ABOUT, &Self::pending(decision, live), self.now)
         }
         /// Says it, waiting as long as has to be; how long that was, in seconds, and what was judged first.
-        fn say(&mut self, decision: u64, standing: u64) -> (u64, Judged) {
-            let first = self.judge(decision, standing);
+        fn say(&mut self, decision: u64, live: u64) -> (u64, Permit) {
+            let first = self.ask_permit(decision, live);
             let begun = self.now;
             let mut judged = first.clone();
             while let Some(wait) = judged.wait {
                 self.now += wait;
-                judged = self.judge(decision, standing);
+                judged = self.ask_permit(decision, live);
             }
-            let left = Left {
+            let left = WrittenStatus {
                 parts: Box::new([("conditions", decision)]),
-                said: Box::new([Some(decision)]),
+                conditions: Box::new([Some(decision)]),
                 version: "7",
             };
-            let word = Self::word(decision, standing);
-            self.contests.wrote(ABOUT, &word, judged.again, left, self.now);
+            let pending = Self::pending(decision, live);
+            self.contests
+                .record_write(ABOUT, &pending, judged.is_rewrite, left, self.now);
             ((self.now - begun).as_secs(), first)
         }
         fn pass(&mut self, seconds: u64) {
@@ -378,13 +346,13 @@ mod tests {
     #[test]
     fn two_overwritings_are_mended_at_once_and_the_third_is_told_and_waits_twice_as_long_each_time() {
         let mut us = Process::begin();
-        assert_eq!(us.say(1, 0), (0, Judged::default()));
-        let said: Vec<_> = (0..14).map(|_| us.say(1, THEIRS)).collect();
-        let waits: Vec<u64> = said.iter().map(|(wait, _)| *wait).collect();
+        assert_eq!(us.say(1, 0), (0, Permit::default()));
+        let conditions: Vec<_> = (0..14).map(|_| us.say(1, THEIRS)).collect();
+        let waits: Vec<u64> = conditions.iter().map(|(wait, _)| *wait).collect();
         assert_eq!(waits, [0, 0, 1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 600, 600]);
-        let told: Vec<usize> = (0..14).filter(|n| said[*n].1.tell).collect();
-        assert_eq!(told, [2], "once");
-        assert!(said.iter().all(|(_, judged)| judged.again));
+        let has_warned: Vec<usize> = (0..14).filter(|n| conditions[*n].1.should_warn).collect();
+        assert_eq!(has_warned, [2], "once");
+        assert!(conditions.iter().all(|(_, judged)| judged.is_rewrite));
     }
 
     #[test]
@@ -393,12 +361,8 @@ mod tests {
         us.say(1, 0);
         for round in 0..50_u64 {
             // what stands is what we said last
-            let (decision, standing) = (1 + (round + 1) % 2, 1 + round % 2);
-            assert_eq!(
-                us.say(decision, standing),
-                (0, Judged::default()),
-                "round {round}"
-            );
+            let (decision, live) = (1 + (round + 1) % 2, 1 + round % 2);
+            assert_eq!(us.say(decision, live), (0, Permit::default()), "round {round}");
         }
     }
 
@@ -410,9 +374,9 @@ mod tests {
             us.say(1, THEIRS);
         }
         let (wait, judged) = us.say(2, THEIRS);
-        assert_eq!((wait, judged.again), (0, false));
+        assert_eq!((wait, judged.is_rewrite), (0, false));
         assert_eq!(
-            judged.said,
+            judged.conditions,
             Some(Box::from([Some(1)])),
             "compared with our own last word"
         );
@@ -423,20 +387,22 @@ mod tests {
     #[test]
     fn a_word_stands_in_the_servers_spelling_and_in_no_other() {
         let mut us = Process::begin();
-        let stands = |us: &Process, decision, standing, version| {
+        let is_stored = |us: &Process, decision, live, version| {
             us.contests
-                .stands(ABOUT, &Process::word(decision, standing), version)
+                .is_stored(ABOUT, &Process::pending(decision, live), version)
         };
         us.say(1, 0);
-        assert!(stands(&us, 1, 1, None) && !stands(&us, 1, THEIRS, None) && !stands(&us, 2, 1, None));
+        assert!(
+            is_stored(&us, 1, 1, None) && !is_stored(&us, 1, THEIRS, None) && !is_stored(&us, 2, 1, None)
+        );
         // At the version of our write, what stands is ours; from then on so it is at others.
-        assert!(stands(&us, 1, 5, Some("7")) && stands(&us, 1, 5, Some("8")));
-        assert!(!stands(&us, 1, 1, Some("8")));
-        let about = About {
+        assert!(is_stored(&us, 1, 5, Some("7")) && is_stored(&us, 1, 5, Some("8")));
+        assert!(!is_stored(&us, 1, 1, Some("8")));
+        let id = ObjectId {
             generation: Some(2),
             ..ABOUT
         };
-        assert!(!us.contests.stands(about, &Process::word(1, 5), None));
+        assert!(!us.contests.is_stored(id, &Process::pending(1, 5), None));
     }
 
     #[test]
@@ -446,15 +412,18 @@ mod tests {
         for _ in 0..6 {
             us.say(1, THEIRS);
         }
-        let word = Process::word(1, THEIRS);
-        let about = About {
+        let pending = Process::pending(1, THEIRS);
+        let id = ObjectId {
             generation: Some(2),
             ..ABOUT
         };
-        let judged = us.contests.judge(about, &word, us.now);
-        assert_eq!((judged.wait, judged.again), (None, false));
-        let another = About { uid: "v", ..ABOUT };
-        assert_eq!(us.contests.judge(another, &word, us.now), Judged::default());
+        let judged = us.contests.ask_permit(id, &pending, us.now);
+        assert_eq!((judged.wait, judged.is_rewrite), (None, false));
+        let another = ObjectId { uid: "v", ..ABOUT };
+        assert_eq!(
+            us.contests.ask_permit(another, &pending, us.now),
+            Permit::default()
+        );
     }
 
     #[test]
@@ -467,20 +436,24 @@ mod tests {
         };
         for _ in 0..10 {
             let (wait, judged) = mistake(&mut us);
-            assert_eq!((wait, judged.tell), (0, false), "now and then is no contest");
+            assert_eq!(
+                (wait, judged.should_warn),
+                (0, false),
+                "now and then is no contest"
+            );
         }
         for _ in 0..9 {
             us.say(1, THEIRS);
         }
         // The present pause is 256 s now.
         us.pass(511);
-        assert!(us.judge(1, THEIRS).wait.is_none() && !us.judge(1, THEIRS).tell);
+        assert!(us.ask_permit(1, THEIRS).wait.is_none() && !us.ask_permit(1, THEIRS).should_warn);
         us.say(1, THEIRS);
         us.pass(1024);
         let (wait, judged) = us.say(1, THEIRS);
-        assert_eq!((wait, judged.tell), (0, false));
+        assert_eq!((wait, judged.should_warn), (0, false));
         assert_eq!(us.say(1, THEIRS).0, 0, "counted from the start");
-        assert!(us.say(1, THEIRS).1.tell, "and told again");
+        assert!(us.say(1, THEIRS).1.should_warn, "and told again");
     }
 
     #[test]
@@ -490,42 +463,42 @@ mod tests {
         for _ in 0..4 {
             us.say(1, THEIRS);
         }
-        assert!(us.judge(1, THEIRS).wait.is_some());
+        assert!(us.ask_permit(1, THEIRS).wait.is_some());
         // It was taken back before the pause was over, so nothing was written; an hour later a user errs.
         us.pass(3600);
         let (wait, judged) = us.say(1, THEIRS);
-        assert_eq!((wait, judged.tell), (0, false));
+        assert_eq!((wait, judged.should_warn), (0, false));
         assert_eq!(us.say(1, THEIRS).0, 0);
     }
 
     #[test]
     fn a_field_that_only_one_of_two_words_names_is_not_compared() {
-        let contests = Contests::default();
+        let contests = Overwrites::default();
         let now = Instant::now();
-        let word = |decision, standing: &[(&'static str, u64)]| Word {
+        let pending = |decision, live: &[(&'static str, u64)]| PendingReport {
             decision,
-            standing: standing.into(),
+            live: live.into(),
         };
-        let say = |word: &Word, left: &[(&'static str, u64)]| {
-            let judged = contests.judge(ABOUT, word, now);
-            let left = Left {
+        let say = |pending: &PendingReport, left: &[(&'static str, u64)]| {
+            let judged = contests.ask_permit(ABOUT, pending, now);
+            let left = WrittenStatus {
                 parts: left.into(),
-                said: Box::default(),
+                conditions: Box::default(),
                 version: "",
             };
-            contests.wrote(ABOUT, word, judged.again, left, now);
+            contests.record_write(ABOUT, pending, judged.is_rewrite, left, now);
             judged
         };
         say(
-            &word(1, &[("conditions", 0), ("parents", 0)]),
+            &pending(1, &[("conditions", 0), ("parents", 0)]),
             &[("conditions", 1), ("parents", 1)],
         );
-        say(&word(2, &[("conditions", 1)]), &[("conditions", 2)]);
+        say(&pending(2, &[("conditions", 1)]), &[("conditions", 2)]);
         let back = say(
-            &word(1, &[("conditions", 2), ("parents", 7)]),
+            &pending(1, &[("conditions", 2), ("parents", 7)]),
             &[("conditions", 1)],
         );
-        assert_eq!(back, Judged::default());
+        assert_eq!(back, Permit::default());
     }
 
     #[test]
@@ -533,6 +506,6 @@ mod tests {
         let mut us = Process::begin();
         us.say(1, 0);
         us.contests.forget("ns", "n");
-        assert!(us.contests.map().is_empty());
+        assert_eq!(us.contests.0.count(), 0);
     }
 }

@@ -1,10 +1,11 @@
-//! What a controller says about an object: conditions, status fields, events. Data only; written by the Conditions layer.
+//! A controller's report about an object: conditions, status fields and events. Data only; `reporter` writes it.
 
 use serde_json::{Map, Value};
 
+pub use crate::events::Note;
 use crate::{Condition, Outcome};
 
-/// What to say, and when to look again.
+/// The status, the events and the requeue after one reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
     /// Conditions to state. A type of the status contract that is not named here is removed, unless `keep_conditions`.
@@ -32,7 +33,7 @@ pub enum StatusField {
     Entries(Entries),
 }
 
-/// What a list in status should say as far as it is ours. Everything else in it stays as it is and where it is.
+/// Our entries of a status list. The entries of other controllers keep their content and position.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Entries {
     /// Which entries are ours: those with this value under this key, e.g. `("controllerName", "example.org/us")`; the
@@ -44,12 +45,12 @@ pub struct Entries {
     /// Our entries. Our live entries that are not named here are removed, as are duplicates of one identity. New entries are
     /// appended in this order. If we have no entries and had no entries before, nothing is written.
     pub entries: Vec<Entry>,
-    /// How much the API takes.
+    /// The limits of the list's schema.
     pub limits: Limits,
 }
 
-/// How much the schema of a list takes. What would be over is left out from the end, entries of others never: one entry
-/// too many, and the API server would refuse all of them.
+/// The limits of a list's schema. Our excess entries are omitted from the end, because the API server would refuse the
+/// whole list. The entries of other controllers always stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Entries of the list, those of others included.
@@ -80,19 +81,16 @@ pub struct Entry {
     pub conditions: Vec<Condition>,
 }
 
-/// An event besides the transitions of conditions.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Note {
-    /// `Warning` rather than `Normal`.
-    pub warning: bool,
-    /// CamelCase reason.
-    pub reason: std::borrow::Cow<'static, str>,
-    /// For people.
-    pub message: String,
-}
-
 impl Report {
-    /// Says nothing and touches no status.
+    /// Returns the fields that are lists of entries.
+    pub(super) fn lists(&self) -> impl Iterator<Item = (&'static str, &Entries)> {
+        self.fields.iter().filter_map(|(name, field)| match field {
+            StatusField::Entries(entries) => Some((*name, entries)),
+            _ => None,
+        })
+    }
+
+    /// Creates a report that leaves the status as it is.
     pub fn untouched(outcome: Outcome) -> Self {
         Self {
             untouched: true,
@@ -101,7 +99,7 @@ impl Report {
         }
     }
 
-    /// No condition, every field kept.
+    /// Creates a report that has no condition and keeps every field.
     pub fn new(outcome: Outcome) -> Self {
         Self {
             conditions: Vec::new(),
@@ -113,21 +111,21 @@ impl Report {
         }
     }
 
-    /// With this condition.
+    /// Adds a condition.
     #[must_use]
     pub fn condition(mut self, condition: Condition) -> Self {
         self.conditions.push(condition);
         self
     }
 
-    /// With this status field.
+    /// Adds a status field.
     #[must_use]
     pub fn field(mut self, name: &'static str, value: StatusField) -> Self {
         self.fields.push((name, value));
         self
     }
 
-    /// With this event.
+    /// Adds an event.
     #[must_use]
     pub fn note(mut self, warning: bool, reason: &'static str, message: impl Into<String>) -> Self {
         self.notes.push(Note {

@@ -5,23 +5,20 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Map, Value, json};
 
-use crate::{
-    Condition,
-    status::{
-        Transition,
-        report::{Entries, Entry, Limits},
-    },
+use super::{
+    condition::{Condition, Transition},
+    report::{Entries, Entry, Limits},
 };
 
 /// Name of the list of conditions in an entry.
 const CONDITIONS: &str = "conditions";
 
 /// A list as it should be.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Merged {
-    /// All of it, foreign entries included.
+    /// Includes foreign entries.
     pub(crate) list: Vec<Value>,
-    /// It differs from the live one, times aside.
+    /// The list differs from the live one, times aside.
     pub(crate) changed: bool,
     /// Conditions of our entries that are new, changed status or reason, or are gone.
     pub(crate) transitions: Vec<EntryTransition>,
@@ -29,12 +26,10 @@ pub(crate) struct Merged {
 
 /// A condition of an entry that changed its status or reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EntryTransition {
-    /// The field of status.
+pub(crate) struct EntryTransition {
     pub field: &'static str,
     /// The entry's identity, as text.
     pub entry: String,
-    /// What changed.
     pub condition: Transition,
 }
 
@@ -64,11 +59,7 @@ impl Entries {
         now: &Time,
     ) -> Merged {
         let live = items(live);
-        let mut merged = Merged {
-            list: Vec::with_capacity(live.len()),
-            changed: false,
-            transitions: Vec::new(),
-        };
+        let mut merged = Merged::default();
         let mut seen: Vec<&Value> = Vec::new();
         let mut room = self.room(live);
         for before in live {
@@ -82,32 +73,31 @@ impl Entries {
                     room -= 1;
                     seen.push(identity);
                     let after = self.entry(Some(before), entry, types, generation, now);
-                    merged.note(field, identity, Some(before), Some(&after));
+                    merged.record_transitions(field, identity, Some(before), Some(&after));
                     merged.changed |= after != *before;
                     merged.list.push(after);
                 }
-                // A parent that is no more, or a second entry for one that is there.
+                // An obsolete entry, or a duplicate.
                 (_, identity) => {
                     merged.changed = true;
                     let identity = identity.unwrap_or(&Value::Null);
                     if !seen.contains(&identity) {
-                        merged.note(field, identity, Some(before), None);
+                        merged.record_transitions(field, identity, Some(before), None);
                     }
                 }
             }
         }
-        let mut added: Vec<&Value> = Vec::new();
         for entry in &self.entries {
-            if seen.contains(&&entry.identity) || added.contains(&&entry.identity) {
+            if seen.contains(&&entry.identity) {
                 continue;
             }
             if room == 0 {
                 break;
             }
             room -= 1;
-            added.push(&entry.identity);
+            seen.push(&entry.identity);
             let after = self.entry(None, entry, types, generation, now);
-            merged.note(field, &entry.identity, None, Some(&after));
+            merged.record_transitions(field, &entry.identity, None, Some(&after));
             merged.changed = true;
             merged.list.push(after);
         }
@@ -134,19 +124,19 @@ impl Entries {
             .enumerate()
             .filter(|(at, entry)| named(*at, entry))
             .count();
-        let over = wanted.saturating_sub(self.room(live));
-        if over > 0 {
+        let excess = wanted.saturating_sub(self.room(live));
+        if excess > 0 {
             return Some(format!(
-                "status.{field} takes {} entries: {over} of {wanted} of this controller are left out, as other \
+                "status.{field} takes {} entries: {excess} of {wanted} of this controller are left out, as other \
                  controllers have the rest",
                 self.limits.entries
             ));
         }
         let full = self.entries.iter().find(|entry| {
-            let stands = live
+            let stored = live
                 .iter()
                 .find(|l| self.is_ours(l) && l.get(self.identity) == Some(&entry.identity));
-            let theirs = items(stands.and_then(|s| s.get(CONDITIONS))).iter();
+            let theirs = items(stored.and_then(|s| s.get(CONDITIONS))).iter();
             let theirs = theirs.filter(|c| entry.conditions.iter().all(|own| own.type_ != text(c, "type")));
             theirs.count().saturating_add(entry.conditions.len()) > self.limits.conditions
         })?;
@@ -164,7 +154,7 @@ impl Entries {
         observed.into_iter().any(|observed| observed > generation)
     }
 
-    /// Our entry as it should be: what the report says, and the conditions of others that stand in it.
+    /// Builds our entry from the report, keeping the conditions of other controllers.
     fn entry(
         &self,
         live: Option<&Value>,
@@ -206,7 +196,7 @@ impl Entries {
         Value::Object(out)
     }
 
-    /// What of a merged list belongs into a server-side-apply body: our entries, without the conditions of others.
+    /// Returns the part of a merged list for an apply body: our entries, without the conditions of other controllers.
     pub(crate) fn share(&self, merged: &[Value], types: &[&str]) -> Value {
         let own = merged.iter().filter(|entry| self.is_ours(entry));
         let own = own.map(|entry| {
@@ -229,7 +219,7 @@ impl Entries {
     /// items come first, so that removing one moves no other.
     pub(crate) fn leftovers(&self, field: &str, answered: &Value, types: &[&str]) -> Vec<String> {
         let list = items(Some(answered));
-        let mut over = Vec::new();
+        let mut excess = Vec::new();
         for (index, entry) in list.iter().enumerate().rev().filter(|(_, e)| self.is_ours(e)) {
             let identity = entry.get(self.identity);
             let before = list.iter().take(index);
@@ -237,21 +227,21 @@ impl Entries {
                 .filter(|e| self.is_ours(e))
                 .any(|e| e.get(self.identity) == identity);
             let Some(named) = self.named(identity).filter(|_| !twice) else {
-                over.push(format!("{field}/{index}"));
+                excess.push(format!("{field}/{index}"));
                 continue;
             };
-            let is_over = |c: &Value| {
+            let is_obsolete = |c: &Value| {
                 let type_ = text(c, "type");
                 types.contains(&type_) && named.conditions.iter().all(|c| c.type_ != type_)
             };
             let conditions = items(entry.get(CONDITIONS)).iter().enumerate().rev();
-            over.extend(
+            excess.extend(
                 conditions
-                    .filter(|(_, c)| is_over(c))
+                    .filter(|(_, c)| is_obsolete(c))
                     .map(|(place, _)| format!("{field}/{index}/{CONDITIONS}/{place}")),
             );
         }
-        over
+        excess
     }
 }
 
@@ -259,7 +249,7 @@ fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The condition as it should be; as it stands, to the byte, if it says the same already.
+/// Returns the desired condition, or exactly the live one if it matches.
 fn stamped(condition: &Condition, live: Option<&Value>, generation: Option<i64>, now: &Time) -> Value {
     let fresh = condition.stamped(None, generation, now);
     let Some(live) = live else { return json!(fresh) };
@@ -283,10 +273,14 @@ fn stamped(condition: &Condition, live: Option<&Value>, generation: Option<i64>,
 }
 
 impl Merged {
-    fn note(&mut self, field: &'static str, identity: &Value, before: Option<&Value>, after: Option<&Value>) {
-        let list =
-            |entry: Option<&Value>| -> Vec<Value> { items(entry.and_then(|e| e.get(CONDITIONS))).to_vec() };
-        let (before, after) = (list(before), list(after));
+    fn record_transitions(
+        &mut self,
+        field: &'static str,
+        identity: &Value,
+        before: Option<&Value>,
+        after: Option<&Value>,
+    ) {
+        let [before, after] = [before, after].map(|entry| items(entry.and_then(|e| e.get(CONDITIONS))));
         let entry = || match identity {
             Value::String(name) => name.clone(),
             other => other.to_string(),
@@ -298,7 +292,7 @@ impl Merged {
                 condition,
             });
         };
-        for now in &after {
+        for now in after {
             let was = before.iter().find(|c| text(c, "type") == text(now, "type"));
             let same = was.is_some_and(|was| {
                 text(was, "status") == text(now, "status") && text(was, "reason") == text(now, "reason")
@@ -312,14 +306,9 @@ impl Merged {
                 });
             }
         }
-        for was in &before {
+        for was in before {
             if after.iter().all(|c| text(c, "type") != text(was, "type")) {
-                push(Transition {
-                    type_: text(was, "type").to_owned(),
-                    status: None,
-                    reason: String::new(),
-                    message: String::new(),
-                });
+                push(Transition::removal(text(was, "type")));
             }
         }
     }

@@ -1,30 +1,22 @@
-//! Fields of status that the installed schema does not take, so that reports leave them out: those that it does not
-//! declare, for all objects of a controller, and values of another type, for the one object that has them. For an hour: the
-//! CRD may be upgraded meanwhile. Memory only, bounded.
+//! Remembers the status paths that the installed schema refuses, so that reports omit them: undeclared fields for all
+//! objects, mistyped values for one object. Each expires after an hour, because the CRD may be upgraded. Sends no request.
 
-use std::{
-    collections::VecDeque,
-    hash::{DefaultHasher, Hash, Hasher},
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::VecDeque, time::Duration};
 
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::overwrites::hash;
 use crate::{Entry, Report, StatusField};
 
 /// How long a path is left out.
-pub(crate) const LEFT_OUT: Duration = Duration::from_secs(3_600);
+pub(crate) const OMIT_FOR: Duration = Duration::from_secs(3_600);
 /// How many paths are remembered, of all objects and of one. Keys that users choose may be unknown without an end.
-const MOST: usize = 64;
+const MAX_PATHS: usize = 64;
 
 /// A path that the installed schema does not take.
 #[derive(Clone, Debug)]
-struct Refused {
+struct RefusedPath {
     path: String,
     /// The value of the field of status that it is in; `None`: any value.
     value: Option<u64>,
@@ -33,11 +25,11 @@ struct Refused {
 
 /// Paths that are left out.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(VecDeque<Refused>);
+pub(crate) struct RefusedPaths(VecDeque<RefusedPath>);
 
-impl Refusals {
-    /// Leaves these paths out from now on; with `report`, only while it has the values that it has. Whether one of them was
-    /// not known before: if not, leaving them out has not helped.
+impl RefusedPaths {
+    /// Omits these paths from now on; with `report`, only while their values stay the same. Returns whether a path is new:
+    /// otherwise omitting has not helped.
     pub(crate) fn learn(&mut self, paths: &[String], report: Option<&Report>) -> bool {
         let now = Instant::now();
         self.0.retain(|refused| refused.until > now);
@@ -52,68 +44,38 @@ impl Refusals {
                 continue;
             }
             is_new = true;
-            if self.0.len() >= MOST {
+            if self.0.len() >= MAX_PATHS {
                 self.0.pop_front();
             }
-            self.0.push_back(Refused {
+            self.0.push_back(RefusedPath {
                 path: path.clone(),
                 value,
-                until: now + LEFT_OUT,
+                until: now + OMIT_FOR,
             });
         }
         is_new
     }
 
-    /// Paths of a report that are known not to be taken, each with the time until when. Values are those of the whole report.
-    pub(crate) fn over(&self, report: &Report) -> Vec<(String, Instant)> {
+    /// Returns the refused paths of an uncut report, each with its expiry.
+    pub(crate) fn find_paths(&self, report: &Report) -> Vec<(String, Instant)> {
         let now = Instant::now();
         let known = self.0.iter().filter(|refused| refused.until > now);
-        let over = known.filter(|refused| match refused.value {
+        let found = known.filter(|refused| match refused.value {
             Some(value) => value == value_of(report, &refused.path),
             None => field_of(report, &refused.path).is_some(),
         });
-        over.map(|refused| (refused.path.clone(), refused.until))
+        found
+            .map(|refused| (refused.path.clone(), refused.until))
             .collect()
     }
 }
 
-/// The report without these paths.
-pub(crate) fn without(report: &Report, paths: &[(String, Instant)]) -> Report {
+pub(crate) fn omit_paths(report: &Report, paths: &[(String, Instant)]) -> Report {
     let mut report = report.clone();
     for (path, _) in paths {
         remove_path(&mut report, &names(path));
     }
     report
-}
-
-/// Paths that are left out of the reports about all objects.
-#[derive(Debug, Default)]
-pub(crate) struct Undeclared {
-    // 0 means that nothing need be locked: the common case.
-    known: AtomicUsize,
-    paths: Mutex<Refusals>,
-}
-
-impl Undeclared {
-    fn lock(&self) -> MutexGuard<'_, Refusals> {
-        self.paths.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// See [`Refusals::learn`].
-    pub(crate) fn learn(&self, paths: &[String]) -> bool {
-        let mut known = self.lock();
-        let is_new = known.learn(paths, None);
-        self.known.store(known.0.len(), Ordering::Release);
-        is_new
-    }
-
-    /// See [`Refusals::over`].
-    pub(crate) fn over(&self, report: &Report) -> Vec<(String, Instant)> {
-        if self.known.load(Ordering::Acquire) == 0 {
-            return Vec::new();
-        }
-        self.lock().over(report)
-    }
 }
 
 fn field_of<'a>(report: &'a Report, path: &str) -> Option<&'a StatusField> {
@@ -127,11 +89,7 @@ fn field_of<'a>(report: &'a Report, path: &str) -> Option<&'a StatusField> {
 }
 
 fn value_of(report: &Report, path: &str) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    field_of(report, path)
-        .map(|field| format!("{field:?}"))
-        .hash(&mut hasher);
-    hasher.finish()
+    hash(field_of(report, path).map(|field| format!("{field:?}")))
 }
 
 /// The names in `.status.a.b[key="x.y"].c`, without `status` and without what selects list items.
@@ -210,32 +168,36 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_the_schema_does_not_know_is_left_out_of_all_reports_for_an_hour() {
-        let known = Undeclared::default();
+        let known = parking_lot::Mutex::new(RefusedPaths::default());
         let whole = || report(json!({"a": 1, "b": 2, "l": [{"x": 1, "y": 2}]}));
         let cut = || {
-            let over = known.over(&whole());
-            (!over.is_empty()).then(|| without(&whole(), &over).fields)
+            let found = known.lock().find_paths(&whole());
+            (!found.is_empty()).then(|| omit_paths(&whole(), &found).fields)
         };
         assert_eq!(cut(), None);
-        assert!(known.learn(&paths(&[".status.where.a", ".status.where.l.x"])));
         assert!(
-            !known.learn(&paths(&[".status.where.a"])),
+            known
+                .lock()
+                .learn(&paths(&[".status.where.a", ".status.where.l.x"]), None)
+        );
+        assert!(
+            !known.lock().learn(&paths(&[".status.where.a"]), None),
             "it was left out, and refused"
         );
         let left = json!({"b": 2, "l": [{"y": 2}]});
         assert_eq!(cut(), Some(report(left).fields));
-        assert!(known.learn(&paths(&[".status.where"])));
+        assert!(known.lock().learn(&paths(&[".status.where"]), None));
         assert_eq!(cut(), Some(vec![]));
-        tokio::time::advance(LEFT_OUT + Duration::from_secs(1)).await;
+        tokio::time::advance(OMIT_FOR + Duration::from_secs(1)).await;
         assert_eq!(cut(), None, "the CRD may know it by now");
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_value_of_another_type_is_left_out_while_it_is_the_same() {
-        let mut known = Refusals::default();
+        let mut known = RefusedPaths::default();
         let bad = report(json!({"count": "many", "kind": "K"}));
         assert!(known.learn(&paths(&[".status.where.count"]), Some(&bad)));
-        let cut = |report: &Report| without(report, &known.over(report));
+        let cut = |report: &Report| omit_paths(report, &known.find_paths(report));
         assert_eq!(cut(&bad), report(json!({"kind": "K"})));
         let good = report(json!({"count": 5, "kind": "K"}));
         assert_eq!(cut(&good), good);
@@ -243,11 +205,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn paths_that_users_choose_do_not_pile_up() {
-        let known = Undeclared::default();
+        let known = parking_lot::Mutex::new(RefusedPaths::default());
         for n in 0..10_000 {
-            known.learn(&[format!(".status.where.{n}")]);
+            known.lock().learn(&[format!(".status.where.{n}")], None);
         }
-        assert_eq!(known.lock().0.len(), MOST);
+        assert_eq!(known.lock().0.len(), MAX_PATHS);
     }
 
     #[test]

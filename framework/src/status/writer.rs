@@ -1,6 +1,5 @@
-//! Writes own status on `/status`, guarded by the resourceVersion that was planned from, in the way that the contract
-//! asks for. Without force: a condition that another manager owns is not ours to overwrite, but what stands under our
-//! own manager's name by plain updates (an older release, an early status field) is.
+//! Sends the requests to `/status`, guarded by the planned resourceVersion. Decides no content. An apply without force
+//! still overwrites the plain updates of our own manager (an older release, an early status field).
 
 use async_trait::async_trait;
 use k8s_openapi::{
@@ -37,7 +36,7 @@ pub enum StatusError {
     Failed(ReconcileError),
 }
 
-/// What a status write left behind.
+/// The status after a write.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StatusAnswer {
     /// The object's new resourceVersion.
@@ -108,7 +107,10 @@ fn of_type(condition: &Value) -> MetaCondition {
     }
 }
 
-fn answered(target: Target<'_>, answer: Result<Value, kube::Error>) -> Result<StatusAnswer, StatusError> {
+fn classify_answer(
+    target: Target<'_>,
+    answer: Result<Value, kube::Error>,
+) -> Result<StatusAnswer, StatusError> {
     let status = match answer {
         Ok(value) => {
             return decode(value).ok_or_else(|| {
@@ -145,7 +147,7 @@ fn failed(target: Target<'_>, error: &kube::Error) -> StatusError {
 }
 
 /// Every conflicting field belongs to our own manager's name: the API server tells updates and applies apart.
-fn is_with_ourselves(status: &Status, manager: &str) -> bool {
+fn is_own_conflict(status: &Status, manager: &str) -> bool {
     let causes = status.details.as_ref().map_or(&[][..], |d| d.causes.as_slice());
     let ours = format!("conflict with \"{manager}\"");
     status.code == 409
@@ -176,7 +178,7 @@ fn refused_paths(message: &str) -> (Vec<String>, Vec<String>) {
 
 impl KubeStatusWriter {
     /// `NotFound` is the answer for an object that is gone, and for a kind without the status subresource.
-    async fn tell_gone(
+    async fn confirm_gone(
         &self,
         target: Target<'_>,
         answer: Result<StatusAnswer, StatusError>,
@@ -203,7 +205,7 @@ impl StatusWriter for KubeStatusWriter {
         if contract.mode == StatusMode::Patch {
             let patch = json!({"metadata": {"resourceVersion": version}, "status": body});
             let answer = api::merge_patch(&self.0, target, Some("status"), contract.manager, &patch).await;
-            return self.tell_gone(target, answered(target, answer)).await;
+            return self.confirm_gone(target, classify_answer(target, answer)).await;
         }
         let mut body = json!({
             "apiVersion": target.kind.api_version(), "kind": target.kind.kind,
@@ -218,12 +220,10 @@ impl StatusWriter for KubeStatusWriter {
         }
         let apply = |force| api::apply_status(&self.0, target, contract.manager, force, &body);
         let answer = match apply(contract.mode == StatusMode::Force).await {
-            Err(kube::Error::Api(status)) if is_with_ourselves(&status, contract.manager) => {
-                apply(true).await
-            }
+            Err(kube::Error::Api(status)) if is_own_conflict(&status, contract.manager) => apply(true).await,
             answer => answer,
         };
-        self.tell_gone(target, answered(target, answer)).await
+        self.confirm_gone(target, classify_answer(target, answer)).await
     }
 
     async fn remove(
@@ -239,7 +239,7 @@ impl StatusWriter for KubeStatusWriter {
             .map(|path| json!({"op": "remove", "path": format!("/status/{path}")}));
         let operations = Value::Array(std::iter::once(guard).chain(removals).collect());
         let answer = api::json_patch(&self.0, target, Some("status"), contract.manager, &operations).await;
-        answered(target, answer)
+        classify_answer(target, answer)
     }
 }
 

@@ -26,8 +26,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as MetaCondition;
 use kube::{CustomResource, ResourceExt, core::ObjectMeta};
 use reconcile_kit::{
     cache::{Scope, Selector, WatchHub},
-    children::{ChildCache, Lookup, blocker::Blockers},
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter, retry::Backoff},
+    children::{Applier, ChildCache, ChildCaches, ChildLookup, blocker::Blockers},
+    layers::{labels::OperatorMetadata, retry::FailureCounts},
     metrics::Metrics,
     owner::KubeOwnerWriter,
     prelude::*,
@@ -36,7 +36,7 @@ use reconcile_kit::{
         workqueue::{on_change_of_child, on_change_of_self},
     },
     stack::Parts,
-    status::StatusMode,
+    status::{Reporter, StatusMode},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -72,8 +72,8 @@ pub fn childless<P: Controller>(
 /// The cache of a controller without children.
 pub struct NoChildren;
 impl ChildCache for NoChildren {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::Absent
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::Absent
     }
 }
 
@@ -291,7 +291,7 @@ impl Effects<Lab> for Outside {
 pub struct Operator {
     pub triggers: WorkQueue<Site>,
     pub metrics: Metrics,
-    pub backoff: Backoff,
+    pub backoff: FailureCounts,
     pub lease: Arc<AtomicBool>,
     stop: CancellationToken,
     task: JoinHandle<()>,
@@ -314,7 +314,10 @@ impl Operator {
         let wake = triggers.clone();
         let wake = Arc::new(move |namespace: &str, name: &str| wake.push_name(Some(namespace), name));
 
-        let caches = Arc::new(vec![(MAP, maps.clone()), (INGRESS, ingresses.clone())]);
+        let caches = Arc::new(ChildCaches::new([
+            (MAP, maps.clone()),
+            (INGRESS, ingresses.clone()),
+        ]));
         let mut owned = Applier::new(client.clone(), "lab", "example.org", caches, &metrics);
         owned.blockers = Some(Blockers::new(client.clone(), wake));
         let kept = (

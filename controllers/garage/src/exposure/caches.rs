@@ -14,7 +14,7 @@ use reconcile_kit::{
         ApiState, Change, Handle, Listener, Scope, Selector,
         hub::{self, Coverage, Undecodable},
     },
-    children::{ChildCache, Lookup},
+    children::{ChildCache, ChildLookup},
     run::WorkQueue,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
@@ -222,20 +222,20 @@ fn is_default_class(class: &IngressClass) -> bool {
 }
 
 impl ChildCache for Caches {
-    fn child(&self, kind: &ApiKind, namespace: &str, name: &str) -> Lookup {
+    fn child(&self, kind: &ApiKind, namespace: &str, name: &str) -> ChildLookup {
         let handle = match kind.kind {
             "Ingress" => &self.ingresses,
             "HTTPRoute" => &self.routes,
-            _ => return Lookup::NotReady,
+            _ => return ChildLookup::NotReady,
         };
         match handle.find(namespace, name).or_last() {
-            hub::Found::Present(child) => Lookup::Present(child),
-            hub::Found::Absent => Lookup::Absent,
+            hub::Found::Present(child) => ChildLookup::Present(child),
+            hub::Found::Absent => ChildLookup::Absent,
             // It may be there, and nothing is known of it.
             hub::Found::NotDecodable { .. }
             | hub::Found::NotWatched
             | hub::Found::NotPermitted(_)
-            | hub::Found::Unknown => Lookup::NotReady,
+            | hub::Found::Unknown => ChildLookup::NotReady,
         }
     }
 }

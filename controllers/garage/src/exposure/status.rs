@@ -423,7 +423,9 @@ fn exposed(
                 _ => report,
             }
         }
-        ChildState::Absent | ChildState::Removed | ChildState::Held(_) => Report::untouched(Outcome::Done),
+        ChildState::Absent | ChildState::Removed | ChildState::Held(_) | ChildState::Deferred(_) => {
+            Report::untouched(Outcome::Done)
+        }
     }
 }
 

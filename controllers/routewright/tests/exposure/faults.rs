@@ -7,13 +7,13 @@ use fake_apiserver::{Fault, Matcher, Times, Verb};
 use reconcile_kit::{
     ApiKind, Child, Outcome, Request,
     cache::ApiState,
-    children::{ChildCache, KubeChildWriter, Lookup, WriteMemory},
+    children::{Applier, ChildCache, ChildLookup, KubeChildWriter, WriteMemory},
     events::NoEvents,
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter, retry::Backoff},
+    layers::{labels::OperatorMetadata, retry::FailureCounts},
     metrics::Metrics,
     run::{leadership::Leadership, write_guard::WriteGuard},
     stack::{Parts, Timeouts},
-    status::writer::KubeStatusWriter,
+    status::{Reporter, writer::KubeStatusWriter},
 };
 use routewright_crds::{GarageBucket, GarageReferenceGrant};
 use routewright_garage::exposure::{
@@ -561,8 +561,8 @@ impl Facts for Broken {
 struct NoChildren;
 
 impl ChildCache for NoChildren {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::Absent
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::Absent
     }
 }
 
@@ -606,7 +606,7 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
         reporter: Arc::new(reporting),
         lease: Arc::new(|| true),
         metrics: metrics.clone(),
-        backoff: Backoff::default(),
+        backoff: FailureCounts::default(),
         timeouts: Timeouts::default(),
     };
     let bucket: Arc<GarageBucket> = Arc::new(server.get_typed("GarageBucket", "web", "blog").unwrap());

@@ -10,11 +10,12 @@ use std::{
 use fake_apiserver::{ApiServer, Call, Mark, ResourceDef};
 use reconcile_kit::{
     ApiKind, BoxReconcile, ErrorClass, Outcome, Request,
-    children::{ChildCache, KubeChildWriter, Lookup, WriteMemory},
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    children::{Applier, ChildCache, ChildLookup, KubeChildWriter, WriteMemory},
+    layers::labels::OperatorMetadata,
     metrics::Metrics,
     owner::KubeOwnerWriter,
     stack::Parts,
+    status::Reporter,
 };
 use routewright_tyk::{
     Settings,
@@ -58,8 +59,8 @@ const KINDS: [&str; 10] = [
 
 struct Childless;
 impl ChildCache for Childless {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::NotReady
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::NotReady
     }
 }
 

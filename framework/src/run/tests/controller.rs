@@ -18,7 +18,7 @@ use super::until;
 use crate::{
     BoxReconcile, ErrorClass, Outcome, ReconcileError, Request,
     cache::{Handle, Scope, Selector, WatchHub},
-    layers::retry::{Backoff, RetryLayer},
+    layers::retry::{FailureCounts, RetryLayer},
     lock,
     metrics::Metrics,
     run::{
@@ -275,7 +275,7 @@ async fn beside_hanging_ones(hanging: usize, before: Duration) -> Duration {
     let names: Vec<String> = (0..hanging).map(|n| format!("hangs{n}")).collect();
     let world = world(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let good = Arc::new(AtomicUsize::new(0));
-    let (g, backoff) = (Arc::clone(&good), Backoff::default());
+    let (g, backoff) = (Arc::clone(&good), FailureCounts::default());
     let inner = tower::service_fn(move |request: Request<Ingress>| {
         let is_good = request.object.name_any().starts_with("good");
         let g = Arc::clone(&g);

@@ -19,7 +19,7 @@ use super::{Log, until};
 use crate::{
     ApiKind, BoxReconcile, Outcome, Request,
     cache::{ApiState, Origin, Presence, Scope, Selector, WatchHub},
-    children::{ChildCache, Lookup, caches::ChildCaches},
+    children::{ChildCache, ChildLookup, caches::ChildCaches},
     lock,
     metrics::Metrics,
     run::{
@@ -599,10 +599,10 @@ async fn a_child_cache_is_not_ready_without_its_kind_and_its_owners_hear_of_both
     let log = Arc::clone(&heard);
     supervisor.supervise_watch(THING, &things, move |state| lock(&log).push(state));
     let lookup = |name: &str| match caches.child(&THING, "default", name) {
-        Lookup::Present(_) => "present",
-        Lookup::Absent => "absent",
-        Lookup::NotReady => "not ready",
-        Lookup::Unwatched => "unwatched",
+        ChildLookup::Present(_) => "present",
+        ChildLookup::Absent => "absent",
+        ChildLookup::NotReady => "not ready",
+        ChildLookup::Unwatched => "unwatched",
     };
     until("absent", || *lock(&heard) == [ApiState::Absent]).await;
     assert_eq!(lookup("a"), "not ready");

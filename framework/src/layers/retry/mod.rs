@@ -1,14 +1,11 @@
-//! The only retry: an error's class decides when to look again, and failures per object are counted. A trigger that arrives
-//! during a back-off may bring what was missing: it is answered within 5 s, at once if the spec changed, and ever less
-//! often while triggers come in without an end. Says nothing to anybody.
+//! The only retry: counts failures per object, and requeues by their class. A trigger during a back-off may bring the
+//! remedy, so it runs within 5 s, at once if the spec changed, and less often while triggers keep coming. Writes no status.
+
+mod delays;
 
 use std::{
-    collections::HashMap,
     pin::Pin,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -19,30 +16,28 @@ use pin_project_lite::pin_project;
 use tokio::time::Instant;
 use tower::{Layer, Service};
 
-use crate::{ErrorClass, Outcome, ReconcileError, Request};
+pub use self::delays::delay;
+use self::delays::hold_off;
+use crate::{Outcome, PerObject, ReconcileError, Request, request::ObjectId};
 
-/// Back-off of one controller, shared by all of its reconciles.
+/// The consecutive failures of each object of one controller. Clones share the counts.
 #[derive(Clone, Debug, Default)]
-pub struct Backoff(Arc<State>);
+pub struct FailureCounts(PerObject<ObjectFailures>);
 
 #[derive(Debug, Default)]
-struct State {
-    // 0 means the map need not be locked: the common case.
-    failing: AtomicUsize,
-    entries: Mutex<HashMap<Key, Entry>>,
+struct ObjectFailures {
+    /// Reports with [`Outcome::Failed`] since the last success. They delay no trigger.
+    reported: u32,
+    errors: Option<ErrorStreak>,
 }
 
-/// Namespace and name: an object that vanished is known by nothing else.
-type Key = (String, String);
-
-#[derive(Clone, Debug)]
-struct Entry {
-    uid: String,
+#[derive(Clone, Copy, Debug)]
+struct ErrorStreak {
     generation: Option<i64>,
     failures: u32,
     /// When the first failure in a row began.
     since: Instant,
-    /// WorkQueue wait until then.
+    /// Triggers wait until then.
     not_before: Instant,
     /// The timer does not fire before this.
     timer: Instant,
@@ -50,133 +45,43 @@ struct Entry {
     triggered: u32,
 }
 
-/// First delay after an error that should pass.
-const FIRST: Duration = Duration::from_secs(1);
-/// Longest delay between two tries.
-const LONGEST: Duration = Duration::from_secs(300);
-/// A trigger waits no longer than this after a failure: it may tell that the remedy is there.
-const HOLD_OFF: Duration = Duration::from_secs(5);
-/// After this many triggers in a row without a remedy, triggers wait longer.
-const PATIENCE: u32 = 3;
-/// Longest wait of triggers that go on without a remedy.
-const LONGEST_HOLD_OFF: Duration = Duration::from_secs(30);
-/// First delay after a conflict: our view is stale, and the event that mends it is on its way.
-const CONFLICT: Duration = Duration::from_millis(200);
-
-/// Delay after the `failures`-th failure in a row (from 1), before jitter. `None`: do not look again by timer.
-pub fn delay(class: ErrorClass, failures: u32) -> Option<Duration> {
-    let grown = |first: Duration| {
-        first
-            .saturating_mul(1 << failures.saturating_sub(1).min(16))
-            .min(LONGEST)
-    };
-    match class {
-        ErrorClass::Conflict | ErrorClass::NotReady => Some(grown(CONFLICT)),
-        // What a server asks for is believed up to our own longest delay.
-        ErrorClass::RateLimited(after) => Some(grown(FIRST).max(after.unwrap_or_default()).min(LONGEST)),
-        ErrorClass::Transient | ErrorClass::Timeout | ErrorClass::Panic | ErrorClass::NotFound => {
-            Some(grown(FIRST))
-        }
-        ErrorClass::Forbidden | ErrorClass::Invalid | ErrorClass::Foreign | ErrorClass::NotServed => {
-            Some(LONGEST)
-        }
-        ErrorClass::Shutdown => None,
-    }
-}
-
-/// How long triggers wait after the `failures`-th failure in a row, of which the last `triggered` were asked for by
-/// triggers. A server that asked for patience gets all of it.
-fn hold_off(class: ErrorClass, failures: u32, triggered: u32) -> Option<Duration> {
-    let whole = delay(class, failures)?;
-    let grown = match class {
-        ErrorClass::RateLimited(_) => return Some(whole),
-        ErrorClass::Conflict | ErrorClass::NotReady => whole,
-        _ => delay(ErrorClass::Transient, failures)?,
-    };
-    let noisy = HOLD_OFF.saturating_mul(1 << triggered.saturating_sub(PATIENCE).min(16));
-    Some(grown.min(noisy).min(LONGEST_HOLD_OFF).min(whole))
-}
-
-impl Backoff {
-    /// The object is gone: forget its failures.
+impl FailureCounts {
+    /// Drops the failures of an object.
     pub fn forget(&self, namespace: &str, name: &str) {
-        if self.0.failing.load(Ordering::Acquire) == 0 {
-            return;
-        }
-        let mut entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        entries.remove(&(namespace.to_owned(), name.to_owned()));
-        self.0.failing.store(entries.len(), Ordering::Release);
+        self.0.remove(namespace, name);
     }
 
-    /// How many objects are failing now.
+    /// Counts the objects that are failing now.
     pub fn failing(&self) -> usize {
-        self.0.failing.load(Ordering::Acquire)
+        self.0.count()
     }
 
-    fn entry<K: Resource>(&self, object: &K) -> Option<Entry> {
-        if self.failing() == 0 {
-            return None;
-        }
-        let entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        entries
-            .get(&key(object))
-            .filter(|e| Some(e.uid.as_str()) == object.meta().uid.as_deref().or(Some("")))
-            .cloned()
-    }
-
-    fn succeeded<K: Resource>(&self, object: &K) {
-        if self.failing() > 0 {
-            let (namespace, name) = key(object);
-            self.forget(&namespace, &name);
-        }
-    }
-
-    /// Counts a failure of the reconcile that began then; when to look again.
-    fn failed<K: Resource>(&self, object: &K, begun: Instant, error: &ReconcileError) -> Option<Duration> {
-        let key = key(object);
-        let uid = object.meta().uid.clone().unwrap_or_default();
-        let mut entries = self.0.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = entries.get(&key).filter(|e| e.uid == uid);
+    /// Counts an error of the reconcile that started at `begun`, and returns the delay of the retry.
+    fn record_error(&self, id: ObjectId<'_>, begun: Instant, error: &ReconcileError) -> Option<Duration> {
+        let known = id.find(&self.0, |known| known.errors).flatten();
         let failures = known.map_or(0, |e| e.failures).saturating_add(1);
         let triggered = known
             .filter(|e| begun < e.timer)
             .map_or(0, |e| e.triggered.saturating_add(1));
-        let since = known.map_or(begun, |e| e.since);
-        let wait = delay(error.class, failures);
-        let wait = match error.no_later_than {
-            Some(most) => wait.map(|wait| wait.min(most)),
-            None => wait,
+        let wait = delay(error.class, failures)?.min(error.no_later_than.unwrap_or(Duration::MAX));
+        // Timers have a jitter of their own: one that fires a little early is not sent back to wait.
+        let early = |wait: Duration| Instant::now() + wait * 85 / 100;
+        let streak = ErrorStreak {
+            generation: id.generation,
+            failures,
+            since: known.map_or(begun, |e| e.since),
+            not_before: early(wait.min(hold_off(error.class, failures, triggered)?)),
+            timer: early(wait),
+            triggered,
         };
-        if let (Some(wait), Some(hold_off)) = (wait, hold_off(error.class, failures, triggered)) {
-            // Timers have a jitter of their own: one that fires a little early is not sent back to wait.
-            let early = |wait: Duration| Instant::now() + wait * 85 / 100;
-            let entry = Entry {
-                uid,
-                generation: object.meta().generation,
-                failures,
-                since,
-                not_before: early(wait.min(hold_off)),
-                timer: early(wait),
-                triggered,
-            };
-            entries.insert(key, entry);
-        }
-        self.0.failing.store(entries.len(), Ordering::Release);
-        wait
+        id.update(&self.0, |known| known.errors = Some(streak));
+        Some(wait)
     }
-}
-
-fn key<K: Resource>(object: &K) -> Key {
-    let meta = object.meta();
-    (
-        meta.namespace.clone().unwrap_or_default(),
-        meta.name.clone().unwrap_or_default(),
-    )
 }
 
 /// Layer of [`Retry`].
 #[derive(Clone, Debug, Default)]
-pub struct RetryLayer(pub Backoff);
+pub struct RetryLayer(pub FailureCounts);
 
 impl<S> Layer<S> for RetryLayer {
     type Service = Retry<S>;
@@ -192,7 +97,7 @@ impl<S> Layer<S> for RetryLayer {
 #[derive(Clone, Debug)]
 pub struct Retry<S> {
     inner: S,
-    backoff: Backoff,
+    backoff: FailureCounts,
 }
 
 impl<S, K> Service<Request<K>> for Retry<S>
@@ -209,10 +114,11 @@ where
     }
 
     fn call(&mut self, mut request: Request<K>) -> Self::Future {
-        if let Some(entry) = self.backoff.entry(request.object.as_ref()) {
+        let id = ObjectId::of(request.object.meta());
+        if let Some(entry) = id.find(&self.backoff.0, |known| known.errors).flatten() {
             let wait = entry.not_before.saturating_duration_since(Instant::now());
             // A trigger replaces the timer, so the rest of the wait has to be asked for again.
-            if !wait.is_zero() && entry.generation == request.object.meta().generation {
+            if !wait.is_zero() && entry.generation == id.generation {
                 return Either::Left(std::future::ready(Ok(Outcome::RequeueAfter(wait))));
             }
             request.attempt = entry.failures;
@@ -235,7 +141,7 @@ pin_project! {
         #[pin]
         inner: F,
         object: Arc<K>,
-        backoff: Backoff,
+        backoff: FailureCounts,
         begun: Instant,
     }
 }
@@ -249,16 +155,22 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        let object = this.object.as_ref();
+        let id = ObjectId::of(this.object.meta());
         Poll::Ready(Ok(match ready!(this.inner.poll(cx)) {
-            // It did not run, which is no success.
+            // A skipped reconcile is no success.
             Ok(outcome @ Outcome::Skipped(_)) => outcome,
+            Ok(outcome @ Outcome::Failed { class, .. }) => id.update(&this.backoff.0, |known| {
+                // The reconcile ran to its end, so the errors before it are over.
+                known.errors = None;
+                known.reported = known.reported.saturating_add(1);
+                outcome.no_later_than(delay(class, known.reported))
+            }),
             Ok(outcome) => {
-                this.backoff.succeeded(object);
+                this.backoff.forget(id.namespace, id.name);
                 outcome
             }
             Err(error) => {
-                let retry = this.backoff.failed(object, *this.begun, &error);
+                let retry = this.backoff.record_error(id, *this.begun, &error);
                 if let Some(detail) = &error.detail {
                     tracing::info!(error = %error, "the API server said: {detail}");
                 }
@@ -274,9 +186,13 @@ where
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{
+        delays::{FIRST, HOLD_OFF},
+        *,
+    };
+    use crate::ErrorClass;
     use k8s_openapi::api::core::v1::ConfigMap;
-    use std::sync::atomic::AtomicU32;
+    use std::sync::atomic::{AtomicU32, Ordering};
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     fn object(name: &str, generation: i64) -> Request<ConfigMap> {
@@ -287,10 +203,10 @@ mod tests {
         Request::new(Arc::new(object))
     }
 
-    fn failing(class: ErrorClass) -> (impl Fn(Request<ConfigMap>) -> Run, Backoff, Arc<AtomicU32>) {
+    fn failing(class: ErrorClass) -> (impl Fn(Request<ConfigMap>) -> Run, FailureCounts, Arc<AtomicU32>) {
         let runs = Arc::new(AtomicU32::new(0));
         let counted = Arc::clone(&runs);
-        let backoff = Backoff::default();
+        let backoff = FailureCounts::default();
         let stack = ServiceBuilder::new()
             .layer(RetryLayer(backoff.clone()))
             .service(service_fn(move |r: Request<ConfigMap>| {
@@ -399,7 +315,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_else_a_failed_reconcile_wants_is_not_later_for_its_failure() {
         let stack = ServiceBuilder::new()
-            .layer(RetryLayer(Backoff::default()))
+            .layer(RetryLayer(FailureCounts::default()))
             .service(service_fn(|_: Request<ConfigMap>| async {
                 Err(ReconcileError {
                     no_later_than: Some(Duration::from_secs(60)),
@@ -412,7 +328,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_skip_is_no_success() {
-        let backoff = Backoff::default();
+        let backoff = FailureCounts::default();
         let led = Arc::new(std::sync::atomic::AtomicBool::new(true));
         let leads = Arc::clone(&led);
         let stack = ServiceBuilder::new()
@@ -444,6 +360,26 @@ mod tests {
         backoff.forget("", "a");
         assert_eq!(backoff.failing(), 0);
         assert!(matches!(run(object("a", 1)).await, Ok(Outcome::Failed { .. })));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reported_failure_backs_off_without_delaying_triggers_until_a_success() {
+        let layer = RetryLayer::default();
+        let failed = |seconds: Option<u64>| Outcome::Failed {
+            class: ErrorClass::Transient,
+            retry: seconds.map(Duration::from_secs),
+        };
+        for (reported, expected) in [
+            (failed(None), failed(Some(1))),
+            (failed(None), failed(Some(2))),
+            (failed(Some(300)), failed(Some(4))),
+            (failed(Some(3)), failed(Some(3))),
+            (Outcome::Done, Outcome::Done),
+            (failed(None), failed(Some(1))),
+        ] {
+            let inner = service_fn(|_| std::future::ready(Ok(reported.clone())));
+            assert_eq!(layer.layer(inner).oneshot(object("a", 1)).await, Ok(expected));
+        }
     }
 
     #[test]

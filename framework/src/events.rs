@@ -10,10 +10,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 
-use crate::{
-    Note,
-    error::{bounded, classify},
-};
+use crate::error::{bounded, classify};
 
 /// Publishes events. A trait, so that layers can be tested alone. A failure never fails the reconcile.
 #[async_trait]
@@ -91,6 +88,27 @@ impl EventSink for KubeEvents {
             self.warn(&note.reason, &classify(&error).1);
         } else {
             self.problem.lock().take();
+        }
+    }
+}
+
+/// An event besides the transitions of conditions.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Note {
+    /// `Warning` rather than `Normal`.
+    pub warning: bool,
+    /// CamelCase reason.
+    pub reason: std::borrow::Cow<'static, str>,
+    /// For people.
+    pub message: String,
+}
+
+impl Note {
+    pub(crate) fn warning(reason: &'static str, message: String) -> Self {
+        Self {
+            warning: true,
+            reason: reason.into(),
+            message,
         }
     }
 }

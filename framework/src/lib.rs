@@ -56,8 +56,3 @@ pub use request::{BoxReconcile, Request};
 pub use status::StatusContract;
 pub use status::condition::{Condition, ConditionStatus};
 pub use status::report::{Entries, Entry, Limits, Note, Report, StatusField};
-
-/// A std lock whose holder panicked is still good enough: every critical section here leaves whole values behind.
-pub(crate) fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-}

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource;
 use serde_json::Value;
 
-use crate::cache::hub::Cached;
+use crate::cache::Cached;
 
 /// A kind that controllers reconcile: a resource with read access to its cached status.
 ///

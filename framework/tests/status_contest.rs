@@ -20,12 +20,11 @@ use common::{Route, Site, USER, of_operator, quiet};
 use fake_apiserver::{ApiServer, Call, ResourceDef};
 use reconcile_kit::{
     Entries, Entry,
-    cache::{Scope, Selector, WatchHub, hub::Cached},
-    layers::report::Reporter,
+    cache::{Cached, Scope, Selector, WatchHub},
     metrics::Metrics,
     prelude::*,
     run::{ControllerSpec, WorkQueue, workqueue::on_change_of_self},
-    status::StatusMode,
+    status::{Reporter, StatusMode},
 };
 use serde_json::{Map, Value, json};
 use tokio_util::sync::CancellationToken;

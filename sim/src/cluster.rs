@@ -102,7 +102,7 @@ pub enum Then {
 
 /// Who holds a Lease and is no replica.
 const STRANGER: &str = "stranger";
-/// A Lease that lasts longer has to be mended by hand.
+/// A Lease that lasts longer has to be repaired by hand.
 const MENDED_BY_HAND: u64 = 300;
 
 /// Fields that CRDs of older releases do not have.

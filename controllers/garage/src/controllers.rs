@@ -13,7 +13,8 @@ use crate::{
         ownership::{Claims, Rivals},
     },
     connect_only::{self, ClusterController, Probe, on_target},
-    exposure, facts::{
+    exposure,
+    facts::{
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS},
         guards::Guards,
         triggers::{on_cluster, on_grant, on_namespace},

@@ -14,7 +14,17 @@ use tokio::sync::Notify;
 
 use reconcile_kit::hex::hex;
 
-use crate::{admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, BucketQuotas, BucketUpdate, Call, ClusterHealth, GarageAdmin, WebsiteDocuments, WebsiteUpdate}, bucket::{ALIASES_ANNOTATION, Deletion, DriveError, End, Known, RESERVATION_ANNOTATION, Recorder, RefusalReason, Size, WantedBucket, check_alias, drive, parse_aliases, reservation_alias}, facts::alias::is_reservation};
+use crate::{
+    admin::{
+        AdminError, AdminErrorClass, BucketId, BucketInfo, BucketQuotas, BucketUpdate, Call, ClusterHealth,
+        GarageAdmin, WebsiteDocuments, WebsiteUpdate,
+    },
+    bucket::{
+        ALIASES_ANNOTATION, Deletion, DriveError, End, Known, RESERVATION_ANNOTATION, Recorder,
+        RefusalReason, Size, WantedBucket, check_alias, drive, parse_aliases, reservation_alias,
+    },
+    facts::alias::is_reservation,
+};
 
 /// What the endpoint of the fake is called in its errors.
 pub const FAKE_ENDPOINT: &str = "fake://garage";

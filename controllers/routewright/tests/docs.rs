@@ -235,21 +235,14 @@ fn every_event_is_explained_and_no_other() {
         .split(".note(")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1));
-    let framework = page("framework/src/layers/report.rs");
-    let contested = framework
-        .split("reason: \"")
-        .skip(1)
-        .filter_map(|rest| rest.split_once("\".into()"))
-        .map(|(reason, _)| reason);
-    let constants = framework
-        .split("/// Reason of the event")
+    let framework = ["children/state", "status/notes", "status/reporter"]
+        .map(|file| page(&format!("framework/src/{file}.rs")))
+        .concat();
+    let warnings = framework
+        .split("Note::warning(")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1));
-    let published: BTreeSet<String> = noted
-        .chain(contested)
-        .chain(constants)
-        .map(str::to_owned)
-        .collect();
+    let published: BTreeSet<String> = noted.chain(warnings).map(str::to_owned).collect();
     assert!(
         published.len() > 3,
         "found only {published:?}: the test looks for the wrong text"
@@ -451,7 +444,7 @@ fn test_names() -> BTreeSet<String> {
 fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
     let known = test_names();
     let text = page("docs/src/findings.md");
-    let mut mended = 0;
+    let mut repaired = 0;
     for area in ["framework", "exposure", "tyk", "files"] {
         let (begin, end) = (
             format!("<!-- findings:{area}:begin -->"),
@@ -475,22 +468,22 @@ fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
             );
             let stands = cells[2];
             assert!(
-                ["mended", "left", "not a fault", "not worth it"]
+                ["repaired", "left", "not a fault", "not worth it"]
                     .iter()
                     .any(|word| stands.starts_with(word)),
                 "{row}"
             );
-            // What is mended has a test, or is a matter of documents and versions alone.
-            if stands.starts_with("mended") {
+            // What is repaired has a test, or is a matter of documents and versions alone.
+            if stands.starts_with("repaired") {
                 assert!(
                     !shown.is_empty() || stands.ends_with("by documents") || cells[0] == "m12",
                     "{row}"
                 );
-                mended += 1;
+                repaired += 1;
             }
         }
     }
-    assert!(mended > 80, "found only {mended}");
+    assert!(repaired > 80, "found only {repaired}");
 }
 
 #[test]

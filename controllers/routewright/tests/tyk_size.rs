@@ -26,8 +26,8 @@ use async_trait::async_trait;
 use routewright::cli::translate::{Output, answer_for, input::Source, render};
 use routewright_tyk::{
     Settings,
-    client::{Bundle, Listed, StoredCertificate, TykApi, TykError},
-    sync::{Actors, Connector, Syncing as _},
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
+    sync::{ActorPool, Connector, Syncing as _},
     translate::{Owner, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -73,7 +73,7 @@ fn route(n: u32) -> Owner {
 }
 
 #[async_trait]
-impl TykApi for Made {
+impl TykClient for Made {
     fn mode(&self) -> Mode {
         Mode::OpenSource
     }
@@ -105,11 +105,11 @@ impl TykApi for Made {
     }
 }
 
-struct Ready(Arc<dyn TykApi>);
+struct Ready(Arc<dyn TykClient>);
 
 #[async_trait]
 impl Connector for Ready {
-    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         Ok(Arc::clone(&self.0))
     }
     async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
@@ -121,7 +121,7 @@ impl Connector for Ready {
 async fn memory_of_five_thousand_documents_is_printed() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
-    let actors = Actors::new(
+    let actors = ActorPool::new(
         Arc::new(Ready(Arc::new(Made))),
         Arc::new(|_| ()),
         Arc::new(|| true),
@@ -154,7 +154,7 @@ async fn memory_of_five_thousand_documents_is_printed() {
 struct Files(Arc<std::sync::Mutex<std::collections::HashMap<String, String>>>);
 
 #[async_trait]
-impl TykApi for Files {
+impl TykClient for Files {
     fn mode(&self) -> Mode {
         Mode::OpenSource
     }
@@ -192,7 +192,7 @@ async fn a_batch_holds_no_tree_per_document() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
     let tyk = Arc::new(Ready(Arc::new(Files::default())));
-    let actors = Actors::new(tyk, Arc::new(|_| ()), Arc::new(|| true), settings());
+    let actors = ActorPool::new(tyk, Arc::new(|_| ()), Arc::new(|| true), settings());
     let before = TAKEN.load(Ordering::SeqCst);
     MOST.store(before, Ordering::SeqCst);
     // given the largest route that passes, in the shape with the largest tree: 5 MiB for each of 32 documents

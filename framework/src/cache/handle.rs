@@ -38,9 +38,6 @@ impl Debug for WatchGuard {
     }
 }
 
-/// The guard of a listener.
-pub type ListenGuard = WatchGuard;
-
 impl<K: Cached> Handle<K> {
     /// Starts the watch unless it runs, and keeps it running until the guard is dropped.
     pub fn start(&self) -> WatchGuard {
@@ -112,7 +109,7 @@ impl<K: Cached> Handle<K> {
     /// Adds a listener. The listener first receives the present state (`Applied` for each object, and `Ready` if the cache
     /// has synced), then every change. `Ready` comes again when a refused namespace has been listed. The listener runs with
     /// a lock held: it must be quick and must not start, stop or listen to the same watch. It may query the watch freely.
-    pub fn listen(&self, listener: Listener<K>) -> ListenGuard {
+    pub fn listen(&self, listener: Listener<K>) -> WatchGuard {
         let mut gate = self.0.gate.lock();
         if let Some(store) = self.store().complete() {
             for new in store.all() {

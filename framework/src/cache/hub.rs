@@ -15,14 +15,8 @@ use kube::{Client, Resource, core::PartialObjectMeta};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::sleep};
 
-pub use super::{
-    change::{Change, Listener},
-    handle::{Handle, ListenGuard, WatchGuard},
-    health::{Problem, SourceStatus, Undecodable, WatchStatus},
-    scope::{Scope, Selector},
-    store::{Cached, Coverage, Found, Lookup},
-};
 use super::{
+    Cached, Handle, Scope, Selector, WatchStatus,
     child::Child,
     store_writer::StoreWriter,
     watch::{EventGate, SharedWatch},

@@ -28,7 +28,7 @@ pub mod child;
 pub(crate) mod decode;
 mod handle;
 mod health;
-pub mod hub;
+mod hub;
 pub(crate) mod pacing;
 pub mod presence;
 mod relist;
@@ -39,7 +39,7 @@ mod watch;
 mod watch_loop;
 
 pub use change::{Change, Listener};
-pub use handle::{Handle, ListenGuard, WatchGuard};
+pub use handle::{Handle, WatchGuard};
 pub use health::{Problem, SourceStatus, Undecodable, WatchStatus};
 pub(crate) use hub::Relister;
 pub use hub::WatchHub;

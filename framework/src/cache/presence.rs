@@ -17,9 +17,9 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    WatchHub,
     change::{Change, Listener},
     handle::Handle,
-    hub::WatchHub,
     scope::{Scope, Selector},
 };
 use crate::{

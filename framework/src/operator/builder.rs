@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     ApiKind, Child, Controller, Effects, StatusContract,
-    cache::{Change, Handle, Listener, hub::Cached},
+    cache::{Cached, Change, Handle, Listener},
     run::workqueue::{map, on_change_of_child},
     stack::Timeouts,
 };

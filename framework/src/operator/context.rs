@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::{
     ApiKind, Child, Controller, PerObject,
-    cache::{Handle, Presence, Scope, Selector, WatchHub, hub::Cached},
+    cache::{Cached, Handle, Presence, Scope, Selector, WatchHub},
     events::KubeEvents,
     metrics::Metrics,
     run::{Leadership, WorkQueue, worker::Forget},

@@ -11,10 +11,7 @@ use tokio::{
 use super::{context::Context, error::StartError};
 use crate::{
     ApiKind, StatusContract,
-    cache::{
-        Handle, Listener, Origin,
-        hub::{Cached, ListenGuard},
-    },
+    cache::{Cached, Handle, Listener, Origin, WatchGuard},
     run::{Supervisor, Unit},
     status::StatusMemory,
 };
@@ -37,7 +34,7 @@ pub struct Operator {
     pub(super) supervisor: Supervisor,
     pub(super) units: Vec<Wire>,
     pub(super) names: Vec<&'static str>,
-    pub(super) listeners: Vec<ListenGuard>,
+    pub(super) listeners: Vec<WatchGuard>,
     pub(super) tasks: Vec<BoxFuture<'static, ()>>,
     pub(super) followed: Vec<(ApiKind, Origin)>,
     statuses: HashMap<(&'static str, ApiKind), (StatusContract, StatusMemory)>,
@@ -197,7 +194,7 @@ pub struct Running {
     pub context: Context,
     /// The state of each controller.
     pub supervisor: Supervisor,
-    _listeners: Vec<ListenGuard>,
+    _listeners: Vec<WatchGuard>,
     _tasks: JoinSet<()>,
 }
 

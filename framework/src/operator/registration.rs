@@ -13,17 +13,14 @@ use futures::{FutureExt, future::BoxFuture};
 use super::{context::Context, error::StartError, manager::Operator};
 use crate::{
     ApiKind, BoxReconcile, Child, Controller, Object, StatusContract,
-    cache::{
-        ApiState, Change, Handle, Presence, PresenceSnapshot,
-        hub::{Cached, ListenGuard, SourceStatus, WatchGuard},
-    },
-    children::{KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
+    cache::{ApiState, Cached, Change, Handle, Presence, PresenceSnapshot, SourceStatus, WatchGuard},
+    children::{Applier, KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
     concurrency_limit::ConcurrencyLimit,
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    layers::labels::OperatorMetadata,
     owner::{KubeOwnerWriter, OwnerWriter},
     run::{ControllerSpec, Supervisor, Unit, WorkQueue, run_controller, workqueue::on_change_of_self},
     stack::{Parts, Timeouts},
-    status::{StatusMemory, writer::KubeStatusWriter},
+    status::{Reporter, StatusMemory, writer::KubeStatusWriter},
 };
 
 pub(super) type BuildStack<C> =
@@ -73,7 +70,7 @@ pub(super) struct Registration<C: Controller> {
     pub memory: WriteMemory,
     pub children: Vec<(ApiKind, Handle<Child>)>,
     pub dependencies: Vec<Dependency>,
-    pub listeners: Vec<Box<dyn FnOnce() -> ListenGuard + Send>>,
+    pub listeners: Vec<Box<dyn FnOnce() -> WatchGuard + Send>>,
     pub waits: Vec<Readiness>,
     pub features: Vec<(&'static str, bool)>,
     pub is_enabled: bool,
@@ -151,7 +148,7 @@ impl<C: Controller> Registration<C> {
             .warm(move || watches.iter().map(|start| start()).collect()))
     }
 
-    fn attach_listeners(&mut self, written: &StatusMemory) -> Vec<ListenGuard> {
+    fn attach_listeners(&mut self, written: &StatusMemory) -> Vec<WatchGuard> {
         let mut guards: Vec<_> = self.listeners.drain(..).map(|attach| attach()).collect();
         // The trigger comes last, so that the reconcile finds every index up to date.
         if let Some(matters) = self.predicate {

@@ -17,7 +17,11 @@ use super::{
     Usage, WantedBucket, Work, drive, ownership::Rivals, pending_creates::PendingCreates, plan::is_foreign,
     status::usage_to_publish,
 };
-use crate::{admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin}, connect_only::{HandleVerdict, admin_access::Access}, facts::reference::cluster_of};
+use crate::{
+    admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin},
+    connect_only::{HandleVerdict, admin_access::Access},
+    facts::reference::cluster_of,
+};
 
 /// Keeps a deleted GarageBucket until its bucket is deleted or retained.
 pub const FINALIZER: &str = "routewright.dev/garage-bucket";

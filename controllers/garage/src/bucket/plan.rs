@@ -10,7 +10,15 @@ use super::{
     decide::next_step,
     step::{Observed, Step},
 };
-use crate::{connect_only::{Followed, follow}, facts::{cluster::{self, Unavailable}, grant, Unseen, Facts, FoundCluster, NotReady, reference::{cluster_of, needs_namespace_labels, reference}}};
+use crate::{
+    connect_only::{Followed, follow},
+    facts::{
+        Facts, FoundCluster, NotReady, Unseen,
+        cluster::{self, Unavailable},
+        grant,
+        reference::{cluster_of, needs_namespace_labels, reference},
+    },
+};
 
 /// The finalizer of another operator for this API group. That operator manages each object that carries it.
 pub const FOREIGN_FINALIZER: &str = "garagebucket.garage.rajsingh.info/finalizer";

@@ -20,7 +20,10 @@ use super::{
     spec::validate_spec,
     verdict::{judge_probe, judge_probe_without_health},
 };
-use crate::{admin::AdminErrorClass, facts::{cluster::phase, Facts}};
+use crate::{
+    admin::AdminErrorClass,
+    facts::{Facts, cluster::phase},
+};
 
 /// The parts of a handle's status that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {

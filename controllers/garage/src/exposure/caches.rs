@@ -6,7 +6,7 @@ use k8s_openapi::api::networking::v1::IngressClass;
 use kube::ResourceExt;
 use reconcile_kit::{
     Child, Context,
-    cache::{Change, Handle, Listener, Scope, Selector, hub::Coverage},
+    cache::{Change, Coverage, Handle, Listener, Scope, Selector},
     run::WorkQueue,
 };
 use routewright_crds::GarageBucket;

@@ -310,7 +310,9 @@ fn report_exposed(
                 _ => report,
             }
         }
-        ChildState::Absent | ChildState::Removed | ChildState::Held(_) => Report::untouched(Outcome::Done),
+        ChildState::Absent | ChildState::Removed | ChildState::Held(_) | ChildState::Deferred(_) => {
+            Report::untouched(Outcome::Done)
+        }
     }
 }
 

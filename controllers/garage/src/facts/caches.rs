@@ -9,9 +9,7 @@ use kube::{ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
     ApiKind, Context,
     cache::{
-        ApiState, Handle, Scope, Selector,
-        hub::{Coverage, Found, Problem, Undecodable},
-        presence::PresenceSnapshot,
+        ApiState, Coverage, Found, Handle, Problem, Scope, Selector, Undecodable, presence::PresenceSnapshot,
     },
 };
 use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};

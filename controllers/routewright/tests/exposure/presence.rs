@@ -193,10 +193,10 @@ async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
     assert_eq!(story.says(), "True/Exposed: HTTPRoute web/blog-website");
     let (_, reason, text) = condition(&story.server, "other").unwrap();
     assert_eq!(reason, "NotReady", "{text}");
-    // It is mended, and looked at.
-    let mut mended = story.server.get("GarageBucket", "web", "odd").unwrap();
-    mended["spec"]["clusterRef"] = json!({"name": "garage"});
-    story.server.update(mended);
+    // It is repaired, and looked at.
+    let mut repaired = story.server.get("GarageBucket", "web", "odd").unwrap();
+    repaired["spec"]["clusterRef"] = json!({"name": "garage"});
+    story.server.update(repaired);
     story.server.set_status(
         "GarageBucket",
         "web",

@@ -7,7 +7,20 @@ use reconcile_kit::{
     status::condition::ConditionStatus,
 };
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
-use routewright_garage::{admin::BucketId, admin_access::admin_spec, bucket::{self, BlockReason, BucketPlan, BucketState, DRIFT, Phase, Refusal, RefusalReason, StatusProjection, Usage, plan, report}, connect_only::{ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec, HandleVerdict, TokenRef}, exposure::ExposureKind, facts::{guards::Guards, Unseen, Facts, FoundCluster, NotReady}};
+use routewright_garage::{
+    admin::BucketId,
+    admin_access::admin_spec,
+    bucket::{
+        self, BlockReason, BucketPlan, BucketState, DRIFT, Phase, Refusal, RefusalReason, StatusProjection,
+        Usage, plan, report,
+    },
+    connect_only::{
+        ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
+        HandleVerdict, TokenRef,
+    },
+    exposure::ExposureKind,
+    facts::{Facts, FoundCluster, NotReady, Unseen, guards::Guards},
+};
 use serde_json::{Value, from_value, json};
 
 use super::world::{blog_with, handle};

@@ -10,11 +10,12 @@ use std::{
 use fake_apiserver::{ApiServer, Call, Mark, ResourceDef};
 use reconcile_kit::{
     ApiKind, BoxReconcile, ErrorClass, Outcome, Request,
-    children::{ChildCache, KubeChildWriter, Lookup, WriteMemory},
-    layers::{children::Applier, labels::OperatorMetadata, report::Reporter},
+    children::{Applier, ChildCache, ChildLookup, KubeChildWriter, WriteMemory},
+    layers::labels::OperatorMetadata,
     metrics::Metrics,
     owner::KubeOwnerWriter,
     stack::Parts,
+    status::Reporter,
 };
 use routewright_tyk::{
     Settings,
@@ -55,8 +56,8 @@ const KINDS: [&str; 10] = [
 
 struct Childless;
 impl ChildCache for Childless {
-    fn child(&self, _: &ApiKind, _: &str, _: &str) -> Lookup {
-        Lookup::NotReady
+    fn child(&self, _: &ApiKind, _: &str, _: &str) -> ChildLookup {
+        ChildLookup::NotReady
     }
 }
 
@@ -98,7 +99,7 @@ impl Bench {
         mode["spec"]["env"]["mode"] = json!(place.mode());
         server.edit("OperatorContext", "tyk", "main", json!({"spec": mode["spec"]}));
         let settings = Settings::default();
-        let world = Index::still(settings.clone(), "cluster-1", []);
+        let world = Index::from_events(settings.clone(), "cluster-1", []);
         let (tyk, ways) = (place.start(URL).await, Ways::default());
         let record = InMemory::default();
         let process = process(&server, &settings, &world, &tyk, (&ways, &record));
@@ -149,7 +150,7 @@ impl Bench {
     pub(crate) fn restart(&mut self) {
         self.server.revive();
         self.tyk.revive();
-        self.world = Index::still(self.settings.clone(), "cluster-1", []);
+        self.world = Index::from_events(self.settings.clone(), "cluster-1", []);
         self.told.lock().unwrap().clear();
         let ways = (&self.ways, &self.record);
         self.process = process(&self.server, &self.settings, &self.world, &self.tyk, ways);
@@ -191,14 +192,14 @@ impl Bench {
         }
         *told = there;
         *self.ways.0.lock().unwrap() = ways;
-        self.world.say(events);
+        self.world.apply_events(events);
     }
 
     /// The world hears of one route.
     pub(crate) fn tell_route(&self, namespace: &str, name: &str) {
         let route = self.server.get("HTTPRoute", namespace, name).unwrap();
         let decoded = Object::decode(&route).unwrap().unwrap();
-        self.world.say([Event::Seen(Box::new(decoded))]);
+        self.world.apply_events([Event::Seen(Box::new(decoded))]);
     }
 
     /// As the operator's own reader of contexts does: the Secret must be there.

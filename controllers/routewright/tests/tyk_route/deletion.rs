@@ -3,7 +3,7 @@
 use routewright_tyk::{
     client::TykErrorClass,
     objects::Key,
-    translate::{Owner, OasApi, stamp},
+    translate::{OasApi, Owner, stamp},
 };
 use serde_json::json;
 

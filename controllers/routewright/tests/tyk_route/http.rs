@@ -11,14 +11,14 @@ use async_trait::async_trait;
 use kube::Client;
 use routewright_tyk::{
     client::{
-        Bundle, TykApi, TykError, TykErrorClass,
+        Bundle, TykClient, TykError, TykErrorClass,
         dashboard::Dashboard,
-        gateway::Gateway,
+        gateway::GatewayClient,
         http::{Access, Limits, MayWrite, Pools},
     },
     contexts::KubeConnector,
     metrics::TykMeter,
-    sync::{Actors, Connector, SyncSettings},
+    sync::{ActorPool, Connector, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Asked, Fault};
@@ -84,8 +84,8 @@ impl Http {
         self.0.place(url).await;
     }
 
-    /// Actors of a new process.
-    pub(crate) fn actors(&self, client: Client) -> Actors {
+    /// ActorPool of a new process.
+    pub(crate) fn actors(&self, client: Client) -> ActorPool {
         let real = matches!(self.0.kind, Kind::Tyk(_));
         let defaults = SyncSettings::default();
         let settings = SyncSettings {
@@ -115,7 +115,7 @@ impl Http {
             secrets: KubeConnector::new(client, pools, Arc::clone(&may_write), TykMeter::default()),
             may_write: Arc::clone(&may_write),
         };
-        Actors::new(Arc::new(connector), Arc::new(|_| {}), may_write, settings)
+        ActorPool::new(Arc::new(connector), Arc::new(|_| {}), may_write, settings)
     }
 
     /// Another name of a Tyk that is there.
@@ -234,7 +234,7 @@ struct Connecting {
 
 #[async_trait]
 impl Connector for Connecting {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let place = self.inner.place(&connection.url).await;
         let access = Access {
             url: place.handle().url(),
@@ -244,7 +244,7 @@ impl Connector for Connecting {
         };
         let (may_write, meter) = (Arc::clone(&self.may_write), TykMeter::default());
         Ok(match connection.mode {
-            Mode::OpenSource => Arc::new(Gateway::new(&self.pools, &access, may_write, meter)?),
+            Mode::OpenSource => Arc::new(GatewayClient::new(&self.pools, &access, may_write, meter)?),
             Mode::Dashboard => Arc::new(Dashboard::new(&self.pools, &access, may_write, meter)?),
         })
     }

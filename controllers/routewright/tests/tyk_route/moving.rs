@@ -110,7 +110,7 @@ async fn a_tyk_that_never_answered_is_not_remembered_once_the_context_leads_else
     point(&bench, OTHER);
     bench.settle().await;
     assert!(bench.accepted().starts_with("False/TranslationFailed"));
-    // when it is mended
+    // when it is repaired
     bench.tyk.breaks(None);
     point(&bench, URL);
     bench.retry().await;

@@ -17,7 +17,7 @@ use routewright_tyk::{
     contexts::{KubeConnector, KubeContexts},
     controllers::{self, Reach},
     metrics::TykMeter,
-    sync::{Actors, SyncSettings},
+    sync::{ActorPool, SyncSettings},
     translate::{Owner, stamp::OWNER},
 };
 use routewright_tyk_double::{Fault, Side};
@@ -99,7 +99,7 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
         let connector =
             KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), TykMeter::default());
         Reach {
-            sync: Arc::new(Actors::new(
+            sync: Arc::new(ActorPool::new(
                 Arc::new(connector),
                 drifted,
                 may_write,

@@ -178,12 +178,12 @@ impl Tyk {
 
 /// What one process believes of Tyk.
 #[derive(Default)]
-pub(crate) struct Actors {
+pub(crate) struct ActorPool {
     tyk: Tyk,
     seen: Mutex<HashMap<(String, String), String>>,
 }
 
-impl Actors {
+impl ActorPool {
     pub(crate) fn new(tyk: &Tyk) -> Self {
         Self {
             tyk: tyk.clone(),
@@ -215,7 +215,7 @@ impl Actors {
         }
         if stands.as_ref() != Some(&api.document) {
             if seen.is_some() && stands.is_none() {
-                done.mended.insert(api.id.clone());
+                done.repaired.insert(api.id.clone());
             }
             let document = api.document;
             let what = format!("POST {}", at.1);
@@ -258,7 +258,7 @@ fn is_ours(document: &Value, owner: &Owner) -> Result<(), Trouble> {
 }
 
 #[async_trait]
-impl Syncing for Actors {
+impl Syncing for ActorPool {
     async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
         let reload = self.tyk.lock().reload;
         if !reload.is_zero() {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{
     http::Http,
     places::Kind,
-    tyk::{Actors, Death, Tyk},
+    tyk::{ActorPool, Death, Tyk},
 };
 
 /// The kind of Tyk that a test runs against.
@@ -87,7 +87,7 @@ impl Tyks {
     /// How a new process reaches them.
     pub(crate) fn actors(&self, client: Client) -> Arc<dyn Syncing> {
         match self {
-            Self::Memory(tyk) => Arc::new(Actors::new(tyk)),
+            Self::Memory(tyk) => Arc::new(ActorPool::new(tyk)),
             Self::Http(http) => Arc::new(http.actors(client)),
         }
     }

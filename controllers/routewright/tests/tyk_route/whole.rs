@@ -22,7 +22,7 @@ use super::{
         self, OPERATOR, URL, class, context, gateway, id, ids, installed, paths, route, route_named, secret,
     },
     support::{self, eventually},
-    tyk::{Actors, Tyk},
+    tyk::{ActorPool, Tyk},
 };
 
 struct Whole {
@@ -73,7 +73,7 @@ impl Whole {
             tyk: Some(Arc::new(move |context, drifted| {
                 *kept.lock().unwrap() = Some(drifted);
                 Reach {
-                    sync: Arc::new(Actors::new(&tyk)),
+                    sync: Arc::new(ActorPool::new(&tyk)),
                     contexts: Arc::new(KubeContexts(context.client.clone())),
                 }
             })),

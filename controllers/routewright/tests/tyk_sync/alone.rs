@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use routewright_tyk::{
     client::{
-        TykApi as _, TykErrorClass,
-        gateway::Gateway,
+        TykClient as _, TykErrorClass,
+        gateway::GatewayClient,
         http::{Access, Limits, Pools},
     },
     metrics::TykMeter,
@@ -170,7 +170,7 @@ async fn a_reload_that_is_not_over_in_time_is_given_more_time_the_next_time() {
         credential: SECRET.to_owned(),
         insecure: false,
     };
-    let client = || Gateway::new(&pools, &access, Arc::new(|| true), TykMeter::default()).unwrap();
+    let client = || GatewayClient::new(&pools, &access, Arc::new(|| true), TykMeter::default()).unwrap();
     slow(1);
     let error = client().reload().await.unwrap_err();
     assert_eq!(error.class, TykErrorClass::Unreachable);

@@ -7,9 +7,9 @@ use std::{
 
 use async_trait::async_trait;
 use routewright_tyk::{
-    client::{Bundle, TykApi, TykError, TykErrorClass},
+    client::{Bundle, TykClient, TykError, TykErrorClass},
     objects::Fingerprint,
-    sync::{Actors, Connector, SyncSettings, Syncing as _, Trouble},
+    sync::{ActorPool, Connector, SyncSettings, Syncing as _, Trouble},
     translate::stamp,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -67,7 +67,7 @@ struct Rotating {
 
 #[async_trait]
 impl Connector for Rotating {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         if connection.fingerprint.0 != *self.today.lock().unwrap() {
             *self.asked_with_the_old_one.lock().unwrap() = Instant::now();
             let why = "OperatorContext tyk/context or its Secret has changed meanwhile";
@@ -90,7 +90,7 @@ async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
             today: Mutex::new("one".to_owned()),
             asked_with_the_old_one: Mutex::new(Instant::now()),
         });
-        let actors = Actors::new(
+        let actors = ActorPool::new(
             Arc::<Rotating>::clone(&connector),
             Arc::new(|_| {}),
             Arc::new(|| true),

@@ -211,7 +211,7 @@ async fn one_that_is_not_taken_fails_each_time_it_is_asked_for_and_nobody_is_tol
 /// The certificate alone blocks the whole one; the actor clears the way.
 pub(crate) async fn bare_then_whole(
     stage: &Stage,
-    client: &std::sync::Arc<dyn routewright_tyk::client::TykApi>,
+    client: &std::sync::Arc<dyn routewright_tyk::client::TykClient>,
 ) {
     let pair = pair("one");
     let bare = routewright_tyk::client::Bundle(pair.pem.clone().into_bytes());

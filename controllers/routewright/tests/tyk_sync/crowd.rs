@@ -13,9 +13,9 @@ use std::{
 use async_trait::async_trait;
 use futures::future::join_all;
 use routewright_tyk::{
-    client::{Bundle, Listed, StoredCertificate, TykApi, TykError, TykErrorClass},
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, SyncSettings, Syncing as _},
+    sync::{ActorPool, Connector, SyncSettings, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -33,7 +33,7 @@ struct Ticking {
 }
 
 #[async_trait]
-impl TykApi for Ticking {
+impl TykClient for Ticking {
     fn mode(&self) -> Mode {
         Mode::OpenSource
     }
@@ -73,8 +73,8 @@ struct Reached(Arc<Ticking>);
 
 #[async_trait]
 impl Connector for Reached {
-    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
-        Ok(Arc::clone(&self.0) as Arc<dyn TykApi>)
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::clone(&self.0) as Arc<dyn TykClient>)
     }
     async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
         panic!("there are no certificates")
@@ -104,7 +104,7 @@ async fn crowd(routes: u32, apart: Duration) -> (Vec<Answered>, usize) {
         began: Some(Instant::now()),
         ..Ticking::default()
     });
-    let actors = Actors::new(
+    let actors = ActorPool::new(
         Arc::new(Reached(Arc::clone(&tyk))),
         Arc::new(|_| ()),
         Arc::new(|| true),
@@ -169,7 +169,7 @@ struct FailingConnector(AtomicUsize);
 
 #[async_trait]
 impl Connector for FailingConnector {
-    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         self.0.fetch_add(1, Ordering::SeqCst);
         Err(TykError::new(TykErrorClass::Unreachable, "no such host"))
     }
@@ -182,7 +182,7 @@ impl Connector for FailingConnector {
 async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
     let failing = Arc::new(FailingConnector(AtomicUsize::new(0)));
     let connector: Arc<dyn Connector> = failing.clone();
-    let actors = Actors::new(
+    let actors = ActorPool::new(
         connector,
         Arc::new(|_| ()),
         Arc::new(|| true),

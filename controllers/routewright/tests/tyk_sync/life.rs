@@ -243,13 +243,13 @@ async fn what_was_edited_while_nobody_looked_is_found_and_mended() {
             .await;
         // then the job that follows mends it, trusted or not
         let done = next.clean(trusted("a", vec![api(1, "/a")])).await;
-        assert!(done.mended.contains(&id(1)));
+        assert!(done.repaired.contains(&id(1)));
         let found: Option<Value> = stage.tyk().loaded()[&id(1)].pointer(url).cloned();
         assert_eq!(found, Some(json!("http://backend-1.shop.svc.cluster.local:80/a")));
         assert!(
             next.clean(trusted("a", vec![api(1, "/a")]))
                 .await
-                .mended
+                .repaired
                 .is_empty(),
             "named once"
         );
@@ -289,7 +289,7 @@ async fn drift_is_told_once_and_mended() {
             .await;
         for (n, path) in [(1, "/a"), (2, "/b")] {
             let done = stage.clean(job(&format!("r{n}"), vec![api(n, path)])).await;
-            assert!(done.mended.contains(&id(n)), "{mode:?} {n}: {done:?}");
+            assert!(done.repaired.contains(&id(n)), "{mode:?} {n}: {done:?}");
         }
         assert_eq!((told(1), told(2), told(3)), (1, 1, 0));
     }
@@ -397,7 +397,7 @@ async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wan
             .await;
         // then the job that follows finds out whether it is, and writes if it is not
         let done = last.clean(trusted("a", vec![version(1, "/p", wanted)])).await;
-        assert!(done.mended.is_empty(), "the document did not drift");
+        assert!(done.repaired.is_empty(), "the document did not drift");
         assert_eq!(tyk.counts().writes - writes, u64::from(wanted - 1));
         let url = tyk.loaded()[&id(1)]
             .pointer("/x-tyk-api-gateway/upstream/url")

@@ -1,4 +1,4 @@
-//! Actors and clients against the stand-in for Tyk, both APIs: what is written, what is asked, what comes of it, and what
+//! ActorPool and clients against the stand-in for Tyk, both APIs: what is written, what is asked, what comes of it, and what
 //! happens when anything of it goes wrong.
 #![allow(
     clippy::unwrap_used,

@@ -7,9 +7,9 @@ use std::sync::{
 
 use async_trait::async_trait;
 use routewright_tyk::{
-    client::{Bundle, Listed, StoredCertificate, TykApi, TykError},
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Done, Syncing as _, Trouble},
+    sync::{ActorPool, Connector, Done, Syncing as _, Trouble},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -34,7 +34,7 @@ struct Frail {
 }
 
 struct Breaking {
-    api: Arc<dyn TykApi>,
+    api: Arc<dyn TykClient>,
     at: Where,
     breaks: Arc<AtomicBool>,
     /// How often it broke.
@@ -51,7 +51,7 @@ impl Breaking {
 }
 
 #[async_trait]
-impl TykApi for Breaking {
+impl TykClient for Breaking {
     fn mode(&self) -> Mode {
         self.api.mode()
     }
@@ -86,7 +86,7 @@ impl TykApi for Breaking {
 
 #[async_trait]
 impl Connector for Frail {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let api = self.given.connect(connection).await?;
         if connection.context.name != "frail" {
             return Ok(api);
@@ -131,7 +131,7 @@ async fn a_panic_of_the_question_whether_tyk_is_back_does_not_leave_it_away_for_
         Arc::new(AtomicUsize::new(0)),
     );
     let tell = Arc::clone(&told);
-    let actors = Actors::new(
+    let actors = ActorPool::new(
         Arc::new(Frail {
             given: Arc::clone(&stage.given),
             at: Where::Asking,
@@ -167,7 +167,7 @@ async fn a_panic_on_one_way_is_an_error_there_and_nothing_elsewhere() {
             let breaks = Arc::new(AtomicBool::new(true));
             let told: Arc<Mutex<Vec<Key>>> = Arc::default();
             let tell = Arc::clone(&told);
-            let actors = Actors::new(
+            let actors = ActorPool::new(
                 Arc::new(Frail {
                     given: Arc::clone(&frail.given),
                     at,

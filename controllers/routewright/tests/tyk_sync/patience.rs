@@ -12,14 +12,14 @@ use std::{
 use async_trait::async_trait;
 use routewright_tyk::{
     client::{
-        Bundle, TykApi, TykError, TykErrorClass,
+        Bundle, TykClient, TykError, TykErrorClass,
         dashboard::Dashboard,
-        gateway::Gateway,
+        gateway::GatewayClient,
         http::{Access, Limits, Pools},
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, SyncSettings, Syncing as _},
+    sync::{ActorPool, Connector, SyncSettings, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use tokio::{
@@ -57,7 +57,7 @@ async fn server(first: String) -> (String, Arc<AtomicUsize>) {
     (url, asked)
 }
 
-fn client(mode: Mode, url: String, limits: Limits) -> Arc<dyn TykApi> {
+fn client(mode: Mode, url: String, limits: Limits) -> Arc<dyn TykClient> {
     let pools = Pools::new(None, limits).unwrap();
     let access = Access {
         url,
@@ -67,7 +67,7 @@ fn client(mode: Mode, url: String, limits: Limits) -> Arc<dyn TykApi> {
     };
     let meter = TykMeter::default();
     match mode {
-        Mode::OpenSource => Arc::new(Gateway::new(&pools, &access, Arc::new(|| true), meter).unwrap()),
+        Mode::OpenSource => Arc::new(GatewayClient::new(&pools, &access, Arc::new(|| true), meter).unwrap()),
         Mode::Dashboard => Arc::new(Dashboard::new(&pools, &access, Arc::new(|| true), meter).unwrap()),
     }
 }
@@ -149,7 +149,7 @@ impl Unreadable {
 
 #[async_trait]
 impl Connector for Unreadable {
-    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         self.0.fetch_add(1, Ordering::SeqCst);
         Err(Self::refused())
     }
@@ -165,7 +165,7 @@ async fn a_credential_that_may_not_be_read_is_asked_for_ever_more_rarely() {
         // Given a process that starts and trusts what an earlier one has written
         let connector = Arc::new(Unreadable::default());
         let settings = SyncSettings::default();
-        let actors = Actors::new(
+        let actors = ActorPool::new(
             connector.clone(),
             Arc::new(|_: &Key| ()),
             Arc::new(|| true),

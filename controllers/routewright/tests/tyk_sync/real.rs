@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use routewright_tyk::{
-    client::TykApi,
+    client::TykClient,
     sync::{Connector as _, SyncSettings, Trouble},
     translate::stamp,
     verdict::Mode,
@@ -15,7 +15,7 @@ use crate::{
     tyk_gateway::{Given, Switches, TykGateway},
 };
 
-async fn served(client: &Arc<dyn TykApi>, n: u32) -> Option<String> {
+async fn served(client: &Arc<dyn TykClient>, n: u32) -> Option<String> {
     let found = client.get(&id(n)).await.unwrap()?;
     let path = found.pointer("/x-tyk-api-gateway/server/listenPath/value")?;
     Some(path.as_str()?.to_owned())

@@ -12,15 +12,15 @@ use std::{
 use async_trait::async_trait;
 use routewright_tyk::{
     client::{
-        Bundle, TykApi, TykError, TykErrorClass,
+        Bundle, TykClient, TykError, TykErrorClass,
         dashboard::Dashboard,
-        gateway::Gateway,
+        gateway::GatewayClient,
         http::{Access, Limits, MayWrite, Pools},
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Done, Job, SyncSettings, Syncing as _},
-    translate::{Owner, OasApi as Api},
+    sync::{ActorPool, Connector, Done, Job, SyncSettings, Syncing as _},
+    translate::{OasApi as Api, Owner},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Double, Handle, Running};
@@ -45,7 +45,7 @@ pub(crate) struct Given {
 
 #[async_trait]
 impl Connector for Given {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         self.connects.fetch_add(1, Ordering::SeqCst);
         let left = self
             .unanswered
@@ -65,7 +65,7 @@ impl Connector for Given {
         };
         let (may_write, meter) = (Arc::clone(&self.may_write), self.meter.clone());
         Ok(match connection.mode {
-            Mode::OpenSource => Arc::new(Gateway::new(&self.pools, &access, may_write, meter)?),
+            Mode::OpenSource => Arc::new(GatewayClient::new(&self.pools, &access, may_write, meter)?),
             Mode::Dashboard => {
                 let (users, groups) = self.owners.lock().unwrap().clone();
                 let dashboard = Dashboard::new(&self.pools, &access, may_write, meter)?;
@@ -128,7 +128,7 @@ fn impatient() -> Limits {
 pub(crate) struct Stage {
     pub(crate) tyk: Arc<Running>,
     pub(crate) mode: Mode,
-    pub(crate) actors: Actors,
+    pub(crate) actors: ActorPool,
     pub(crate) given: Arc<Given>,
     pub(crate) leads: Arc<AtomicBool>,
     pub(crate) drifted: Arc<Mutex<Vec<Key>>>,
@@ -183,7 +183,7 @@ impl Stage {
         let drifted: Arc<Mutex<Vec<Key>>> = Arc::default();
         let told = Arc::clone(&drifted);
         let connector: Arc<dyn Connector> = given.clone();
-        let actors = Actors::new(
+        let actors = ActorPool::new(
             connector,
             Arc::new(move |key: &Key| told.lock().unwrap().push(key.clone())),
             may_write,

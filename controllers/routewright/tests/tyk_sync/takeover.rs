@@ -9,9 +9,9 @@ use std::{
 
 use async_trait::async_trait;
 use routewright_tyk::{
-    client::{Bundle, Listed, StoredCertificate, TykApi, TykError},
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{Actors, Connector, Job, SyncSettings, Syncing as _, Trouble},
+    sync::{ActorPool, Connector, Job, SyncSettings, Syncing as _, Trouble},
     translate::{OasApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -39,9 +39,9 @@ fn guarded(n: u32) -> Api {
     api
 }
 
-/// Hands the job in as often as its route is notified; returns whether anything was mended.
+/// Hands the job in as often as its route is notified; returns whether anything was repaired.
 async fn taken_over(next: &Stage, job: impl Fn() -> Job) -> bool {
-    let mut mended = !next.clean(job()).await.mended.is_empty();
+    let mut repaired = !next.clean(job()).await.repaired.is_empty();
     let mut heard = 0;
     // what is trusted is looked at within milliseconds, and told
     for _ in 0..30 {
@@ -49,10 +49,10 @@ async fn taken_over(next: &Stage, job: impl Fn() -> Job) -> bool {
         let told = next.told().len();
         if told > heard {
             heard = told;
-            mended |= !next.clean(job()).await.mended.is_empty();
+            repaired |= !next.clean(job()).await.repaired.is_empty();
         }
     }
-    mended
+    repaired
 }
 
 #[tokio::test]
@@ -83,9 +83,9 @@ async fn what_was_switched_off_while_nobody_ran_is_switched_on_again_and_told() 
                     true => trusted("a", vec![guarded(1)]),
                     false => job("a", vec![guarded(1)]),
                 };
-                let mended = taken_over(&next, handed).await;
+                let repaired = taken_over(&next, handed).await;
                 // then it is as it was, and the job says so
-                assert!(mended, "{mode:?} {number} {is_trusted}: {:#?}", next.log());
+                assert!(repaired, "{mode:?} {number} {is_trusted}: {:#?}", next.log());
                 assert_eq!(stage.tyk().loaded(), before, "{mode:?} {number} {is_trusted}");
             }
         }
@@ -243,7 +243,7 @@ async fn an_update_of_a_document_that_was_missed_and_is_back_is_no_drift() {
     let writes = stage.tyk().counts().writes;
     let done = stage.clean(job("a", vec![api(1, "/b")])).await;
     assert_eq!(
-        (done.mended, stage.tyk().counts().writes),
+        (done.repaired, stage.tyk().counts().writes),
         (BTreeSet::new(), writes + 1)
     );
 }
@@ -272,7 +272,7 @@ async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_m
         let writes = stage.tyk().counts().writes;
         let done = stage.clean(job("a", vec![api(1, "/a")])).await;
         assert_eq!(
-            (done.mended, stage.tyk().counts().writes),
+            (done.repaired, stage.tyk().counts().writes),
             (BTreeSet::new(), writes)
         );
     }
@@ -292,7 +292,7 @@ impl Loading {
 }
 
 #[async_trait]
-impl TykApi for Loading {
+impl TykClient for Loading {
     fn mode(&self) -> Mode {
         Mode::OpenSource
     }
@@ -334,8 +334,8 @@ struct Reached(Arc<Loading>);
 
 #[async_trait]
 impl Connector for Reached {
-    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
-        Ok(Arc::clone(&self.0) as Arc<dyn TykApi>)
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::clone(&self.0) as Arc<dyn TykClient>)
     }
     async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
         panic!("there are no certificates")
@@ -349,7 +349,7 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
         Arc::new(Mutex::new(BTreeSet::new())),
     );
     let heard = Arc::clone(&told);
-    let actors = Actors::new(
+    let actors = ActorPool::new(
         Arc::new(Reached(Arc::clone(&tyk))),
         Arc::new(move |route: &Key| {
             heard.lock().unwrap().insert(route.clone());

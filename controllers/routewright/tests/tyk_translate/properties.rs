@@ -13,7 +13,7 @@ use routewright_tyk::{
         route::{HeaderEdit, Method},
         text,
     },
-    translate::{EVERY_PATH, EXTENSION, Refusal, OasApi, attach, base, certain, identity, translate},
+    translate::{EVERY_PATH, EXTENSION, OasApi, Refusal, attach, base, certain, identity, translate},
     verdict::{ApiPlan, OperationPlan, StaticRedirect, Target},
 };
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::{sync::Arc, sync::Mutex, time::Duration};
 
 use fake_apiserver::{ApiServer, Fault, Matcher, Times, Verb};
 use reconcile_kit::{
-    cache::{WatchHub, hub::WatchGuard},
+    cache::{WatchGuard, WatchHub},
     metrics::Metrics,
 };
 use routewright_tyk::{

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{
     super::{translate::EXTENSION, translate::stamp::HASH, verdict::Mode},
-    Bundle, Listed, Signed, StoredCertificate, TykApi, TykError,
+    Bundle, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Refused},
     call::{Call, HttpReply},
     certificates::CertificateStore,
@@ -113,7 +113,7 @@ impl Dashboard {
                     };
                 }
                 Ok(answer) => return Err(self.explain_refusal(&call, &answer)),
-                Err(error) if !error.passes() || tries >= CREATE_ATTEMPTS => return Err(error),
+                Err(error) if !error.is_transient() || tries >= CREATE_ATTEMPTS => return Err(error),
                 Err(error) => match self.fetch(id, until).await {
                     Ok(None) => {}
                     Ok(Some(found)) if has_same_hash(&found, wanted) => return Ok(()),
@@ -233,7 +233,7 @@ fn read_list(list: &mut dyn Read) -> Result<Vec<Listed>, serde_json::Error> {
 }
 
 #[async_trait]
-impl TykApi for Dashboard {
+impl TykClient for Dashboard {
     fn mode(&self) -> Mode {
         Mode::Dashboard
     }

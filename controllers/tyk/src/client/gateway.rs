@@ -13,7 +13,7 @@ use super::{
         translate::{Owner, stamp::OWNER},
         verdict::Mode,
     },
-    Bundle, Listed, Signed, StoredCertificate, TykApi, TykError,
+    Bundle, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Unreachable},
     call::{Call, HttpReply},
     certificates::CertificateStore,
@@ -25,12 +25,12 @@ const APIS: &str = "/tyk/apis/oas";
 const CERTIFICATES: &str = "/tyk/certs";
 
 /// A client of one gateway, or of several behind one address.
-pub struct Gateway {
+pub struct GatewayClient {
     http: Http,
     org: String,
 }
 
-impl Gateway {
+impl GatewayClient {
     /// Connects when a call is made.
     ///
     /// # Errors
@@ -99,7 +99,7 @@ fn read_list(list: &mut dyn Read) -> Result<Vec<Listed>, serde_json::Error> {
 }
 
 #[async_trait]
-impl TykApi for Gateway {
+impl TykClient for GatewayClient {
     fn mode(&self) -> Mode {
         Mode::OpenSource
     }
@@ -228,7 +228,7 @@ mod tests {
         };
         let pools = Pools::new(None, super::super::http::Limits::default()).unwrap();
         let may_write: MayWrite = std::sync::Arc::new(|| true);
-        let gateway = Gateway::new(&pools, &access, may_write, TykMeter::default()).unwrap();
+        let gateway = GatewayClient::new(&pools, &access, may_write, TykMeter::default()).unwrap();
         let call = Call::new("upload_certificate", Method::POST, CERTIFICATES);
         let class = |message: &str| {
             let body = json!({"status": "error", "message": message}).to_string();

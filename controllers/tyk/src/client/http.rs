@@ -204,7 +204,7 @@ impl Http {
                     (self.error(Unreachable, call, "no whole answer in time"), None)
                 }
             };
-            let again = failure.class == Busy || (call.repeat && failure.passes());
+            let again = failure.class == Busy || (call.repeat && failure.is_transient());
             let wait = asked.unwrap_or_else(|| {
                 let wait = doubled(self.limits.wait, self.limits.operation, attempt - 1);
                 self.jitter.around(wait, 0.5)

@@ -110,7 +110,7 @@ impl TykError {
     }
 
     /// Whether the same call may succeed later though nothing of it changed.
-    pub fn passes(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(
             self.class,
             TykErrorClass::Unreachable | TykErrorClass::Failing | TykErrorClass::Busy
@@ -121,12 +121,12 @@ impl TykError {
 /// The operations of both APIs of Tyk. Every call is one attempt of the operation: retries of 5xx, 429 and network errors with
 /// jitter belong to the implementation, a bounded number within 30 s; a 4xx is never repeated.
 #[async_trait]
-pub trait TykApi: Send + Sync + 'static {
+pub trait TykClient: Send + Sync + 'static {
     /// Returns the kind of API.
     fn mode(&self) -> Mode;
 
     /// Reads a document; `None` if the id is not found. The open-source gateway shows only *loaded* documents,
-    /// so that a write shows after the next [`TykApi::reload`] only.
+    /// so that a write shows after the next [`TykClient::reload`] only.
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError>;
 
     /// Lists all documents in one request. The open-source gateway lists the loaded ones, with owners; the

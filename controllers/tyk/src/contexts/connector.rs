@@ -12,9 +12,9 @@ use serde_json::Value;
 use super::reader::{ContextReader, no_connection};
 use crate::{
     client::{
-        Bundle, TykApi, TykError, TykErrorClass,
+        Bundle, TykClient, TykError, TykErrorClass,
         dashboard::Dashboard,
-        gateway::Gateway,
+        gateway::GatewayClient,
         http::{Access, MayWrite, Pools},
     },
     index::cached::WatchedContext,
@@ -57,7 +57,7 @@ fn read_text(secret: Option<&KubeSecret>, key: &str) -> Option<String> {
 
 #[async_trait]
 impl Connector for KubeConnector {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let key = &connection.context;
         let (context, raw, secret) = self.reader.read_context(key, Secrets::Anywhere).await?;
         let decoded = secret.as_ref().and_then(|secret| Secret::decode(secret).ok());
@@ -95,7 +95,7 @@ impl Connector for KubeConnector {
         };
         let (may_write, meter) = (Arc::clone(&self.may_write), self.meter.clone());
         Ok(match connection.mode {
-            Mode::OpenSource => Arc::new(Gateway::new(&self.pools, &access, may_write, meter)?),
+            Mode::OpenSource => Arc::new(GatewayClient::new(&self.pools, &access, may_write, meter)?),
             Mode::Dashboard => {
                 let dashboard = Dashboard::new(&self.pools, &access, may_write, meter)?;
                 Arc::new(dashboard.owned_by(users, groups))

@@ -11,7 +11,7 @@ use crate::{
     },
     contexts::{KubeConnector, KubeContexts},
     metrics::TykMeter,
-    sync::{self, Actors, Contexts, Drifted, Syncing},
+    sync::{self, ActorPool, Contexts, Drifted, Syncing},
 };
 
 /// The access of routes to Tyk.
@@ -29,7 +29,7 @@ pub type NewReach = Arc<dyn Fn(&Context, Drifted) -> Reach + Send + Sync>;
 ///
 /// # Errors
 /// The certificates cannot be used.
-pub fn by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
+pub fn connect_by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
     // All clients share the connection pools.
     let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
     Ok(Arc::new(move |context: &Context, drifted: Drifted| {
@@ -53,7 +53,7 @@ pub fn reach(
         ..sync::SyncSettings::default()
     };
     Reach {
-        sync: Arc::new(Actors::new(Arc::new(connector), drifted, may_write, settings)),
+        sync: Arc::new(ActorPool::new(Arc::new(connector), drifted, may_write, settings)),
         contexts: Arc::new(KubeContexts(client.clone())),
     }
 }

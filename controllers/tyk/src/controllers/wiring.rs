@@ -6,7 +6,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use reconcile_kit::{
     Context, Controller, Operator,
-    cache::{Change, Handle, Listener, Origin, Scope, Selector, hub::Cached},
+    cache::{Cached, Change, Handle, Listener, Origin, Scope, Selector},
     operator::ControllerBuilder,
     run::{Unit, WorkQueue},
 };

@@ -267,7 +267,7 @@ fn conditions(status: &Value) -> Vec<Condition> {
 
 #[cfg(test)]
 mod tests {
-    use reconcile_kit::cache::hub::Cached;
+    use reconcile_kit::cache::Cached;
     use serde_json::json;
 
     use super::*;

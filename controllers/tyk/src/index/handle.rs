@@ -72,14 +72,14 @@ impl Index {
     }
 
     /// Creates an index from events, without watches: for tests of controllers.
-    pub fn still(settings: Settings, cluster: &str, events: impl IntoIterator<Item = Event>) -> Self {
+    pub fn from_events(settings: Settings, cluster: &str, events: impl IntoIterator<Item = Event>) -> Self {
         let index = Self::new(settings, Some(cluster.to_owned()), None);
-        index.say(events);
+        index.apply_events(events);
         index
     }
 
-    /// Applies more events to an index from [`Index::still`].
-    pub fn say(&self, events: impl IntoIterator<Item = Event>) {
+    /// Applies more events to an index from [`Index::from_events`].
+    pub fn apply_events(&self, events: impl IntoIterator<Item = Event>) {
         self.0.state.lock().apply(events);
         self.publish();
     }
@@ -149,7 +149,7 @@ impl Index {
     }
 
     /// Reports the Gateways through which a route could not be served; see [`crate::model::Input::Failing`].
-    pub fn failing(&self, route: &Key, gateways: BTreeSet<Key>) {
+    pub fn report_failing(&self, route: &Key, gateways: BTreeSet<Key>) {
         let changes = self.0.state.lock().fail(route, gateways);
         self.notify_listeners(&changes);
     }

@@ -12,7 +12,7 @@ use kube::Client;
 use reconcile_kit::{
     ErrorClass,
     backoff::Jitter,
-    cache::{WatchHub, hub::WatchGuard},
+    cache::{WatchGuard, WatchHub},
     error::classify,
     pruned::PrunedTree,
 };

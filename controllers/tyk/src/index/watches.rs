@@ -12,10 +12,7 @@ use k8s_openapi::{
 use kube::{ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
     ApiKind,
-    cache::{
-        Change, Handle, Scope, Selector, WatchHub,
-        hub::{Cached, ListenGuard, WatchGuard},
-    },
+    cache::{Cached, Change, Handle, Scope, Selector, WatchGuard, WatchHub},
 };
 
 use super::{
@@ -55,7 +52,7 @@ pub(super) struct Watches {
     config_maps: Handle<WatchedConfigMap>,
     inbox: Inbox,
     starters: Vec<Box<dyn Fn() -> WatchGuard + Send + Sync>>,
-    listeners: Vec<ListenGuard>,
+    listeners: Vec<WatchGuard>,
 }
 
 /// Caches of the kinds that controllers write to.

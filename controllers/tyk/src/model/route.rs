@@ -21,7 +21,8 @@ use super::{
     weights,
 };
 use crate::{
-    annotation::RecordedIds, markers,
+    annotation::RecordedIds,
+    markers,
     objects::{HttpRoute, Key},
     translate,
     verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice, Target},

@@ -868,7 +868,7 @@ fn reasons_come_in_their_order() {
         .with(object.clone());
     let last = |world: &World| said(&world.route("r").parents.last().unwrap().conditions, "Accepted");
     assert_eq!(last(&world), "False NoMatchingParent");
-    // when one thing after the other is mended
+    // when one thing after the other is repaired
     object.parents = vec![other, parent("infra", "edge")];
     world.put(object.clone());
     assert_eq!(last(&world), "False EnvironmentUnresolved");

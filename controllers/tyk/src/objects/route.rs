@@ -61,7 +61,7 @@ pub struct Rule {
     /// Filters. Not complete when there are problems.
     pub filters: Filters,
     /// Indices of the filters, for messages.
-    pub filter_at: FilterPlaces,
+    pub filter_at: FilterIndices,
     /// Backend references, each at its index in the spec, also when the rule has problems: they are resolved (and reported
     /// in ResolvedRefs) whether or not the rule is served. One that does not decode is without a name, and a problem.
     pub backends: Vec<BackendRef>,
@@ -71,7 +71,7 @@ pub struct Rule {
 
 /// Indices of filters in a rule's list, which is merged otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FilterPlaces {
+pub struct FilterIndices {
     /// RequestRedirect
     pub redirect: usize,
     /// URLRewrite

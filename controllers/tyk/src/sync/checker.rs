@@ -16,7 +16,7 @@ use super::{
     sweep,
 };
 use crate::{
-    client::{TykApi, TykError, TykErrorClass},
+    client::{TykClient, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
     translate::Owner,
     verdict::Connection,
@@ -39,9 +39,9 @@ enum Observation {
     /// The id, and whether the store has the certificate with its key.
     Certificate(Arc<str>, bool),
     /// The client whose probe Tyk answered.
-    Client(Arc<dyn TykApi>),
+    Client(Arc<dyn TykClient>),
     /// Documents of this installation that no job has named, and the client that listed them.
-    Swept(Vec<(String, Owner)>, Arc<dyn TykApi>),
+    Swept(Vec<(String, Owner)>, Arc<dyn TykClient>),
 }
 
 pub(super) struct FinishedRead {
@@ -224,7 +224,8 @@ impl Checker {
             .or_else(|| Some(shared.latest()).filter(|latest| latest.fingerprint == link));
         match answer {
             Err(error) => {
-                let lasts = !error.passes() && !is_link_error(&error) && error.class != TykErrorClass::Fenced;
+                let lasts =
+                    !error.is_transient() && !is_link_error(&error) && error.class != TykErrorClass::Fenced;
                 if lasts && purpose == ReadPurpose::Sweep {
                     warn!(tyk = %self.shared.url, %error, "APIs of HTTPRoutes that are gone could not be looked for; not again before the next start");
                 }
@@ -274,7 +275,7 @@ impl Checker {
     }
 }
 
-async fn run_check(api: Arc<dyn TykApi>, check: Check, version: u64) -> Result<Observation, TykError> {
+async fn run_check(api: Arc<dyn TykClient>, check: Check, version: u64) -> Result<Observation, TykError> {
     Ok(match check {
         Check::Api(id) => match api.get(&id).await {
             Ok(None) if !api.ready().await => Observation::Starting(id),

@@ -3,12 +3,12 @@
 use std::{collections::HashMap, sync::Arc};
 
 use super::shared::Shared;
-use crate::{client::TykApi, objects::Fingerprint, verdict::Connection};
+use crate::{client::TykClient, objects::Fingerprint, verdict::Connection};
 
 /// Several contexts may hold different credentials for one Tyk.
 const MAX_CLIENTS: usize = 8;
 
-type LinkClient = (Arc<Connection>, Arc<dyn TykApi>);
+type LinkClient = (Arc<Connection>, Arc<dyn TykClient>);
 
 #[derive(Default)]
 pub(super) struct LinkClients(HashMap<Fingerprint, LinkClient>);
@@ -18,12 +18,12 @@ impl LinkClients {
         self.0.get(link).cloned()
     }
 
-    pub(super) fn insert(&mut self, connection: Arc<Connection>, api: Arc<dyn TykApi>) {
+    pub(super) fn insert(&mut self, connection: Arc<Connection>, api: Arc<dyn TykClient>) {
         self.0.insert(connection.fingerprint.clone(), (connection, api));
     }
 
     /// Keeps the client that a batch ended with. After `None`, the next batch reads the credential again.
-    pub(super) fn replace(&mut self, connection: &Arc<Connection>, api: Option<Arc<dyn TykApi>>) {
+    pub(super) fn replace(&mut self, connection: &Arc<Connection>, api: Option<Arc<dyn TykClient>>) {
         let Some(api) = api else {
             self.0.remove(&connection.fingerprint);
             return;

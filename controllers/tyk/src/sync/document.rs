@@ -6,7 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde_json::Value;
 
 use crate::translate::{
-    EXTENSION, Owner, OasApi,
+    EXTENSION, OasApi, Owner,
     stamp::{HASH, digest, stamp},
 };
 

@@ -15,7 +15,7 @@ use std::{
 use async_trait::async_trait;
 
 use crate::{
-    client::{Bundle, TykApi, TykError},
+    client::{Bundle, TykClient, TykError},
     objects::Key,
     translate::Owner,
     verdict::{CertificateUse, Connection},
@@ -37,7 +37,7 @@ mod state;
 mod sweep;
 
 pub use document::PackedApi;
-pub use pool::Actors;
+pub use pool::ActorPool;
 pub use settings::SyncSettings;
 
 /// The desired state of one route in one Tyk.
@@ -108,7 +108,7 @@ pub struct Done {
     /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same.
     pub certificates: BTreeMap<String, TykError>,
     /// The APIs whose drift this job repaired. Each repair is reported once.
-    pub mended: BTreeSet<String>,
+    pub repaired: BTreeSet<String>,
 }
 
 impl Done {
@@ -129,7 +129,7 @@ impl Done {
 #[async_trait]
 pub trait Connector: Send + Sync + 'static {
     /// A client for a connection. Asked again when the connection's fingerprint changes, and after `Denied`.
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError>;
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError>;
 
     /// The content of a TLS Secret, if it still is the one that was decided about.
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError>;

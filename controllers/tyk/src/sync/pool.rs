@@ -40,18 +40,18 @@ struct Running {
 
 /// The actors of a process, one per connection, started when a job comes. Cheap to clone; they end with the last clone.
 #[derive(Clone)]
-pub struct Actors {
+pub struct ActorPool {
     seams: Arc<Seams>,
     actors: Arc<Mutex<HashMap<ActorKey, Running>>>,
 }
 
-impl fmt::Debug for Actors {
+impl fmt::Debug for ActorPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Actors").finish_non_exhaustive()
+        f.debug_struct("ActorPool").finish_non_exhaustive()
     }
 }
 
-impl Actors {
+impl ActorPool {
     /// Creates a pool that reaches Tyk through `connector`, writes only while `may_write`, and calls `drifted` for each route
     /// that must submit its job again.
     pub fn new(
@@ -139,7 +139,7 @@ impl Actors {
 }
 
 #[async_trait]
-impl Syncing for Actors {
+impl Syncing for ActorPool {
     async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
         let names: Vec<String> = job.apis.iter().map(|api| api.id.clone()).collect();
         let removed = job.remove.clone();

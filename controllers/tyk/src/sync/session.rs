@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::shared::{PROBE, Seams};
 use crate::{
-    client::{TykApi, TykError, TykErrorClass},
+    client::{TykClient, TykError, TykErrorClass},
     verdict::Connection,
 };
 
@@ -40,7 +40,7 @@ fn needs_probe(error: &TykError) -> bool {
     is_link_error(error) && error.class != TykErrorClass::Busy
 }
 
-async fn answers_probe(api: &Arc<dyn TykApi>) -> bool {
+async fn answers_probe(api: &Arc<dyn TykClient>) -> bool {
     matches!(
         tokio::time::timeout(PROBE_TIMEOUT, api.get(PROBE)).await,
         Ok(Ok(_))
@@ -48,7 +48,7 @@ async fn answers_probe(api: &Arc<dyn TykApi>) -> bool {
 }
 
 /// Turns a link error into an error of one document if Tyk answers a probe.
-pub(super) async fn classify_error(api: &Arc<dyn TykApi>, error: TykError) -> TykError {
+pub(super) async fn classify_error(api: &Arc<dyn TykClient>, error: TykError) -> TykError {
     match needs_probe(&error) && answers_probe(api).await {
         true => TykError::new(TykErrorClass::Failing, error.message),
         false => error,
@@ -58,7 +58,7 @@ pub(super) async fn classify_error(api: &Arc<dyn TykApi>, error: TykError) -> Ty
 pub(super) struct Session<'a> {
     seams: &'a Seams,
     pub(super) connection: &'a Connection,
-    api: Mutex<Arc<dyn TykApi>>,
+    api: Mutex<Arc<dyn TykClient>>,
     has_reconnected: tokio::sync::Mutex<bool>,
     broken: Mutex<Option<TykError>>,
     failing: AtomicU32,
@@ -67,7 +67,7 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(seams: &'a Seams, connection: &'a Connection, api: Arc<dyn TykApi>) -> Self {
+    pub(super) fn new(seams: &'a Seams, connection: &'a Connection, api: Arc<dyn TykClient>) -> Self {
         Self {
             seams,
             connection,
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
     }
 
     /// Returns the current client, which a reconnect replaces.
-    pub(super) fn api(&self) -> Arc<dyn TykApi> {
+    pub(super) fn api(&self) -> Arc<dyn TykClient> {
         Arc::clone(&self.api.lock())
     }
 
@@ -95,7 +95,7 @@ impl<'a> Session<'a> {
     }
 
     /// Makes a call about one document or certificate.
-    pub(super) async fn call<R, F>(&self, ask: impl Fn(Arc<dyn TykApi>) -> F) -> Result<R, TykError>
+    pub(super) async fn call<R, F>(&self, ask: impl Fn(Arc<dyn TykClient>) -> F) -> Result<R, TykError>
     where
         F: Future<Output = Result<R, TykError>>,
     {
@@ -103,14 +103,14 @@ impl<'a> Session<'a> {
     }
 
     pub(super) async fn reload(&self) -> Result<(), TykError> {
-        let reload = |api: Arc<dyn TykApi>| async move { api.reload().await };
+        let reload = |api: Arc<dyn TykClient>| async move { api.reload().await };
         self.call_guarded(reload, true).await
     }
 
     /// Makes a call unless the session is broken. `for_all`: no single document can be the cause of a failure.
     async fn call_guarded<R, F>(
         &self,
-        ask: impl Fn(Arc<dyn TykApi>) -> F,
+        ask: impl Fn(Arc<dyn TykClient>) -> F,
         for_all: bool,
     ) -> Result<R, TykError>
     where
@@ -174,7 +174,7 @@ impl<'a> Session<'a> {
     }
 
     /// Connects again, because the credential may have changed. Returns `None` if the session has done so before.
-    async fn connect_again(&self, used: &Arc<dyn TykApi>) -> Result<Option<Arc<dyn TykApi>>, TykError> {
+    async fn connect_again(&self, used: &Arc<dyn TykClient>) -> Result<Option<Arc<dyn TykClient>>, TykError> {
         let mut has_reconnected = self.has_reconnected.lock().await;
         let now = self.api();
         if !Arc::ptr_eq(used, &now) {

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::{Connector, Drifted, Routes, SyncSettings, state::SyncState};
 use crate::{
-    client::{TykApi, TykError, TykErrorClass, http::MayWrite},
+    client::{TykClient, TykError, TykErrorClass, http::MayWrite},
     objects::{Fingerprint, Key},
     verdict::{Connection, Mode},
 };
@@ -32,7 +32,7 @@ pub(super) struct Seams {
 }
 
 impl Seams {
-    pub(super) async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    pub(super) async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let connecting = AssertUnwindSafe(self.connector.connect(connection)).catch_unwind();
         match tokio::time::timeout(Duration::from_secs(30), connecting).await {
             Ok(Ok(answer)) => answer,
@@ -48,7 +48,7 @@ impl Seams {
     }
 
     /// Reads the credential again, and returns a new client if Tyk answers it.
-    pub(super) async fn probe(&self, connection: &Connection) -> Result<Arc<dyn TykApi>, TykError> {
+    pub(super) async fn probe(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let api = self.connect(connection).await?;
         api.get(PROBE).await?;
         Ok(api)

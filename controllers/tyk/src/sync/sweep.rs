@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use super::shared::Shared;
 use crate::{
-    client::{Signed, TykApi, TykError},
+    client::{Signed, TykClient, TykError},
     translate::{ID, Owner},
 };
 
@@ -14,7 +14,7 @@ use crate::{
 /// shows no owners, reads each document at the rate of the drift checks.
 pub(super) async fn find_unknown(
     shared: &Shared,
-    api: &Arc<dyn TykApi>,
+    api: &Arc<dyn TykClient>,
     (cluster, controller): (&str, &str),
 ) -> Result<Vec<(String, Owner)>, TykError> {
     let unknown = |id: &str| shared.state().documents.get(id).is_none();

@@ -23,4 +23,3 @@ pub use certain::certain;
 pub(super) use rewrite::has_group_reference;
 pub use stamp::{Owner, stamp};
 pub use upstream::UNRESOLVED;
-

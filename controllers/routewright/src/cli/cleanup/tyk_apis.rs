@@ -250,7 +250,7 @@ fn evaluate_deletion(
     done: &Result<Done, TykError>,
 ) -> ApiResult {
     let failed = |error: &TykError| {
-        let is_transient = error.passes();
+        let is_transient = error.is_transient();
         (Deletion::Failed { is_transient }, error.message.clone())
     };
     let (outcome, why) = match done {

@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
     Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
-    children::{
-        decide::{Ownership, Stamp, ownership},
-        state::SettledChild,
-    },
+    children::{Ownership, state::SettledChild},
 };
 use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant, PREFIX};
 use serde::de::DeserializeOwned;
@@ -304,15 +301,7 @@ impl Manifests {
     /// Names the owner of an existing object that the bucket neither controls nor may adopt.
     fn foreign(&self, kind: ExposureKind, desired: &Desired, bucket: &GarageBucket) -> Option<String> {
         let live = self.child(kind, &desired.namespace, &desired.name)?;
-        let stamp = Stamp {
-            kind: BUCKETS,
-            owner: bucket.controller_owner_ref(&()).unwrap_or_default(),
-            generation: None,
-            terminating: false,
-            prefix: PREFIX.into(),
-            manager: Arc::default(),
-        };
-        match ownership(&live, &stamp) {
+        match Ownership::of(&live, &bucket.uid().unwrap_or_default(), PREFIX) {
             Ownership::Ours | Ownership::Adoptable => None,
             Ownership::Foreign(owner) => Some(owner),
         }

@@ -45,8 +45,6 @@ pub struct RouteEffects {
     contexts: ContextCache,
     index: Index,
     events: Arc<dyn EventSink>,
-    /// Consecutive failed reconciles, by route.
-    failures: Mutex<HashMap<Key, u32>>,
 }
 
 impl RouteEffects {
@@ -65,25 +63,12 @@ impl RouteEffects {
             contexts: ContextCache::new(contexts, record),
             index,
             events,
-            failures: Mutex::default(),
         }
     }
 
     /// Returns the routes that wait for a changed context. Their next reconcile resolves the context afresh.
     pub fn unblock_routes(&self, has_changed: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
         self.contexts.evict_blockers(has_changed)
-    }
-
-    fn schedule_retry(&self, route: &Key, failure: Option<ErrorClass>) -> Outcome {
-        let mut failures = self.failures.lock();
-        let Some(class) = failure else {
-            failures.remove(route);
-            return Outcome::Done;
-        };
-        let count = failures.entry(route.clone()).or_default();
-        *count = count.saturating_add(1);
-        let retry = delay(class, *count);
-        Outcome::Failed { class, retry }
     }
 
     /// Returns the ids in the route's annotation, plus those of its APIs that are known to exist but are not listed there.
@@ -251,8 +236,7 @@ impl Effects<RouteController> for RouteEffects {
     fn on_gone(&self, namespace: &str, name: &str) {
         let route = Key::new(namespace, name);
         self.sync.forget(&route);
-        self.index.failing(&route, BTreeSet::new());
-        self.failures.lock().remove(&route);
+        self.index.report_failing(&route, BTreeSet::new());
         self.contexts.set_blockers(&route, &BTreeSet::new());
     }
 
@@ -296,9 +280,12 @@ impl Effects<RouteController> for RouteEffects {
         if result.recorded.is_empty() && !known.is_empty() {
             self.sync.forget(route);
         }
-        self.index.failing(route, failing);
+        self.index.report_failing(route, failing);
         self.contexts.set_blockers(route, &result.blocked_on);
-        let outcome = self.schedule_retry(route, result.failure());
+        // The Retry layer counts the failures and picks the delay.
+        let outcome = result
+            .failure()
+            .map_or(Outcome::Done, |class| Outcome::Failed { class, retry: None });
         Ok(RouteDone { result, outcome })
     }
 

@@ -111,6 +111,6 @@ pub(super) fn fail_task(task: &TykTask, error: &TykError) -> Done {
         certificates: certificates
             .map(|used| (certificate_id(org, &used.certificate), error.clone()))
             .collect(),
-        mended: BTreeSet::new(),
+        repaired: BTreeSet::new(),
     }
 }

@@ -138,8 +138,8 @@ impl SyncResult {
             );
             self.notes.push(build_warning(CERT_UPLOAD_FAILED, message));
         }
-        if !done.mended.is_empty() {
-            let ids: Vec<String> = done.mended.iter().cloned().collect();
+        if !done.repaired.is_empty() {
+            let ids: Vec<String> = done.repaired.iter().cloned().collect();
             self.events.push(Note {
                 warning: false,
                 reason: DRIFT_MENDED.into(),

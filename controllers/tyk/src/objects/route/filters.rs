@@ -5,7 +5,7 @@ use gateway_api::httproutes::{
     HttpRouteRulesFiltersUrlRewritePathType as RewriteType,
 };
 
-use super::{FilterPlaces, Filters, HeaderEdit, PathRewrite, Redirect};
+use super::{FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect};
 use crate::objects::{
     field::Field,
     problem::Quoted,
@@ -13,8 +13,8 @@ use crate::objects::{
 };
 
 /// Merges the filters of a rule.
-pub(super) fn read_filters(list: Field<'_>) -> (Filters, FilterPlaces) {
-    let (mut filters, mut places) = (Filters::default(), FilterPlaces::default());
+pub(super) fn read_filters(list: Field<'_>) -> (Filters, FilterIndices) {
+    let (mut filters, mut places) = (Filters::default(), FilterIndices::default());
     let mut seen = Vec::new();
     for (index, at) in list.items().enumerate() {
         let type_: String = at.field("type").decode();

@@ -112,7 +112,7 @@ impl Batch<'_> {
 
     /// Notes that a failed write or deletion may have reached the gateway's files all the same.
     fn record_possible_write(&self, error: &TykError) {
-        if error.passes() {
+        if error.is_transient() {
             self.shared.state().loading.record_write();
         }
     }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::Batch;
 use crate::{
-    client::{TykApi, TykError, TykErrorClass},
+    client::{TykClient, TykError, TykErrorClass},
     sync::{
         Done, Job, Trouble,
         session::Session,
@@ -27,7 +27,7 @@ pub(crate) struct BatchOutcome {
     /// The results of `jobs`, then those of `orphans`; `None` after a panic.
     pub(crate) done: Option<Vec<Done>>,
     /// The client that the batch ended with; `None` if it could not connect.
-    pub(crate) client: Option<Arc<dyn TykApi>>,
+    pub(crate) client: Option<Arc<dyn TykClient>>,
     /// The error that stopped all calls.
     pub(crate) broken: Option<TykError>,
     pub(crate) was_answered: bool,
@@ -36,7 +36,7 @@ pub(crate) struct BatchOutcome {
 pub(in crate::sync) async fn run_batch(
     shared: Arc<Shared>,
     connection: Arc<Connection>,
-    client: Option<Arc<dyn TykApi>>,
+    client: Option<Arc<dyn TykClient>>,
     jobs: Vec<Job>,
     orphans: Vec<(Job, OrphanOrigin)>,
 ) -> BatchOutcome {

@@ -160,7 +160,7 @@ impl Batch<'_> {
                     if write.lost
                         && let Some(done) = self.done.get_mut(write.job)
                     {
-                        done.mended.insert(write.id.to_string());
+                        done.repaired.insert(write.id.to_string());
                     }
                     self.record_served(&write, &document);
                 } else {

@@ -165,7 +165,7 @@ impl Orphans {
         };
         orphan.attempts = orphan.attempts.saturating_add(1);
         orphan.next = now + settings.retry_wait(BACKOFF, orphan.attempts - 1);
-        let lasts = error.is_some_and(|error| !error.passes() && error.class != TykErrorClass::Fenced);
+        let lasts = error.is_some_and(|error| !error.is_transient() && error.class != TykErrorClass::Fenced);
         lasts && orphan.attempts >= MAX_ATTEMPTS
     }
 

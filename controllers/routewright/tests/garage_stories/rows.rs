@@ -18,7 +18,6 @@ use routewright_garage::{
         ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
         HandleVerdict, TokenRef,
     },
-    exposure::ExposureKind,
     facts::{Facts, FoundCluster, NotReady, Unseen, guards::Guards},
 };
 use serde_json::{Value, from_value, json};

@@ -1,13 +1,11 @@
 //! From a connection to a client: the context and its Secret are read again when a client is made, so that a credential
 //! is held by clients alone; and TLS Secrets are read when a certificate is uploaded. Nothing is cached but connections.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Secret as KubeSecret;
-use kube::{Api, Client, api::DynamicObject, core::ApiResource};
-use reconcile_kit::{ErrorClass, error::classify};
-use serde_json::Value;
+use kube::Client;
 
 use super::reader::{ContextReader, no_connection};
 use crate::{
@@ -17,10 +15,9 @@ use crate::{
         gateway::GatewayClient,
         http::{Access, MayWrite, Pools},
     },
-    index::cached::WatchedContext,
     metrics::TykMeter,
     model::connection_of,
-    objects::{Key, OperatorContext, Secret},
+    objects::Secret,
     sync::{Connector, Secrets},
     verdict::{CertificateUse, Connection, Mode},
 };

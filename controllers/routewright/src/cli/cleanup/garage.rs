@@ -7,7 +7,7 @@ use kube::{
 };
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
 use routewright_crds::GarageBucket;
-use routewright_garage::bucket_controller::FINALIZER;
+use routewright_garage::bucket::FINALIZER;
 use serde_json::json;
 
 use super::objects::{PAGE, PAUSE, TRIES, patch_params};

@@ -45,7 +45,6 @@ impl<'a> Objects<'a> {
     /// Calls `each` with every page; a kind that is not served has no objects.
     pub(super) async fn for_each_page(
         &self,
-
         mut each: impl AsyncFnMut(Vec<DynamicObject>),
     ) -> Result<(), kube::Error> {
         let api = self.api("");
@@ -80,7 +79,6 @@ impl<'a> Objects<'a> {
     /// Runs `act` on an object. After a transient failure, reads the object again and retries. Not found is a success.
     pub(super) async fn update_object(
         &self,
-
         first: DynamicObject,
         mut act: impl AsyncFnMut(DynamicObject) -> Result<(), kube::Error>,
     ) -> Result<(), String> {
@@ -115,7 +113,6 @@ impl<'a> Objects<'a> {
 
     pub(super) async fn patch_status(
         &self,
-
         key: &Key,
         version: Option<String>,
         status: Value,
@@ -169,4 +166,30 @@ fn is_transient(error: &kube::Error) -> bool {
         classify(error).0,
         ErrorClass::Transient | ErrorClass::Conflict | ErrorClass::RateLimited(_) | ErrorClass::Timeout
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use fake_apiserver::{ApiServer, Fault, Matcher, Times};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_object_that_cannot_be_read_again_does_not_count_as_gone() {
+        let server = ApiServer::new();
+        let metadata = json!({"namespace": "default", "name": "held"});
+        let object = server.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}));
+        server.fault(Matcher::any(), Fault::Status(503), Times::Always);
+        let client = server.client();
+        let maps = Objects::new(&client, "", "v1", "ConfigMap");
+        let release = async |map| {
+            maps.patch_metadata(&key_of(&map), json!({"finalizers": []}))
+                .await
+                .map(drop)
+        };
+        let result = maps
+            .update_object(serde_json::from_value(object).unwrap(), release)
+            .await;
+        assert!(result.unwrap_err().contains("ConfigMap default/held"));
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kube::{Resource, ResourceExt};
+use kube::ResourceExt;
 use reconcile_kit::{
     Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
     children::{Ownership, state::SettledChild},
@@ -21,7 +21,7 @@ use routewright_garage::{
         selection::Selection,
         status,
     },
-    facts::{Facts, FoundCluster, NotReady, caches::BUCKETS, reference::cluster_of},
+    facts::{Facts, FoundCluster, NotReady, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 

@@ -3,15 +3,13 @@
 
 use std::{
     borrow::Cow,
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use parking_lot::Mutex;
 use reconcile_kit::{
     Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
     events::{EventSink, reference},
-    layers::retry::delay,
 };
 use tracing::Instrument as _;
 

@@ -8,7 +8,7 @@ use std::{
 use kube::Resource;
 use pin_project_lite::pin_project;
 use tower::{Layer, Service};
-use tracing::{Span, field::Empty, info_span};
+use tracing::{Span, field::Empty, info_span, level_filters::LevelFilter};
 
 use crate::{Outcome, ReconcileError, Request};
 
@@ -48,12 +48,14 @@ where
 
     fn call(&mut self, request: Request<K>) -> Self::Future {
         let meta = request.object.meta();
+        // `kind` allocates for some types, and the macro evaluates its fields even without a subscriber.
+        let kind = (LevelFilter::current() >= LevelFilter::INFO).then(|| K::kind(&()));
         // A root of its own: the runner's span lives as long as the controller.
         let span = info_span!(
             parent: None, "reconcile",
             controller = self.controller,
             "k8s.namespace.name" = meta.namespace.as_deref().unwrap_or_default(),
-            "object.kind" = &*K::kind(&()),
+            "object.kind" = kind.as_deref(),
             "object.name" = meta.name.as_deref().unwrap_or_default(),
             "object.uid" = meta.uid.as_deref().unwrap_or_default(),
             generation = meta.generation.unwrap_or_default(),

@@ -344,7 +344,7 @@ impl World {
                     let pools = Arc::new(pools.through(wire.clone()));
                     let lease = context.leadership.clone();
                     let meter = TykMeter::new(&context.metrics);
-                    controllers::reach(
+                    controllers::build_reach(
                         &context.client,
                         pools,
                         Arc::new(move || lease.may_act()),

@@ -85,7 +85,7 @@ impl TykClient for Made {
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         Ok(Vec::new())
     }
-    async fn put(&self, _: &str, _: &Value, _: bool) -> Result<(), TykError> {
+    async fn write_document(&self, _: &str, _: &Value, _: bool) -> Result<(), TykError> {
         panic!("nothing is to be written")
     }
     async fn delete(&self, _: &str) -> Result<bool, TykError> {
@@ -144,7 +144,7 @@ async fn memory_of_five_thousand_documents_is_printed() {
         kept / isize::try_from(documents).unwrap()
     );
     for number in 0..ROUTES {
-        let known = actors.known(&routewright_tyk::objects::Key::new("shop", format!("r{number}")));
+        let known = actors.known_ids(&routewright_tyk::objects::Key::new("shop", format!("r{number}")));
         assert_eq!(known[0].1.len(), 10);
     }
 }
@@ -164,7 +164,7 @@ impl TykClient for Files {
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         Ok(Vec::new())
     }
-    async fn put(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
+    async fn write_document(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
         // Writes overlap, as on a network.
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         self.0.lock().unwrap().insert(id.to_owned(), document.to_string());

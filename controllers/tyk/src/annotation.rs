@@ -97,7 +97,7 @@ impl RecordedIds {
     }
 
     /// Returns the annotation's digest of the written documents: eight hexadecimal digits.
-    pub fn parse_digest(text: &str) -> Option<String> {
+    pub(crate) fn parse_digest(text: &str) -> Option<String> {
         let mut parts = text
             .split(';')
             .filter_map(|part| part.trim().strip_prefix(DIGEST));
@@ -105,7 +105,7 @@ impl RecordedIds {
     }
 
     /// Returns the annotation's value with a digest of the documents; `None` without ids.
-    pub fn format_with_digest(&self, digest: Option<&str>) -> Option<String> {
+    pub(crate) fn format_with_digest(&self, digest: Option<&str>) -> Option<String> {
         let text = self.text()?;
         Some(match digest {
             Some(digest) => format!("{text};{DIGEST}{digest}"),
@@ -134,7 +134,7 @@ impl RecordedIds {
     }
 
     /// Whether an id is recorded at this Tyk, under any context.
-    pub fn knows(&self, tyk: &str, id: &str) -> bool {
+    pub(crate) fn has_at_tyk(&self, tyk: &str, id: &str) -> bool {
         let mut places = self.0.iter();
         places.any(|(place, ids)| place.tyk == tyk && ids.contains(id))
     }
@@ -159,7 +159,7 @@ impl RecordedIds {
 
     /// Moves the ids of each Tyk under the context that `context` returns for it, if any.
     #[must_use]
-    pub fn regroup(self, context: impl Fn(&str) -> Option<Key>) -> Self {
+    pub(crate) fn regroup(self, context: impl Fn(&str) -> Option<Key>) -> Self {
         let mut recorded = Self::default();
         for (mut place, ids) in self.0 {
             if let Some(known) = context(&place.tyk) {

@@ -15,7 +15,7 @@ use reconcile_kit::metrics::Metrics;
 use crate::verdict::Mode;
 
 /// Marks a span as failed. The span must declare the fields `otel.status_code` and `error.class`.
-pub fn failed(span: &tracing::Span, class: &'static str) {
+pub fn mark_span_failed(span: &tracing::Span, class: &'static str) {
     span.record("otel.status_code", "ERROR");
     span.record("error.class", class);
 }
@@ -139,12 +139,10 @@ impl TykMeter {
         self.orphans.get_or_create(&labels).inc();
     }
 
-    /// Records the duration of a reload.
     pub(crate) fn reloaded(&self, seconds: f64) {
         self.reloads.observe(seconds);
     }
 
-    /// Records the size of a batch.
     pub(crate) fn batch(&self, writes: usize) {
         self.batches
             .observe(u32::try_from(writes).map_or(f64::MAX, f64::from));
@@ -155,23 +153,21 @@ impl TykMeter {
         Share {
             meter: self.clone(),
             mode: label(mode),
-            last: Standing::default(),
+            last: StateCounts::default(),
         }
     }
 }
 
 /// The number of APIs and links of one connection, by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct StateCounts {
     /// APIs that were verified to be as written.
-    pub(crate) standing: i64,
+    pub(crate) served: i64,
     /// APIs that are assumed to be as written.
     pub(crate) unverified: i64,
     /// APIs that differ or whose state is unknown.
     pub(crate) troubled: i64,
-    /// Links that work.
     pub(crate) up: i64,
-    /// Links that do not.
     pub(crate) down: i64,
 }
 
@@ -180,12 +176,12 @@ pub(crate) struct Standing {
 pub(crate) struct Share {
     meter: TykMeter,
     mode: &'static str,
-    last: Standing,
+    last: StateCounts,
 }
 
 impl Share {
     /// Replaces this connection's contribution.
-    pub(crate) fn set(&mut self, now: Standing) {
+    pub(crate) fn set(&mut self, now: StateCounts) {
         let mode = self.mode;
         let add = |family: &Family<ModeLabels, Gauge>, state, by: i64| {
             if by != 0 {
@@ -195,7 +191,7 @@ impl Share {
             }
         };
         let (meter, last) = (&self.meter, self.last);
-        add(&meter.apis, "standing", now.standing - last.standing);
+        add(&meter.apis, "standing", now.served - last.served);
         add(&meter.apis, "unverified", now.unverified - last.unverified);
         add(&meter.apis, "troubled", now.troubled - last.troubled);
         add(&meter.connections, "up", now.up - last.up);
@@ -206,7 +202,7 @@ impl Share {
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.set(Standing::default());
+        self.set(StateCounts::default());
     }
 }
 
@@ -221,13 +217,13 @@ mod tests {
         let mut one = meter.share(Mode::OpenSource);
         let mut other = meter.share(Mode::OpenSource);
         let line = |n: i64| format!(r#"op_tyk_apis{{mode="ce",state="standing"}} {n}"#);
-        one.set(Standing {
-            standing: 3,
-            ..Standing::default()
+        one.set(StateCounts {
+            served: 3,
+            ..StateCounts::default()
         });
-        other.set(Standing {
-            standing: 2,
-            ..Standing::default()
+        other.set(StateCounts {
+            served: 2,
+            ..StateCounts::default()
         });
         assert!(metrics.encode().contains(&line(5)), "{}", metrics.encode());
         drop(one);

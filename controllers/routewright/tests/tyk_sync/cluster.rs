@@ -233,7 +233,10 @@ async fn owners_of_the_context_are_those_of_what_is_written() {
         }
         let way = cluster.way().await.unwrap();
         let client = cluster.connector(None).connect(&way).await.unwrap();
-        client.put(&id(1), &api(1, "/a").document, false).await.unwrap();
+        client
+            .write_document(&id(1), &api(1, "/a").document, false)
+            .await
+            .unwrap();
         let users = if in_secret {
             json!(["u2", "u3"])
         } else {
@@ -360,13 +363,16 @@ async fn who_may_not_write_writes_nothing() {
         );
         let client = connector.connect(&cluster.way().await.unwrap()).await.unwrap();
         let error = client
-            .put(&id(1), &api(1, "/a").document, false)
+            .write_document(&id(1), &api(1, "/a").document, false)
             .await
             .unwrap_err();
         assert_eq!(error.class, TykErrorClass::Fenced);
         assert!(cluster.tyk.handle().files().is_empty());
         may.store(true, Ordering::SeqCst);
-        client.put(&id(1), &api(1, "/a").document, false).await.unwrap();
+        client
+            .write_document(&id(1), &api(1, "/a").document, false)
+            .await
+            .unwrap();
         assert_eq!(cluster.tyk.handle().files().len(), 1);
     }
 }

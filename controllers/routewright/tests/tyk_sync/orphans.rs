@@ -58,7 +58,7 @@ fn sweeper(stage: &Stage, routes: Option<&[&str]>) -> (Stage, Arc<There>) {
     let next = Stage::process(Arc::clone(&stage.tyk), stage.mode, soon());
     let there = Arc::new(There::default());
     there.say(routes);
-    next.actors.ask(there.clone());
+    next.actors.set_routes(there.clone());
     (next, there)
 }
 
@@ -179,7 +179,7 @@ async fn coming_and_going_ends_as_the_last_word_says() {
                 // What another word of the same life wanted is the business of its reconcile, which knows of it.
                 Some(n) => {
                     assert!(loaded.contains_key(&id(n)), "{mode:?}, round {round}");
-                    let [(_, known)] = &stage.actors.known(&key("a"))[..] else {
+                    let [(_, known)] = &stage.actors.known_ids(&key("a"))[..] else {
                         panic!("{mode:?}, round {round}");
                     };
                     let loaded: BTreeSet<String> = loaded.into_keys().collect();
@@ -230,7 +230,7 @@ async fn who_names_what_another_route_has_does_not_get_it() {
         assert_eq!((stage.log().len(), stage.tyk().loaded()), (asked, before));
         // then each is known to have its own
         for (route, n) in [("a", 1), ("b", 2)] {
-            let known = stage.actors.known(&key(route));
+            let known = stage.actors.known_ids(&key(route));
             assert_eq!(known[0].1, [id(n)].into());
         }
         // and it does not keep the other's from going with its route, nor take it along
@@ -302,7 +302,7 @@ async fn after_a_restart_one_list_finds_what_has_no_route() {
         .await;
         // then its route learns of the other, and decides
         next.eventually("told", || next.told() == [key("here")]).await;
-        let [(_, known)] = &next.actors.known(&key("here"))[..] else {
+        let [(_, known)] = &next.actors.known_ids(&key("here"))[..] else {
             panic!("one Tyk");
         };
         assert_eq!(*known, [id(1), id(2)].into());
@@ -409,7 +409,7 @@ async fn each_one_is_counted_and_logged_once() {
     let stage = Stage::with(Mode::OpenSource, settings).await;
     stage
         .actors
-        .ask(Arc::new(There(Mutex::new(Some(BTreeSet::new())))));
+        .set_routes(Arc::new(There(Mutex::new(Some(BTreeSet::new())))));
     stage.tyk().create(signed(1, "/a", &owner("gone")));
     stage.clean(job("b", vec![api(2, "/b"), api(3, "/c")])).await;
     stage.actors.forget(&key("b"));
@@ -443,12 +443,12 @@ async fn copied_annotation(mode: Mode) -> Stage {
 async fn an_id_of_another_route_is_not_known_as_ones_own() {
     for mode in BOTH {
         let next = copied_annotation(mode).await;
-        let known = next.actors.known(&key("b"));
+        let known = next.actors.known_ids(&key("b"));
         assert!(
             known.iter().all(|(_, ids)| ids.is_empty()),
             "{mode:?}: b is known to have {known:?}"
         );
-        assert_eq!(next.actors.known(&key("a"))[0].1, [id(1)].into());
+        assert_eq!(next.actors.known_ids(&key("a"))[0].1, [id(1)].into());
     }
 }
 
@@ -466,7 +466,7 @@ async fn a_route_that_goes_leaves_another_route_its_apis_whatever_it_named() {
             next.log()
         );
         // and the other one's is looked at as before
-        assert_eq!(next.actors.known(&key("a"))[0].1, [id(1)].into());
+        assert_eq!(next.actors.known_ids(&key("a"))[0].1, [id(1)].into());
     }
 }
 
@@ -489,8 +489,8 @@ async fn a_removal_that_is_answered_late_does_not_forget_what_another_route_has_
         });
         assert_eq!(done.remaining.len(), 1, "{mode:?}: {done:?}");
         // then it is known as `a`'s, and not as `b`'s
-        assert_eq!(next.actors.known(&key("a"))[0].1, [id(1)].into(), "{mode:?}");
-        assert!(next.actors.known(&key("b")).is_empty(), "{mode:?}");
+        assert_eq!(next.actors.known_ids(&key("a"))[0].1, [id(1)].into(), "{mode:?}");
+        assert!(next.actors.known_ids(&key("b")).is_empty(), "{mode:?}");
     }
 }
 
@@ -506,7 +506,7 @@ async fn a_removal_that_fails_after_its_owner_was_seen_is_remembered_as_the_rout
             .inject(Fault::on("DELETE", "/").status(400, "not now").always());
         let done = next.submit(removal("a", &[1])).await;
         assert_eq!(done.remaining.len(), 1, "{mode:?}: {done:?}");
-        assert_eq!(next.actors.known(&key("a"))[0].1, [id(1)].into(), "{mode:?}");
+        assert_eq!(next.actors.known_ids(&key("a"))[0].1, [id(1)].into(), "{mode:?}");
         // then the API goes with its route
         stage.tyk().clear_faults();
         next.actors.forget(&key("a"));
@@ -540,14 +540,14 @@ async fn a_tyk_that_only_an_annotation_leads_to_is_not_swept() {
         let next = Stage::process(Arc::clone(&evil.tyk), mode, soon());
         let there = Arc::new(There::default());
         there.say(Some(&["a", "b"]));
-        next.actors.ask(Arc::new(Astray(there)));
+        next.actors.set_routes(Arc::new(Astray(there)));
         // when the annotation of route `b` leads there
         next.submit(removal("b", &[9])).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
         calm(&next).await;
         // then its documents are not believed
         assert_eq!(
-            next.actors.known(&key("a")),
+            next.actors.known_ids(&key("a")),
             vec![],
             "{mode:?}; told: {:?}",
             next.told()

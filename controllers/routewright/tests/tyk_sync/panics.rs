@@ -63,9 +63,9 @@ impl TykClient for Breaking {
         self.pass(Where::Asking);
         self.api.list().await
     }
-    async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
+    async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         self.pass(Where::Writing);
-        self.api.put(id, document, exists).await
+        self.api.write_document(id, document, exists).await
     }
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
         self.api.delete(id).await

@@ -53,7 +53,7 @@ async fn a_life_in_a_real_gateway() {
     let mut other = owner("a");
     other.cluster = "cluster-2".to_owned();
     client
-        .put(&id(4), &stamp(api(4, "/theirs"), &other).document, false)
+        .write_document(&id(4), &stamp(api(4, "/theirs"), &other).document, false)
         .await
         .unwrap();
     client.reload().await.unwrap();
@@ -64,7 +64,7 @@ async fn a_life_in_a_real_gateway() {
     );
     // a collision with an API that is not ours, and the path back once it is gone
     client
-        .put(
+        .write_document(
             "theirs",
             &document("theirs", "shop.example.com", "/p", "http://theirs"),
             false,

@@ -305,7 +305,7 @@ impl TykClient for Loading {
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         Ok(Vec::new())
     }
-    async fn put(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
+    async fn write_document(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
         self.files.lock().unwrap().insert(id.to_owned(), document.clone());
         Ok(())
     }

@@ -13,7 +13,9 @@ use routewright_tyk::{
         route::{HeaderEdit, Method},
         text,
     },
-    translate::{EVERY_PATH, EXTENSION, OasApi, Refusal, attach, base, certain, identity, translate},
+    translate::{
+        EVERY_PATH, EXTENSION, OasApi, Refusal, attach, base, identity, is_surely_translatable, translate,
+    },
     verdict::{ApiPlan, OperationPlan, StaticRedirect, Target},
 };
 use serde_json::{Value, json};
@@ -120,7 +122,7 @@ fn plan() -> impl Strategy<Value = ApiPlan> {
 fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
     let mut plan = support::plan();
     plan.operations = support::every_method(&support::request(&[("X-A", "$5")], &[]));
-    assert!(certain(&plan));
+    assert!(is_surely_translatable(&plan));
     for change in [
         (|plan| plan.operations.clear()) as fn(&mut ApiPlan),
         |plan| plan.path = "/$secret_env.X".to_owned(),
@@ -135,7 +137,7 @@ fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
     ] {
         let mut other = plan.clone();
         change(&mut other);
-        assert!(!certain(&other), "{other:?}");
+        assert!(!is_surely_translatable(&other), "{other:?}");
     }
 }
 
@@ -162,7 +164,7 @@ proptest! {
         if !full_paths {
             plan.operations.values_mut().for_each(|operation| operation.full_path = None);
         }
-        if certain(&plan) {
+        if is_surely_translatable(&plan) {
             prop_assert!(made(&plan).is_ok(), "{:?}", made(&plan));
         }
     }

@@ -248,7 +248,7 @@ impl TykClient for Dashboard {
         self.http.fetch_list(call, read_list, "APIs").await
     }
 
-    async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
+    async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         let until = self.http.deadline();
         if exists {
             // Set the owners first: an interrupted update is retried.

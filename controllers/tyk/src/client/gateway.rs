@@ -116,7 +116,7 @@ impl TykClient for GatewayClient {
         self.http.fetch_list(call, read_list, "Tyk OAS documents").await
     }
 
-    async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
+    async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         let body = document.to_string();
         let verb = if exists { "update" } else { "create" };
         let call = Call::new(verb, Method::POST, APIS).body("application/json", body.as_bytes());

@@ -136,7 +136,7 @@ pub trait TykClient: Send + Sync + 'static {
     /// Creates the document or replaces the one with its id. `exists`: whether a GET has just shown one (the Dashboard
     /// creates by POST and updates by PUT; the gateway does both by POST). After an ambiguous failure the implementation
     /// asks by id before it repeats a creation.
-    async fn put(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError>;
+    async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError>;
 
     /// Deletes a document. Returns `true` if it is gone, `false` if it goes with the next reload.
     async fn delete(&self, id: &str) -> Result<bool, TykError>;

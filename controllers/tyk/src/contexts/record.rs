@@ -93,7 +93,7 @@ pub enum FollowError {
 
 impl FollowError {
     /// Hides the details from the author of a route. The status of the class has them, for users who may read classes.
-    pub fn describe_for_tenant(self, context: &Key) -> TykError {
+    pub(crate) fn describe_for_tenant(self, context: &Key) -> TykError {
         match self {
             Self::Unusable(error) => {
                 debug!(%context, %error, "an OperatorContext cannot be used");

@@ -8,5 +8,5 @@ mod report;
 mod tyk_access;
 mod wiring;
 
-pub use tyk_access::{NewReach, Reach, connect_by_http, reach};
+pub use tyk_access::{NewReach, Reach, build_reach, connect_by_http};
 pub use wiring::{DEFINITIONS_FEATURE, FEATURE, INDEX, Options, register};

@@ -35,12 +35,12 @@ pub fn connect_by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewRe
     Ok(Arc::new(move |context: &Context, drifted: Drifted| {
         let lease = context.leadership.clone();
         let may_write = Arc::new(move || lease.may_act());
-        reach(&context.client, pools.clone(), may_write, drifted, meter.clone())
+        build_reach(&context.client, pools.clone(), may_write, drifted, meter.clone())
     }))
 }
 
 /// Builds the access to Tyk for a process that writes only while `may_write` holds.
-pub fn reach(
+pub fn build_reach(
     client: &kube::Client,
     pools: Arc<Pools>,
     may_write: MayWrite,

@@ -189,7 +189,7 @@ impl Wiring<'_> {
         let (context, name) = (&self.context, &self.options.settings.controller_name);
         let queue = context.queue::<RouteController>();
         let Reach { sync, contexts } = reach(context, Arc::new(move |route| enqueue(&queue, [route])));
-        sync.ask(Arc::new(IndexedRoutes {
+        sync.set_routes(Arc::new(IndexedRoutes {
             index: self.index.clone(),
             controller: name.clone(),
         }));
@@ -276,6 +276,6 @@ impl Routes for IndexedRoutes {
     }
     fn leads_to(&self, connection: &Connection) -> bool {
         let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
-        self.index.names(&connection.context) || self.index.connections().iter().any(same)
+        self.index.is_context_in_use(&connection.context) || self.index.connections().iter().any(same)
     }
 }

@@ -2,7 +2,7 @@
 //! so that it is in memory only in the model's form.
 //!
 //! Reading never fails for an object that an API server may return. An object whose spec does not decode reaches the model
-//! as unreadable ([`Watched::take`] gives the reason) and never looks absent.
+//! as unreadable ([`Watched::take_content`] gives the reason) and never looks absent.
 
 use std::{borrow::Cow, fmt, marker::PhantomData, sync::Arc};
 
@@ -115,12 +115,12 @@ pub struct Watched<M> {
 
 impl<M> Watched<M> {
     /// Whether the object is a definition with targetRefs.
-    pub fn has_targets(&self) -> bool {
+    pub(crate) fn has_targets(&self) -> bool {
         self.targets
     }
 
     /// Takes the decoded object out. Returns `None` on later calls, and for kinds that are read on demand.
-    pub fn take(&self) -> Option<Content> {
+    pub(crate) fn take_content(&self) -> Option<Content> {
         self.content.lock().take()
     }
 
@@ -139,7 +139,7 @@ impl<M> Watched<M> {
 
     /// Whether the change needs a reconcile: true for everything but a new resourceVersion alone. A status change by another
     /// client counts; the echo of our own write costs one reconcile that finds nothing to do.
-    pub fn differs(&self, old: &Self) -> bool {
+    pub(crate) fn differs(&self, old: &Self) -> bool {
         let (a, b) = (&self.metadata, &old.metadata);
         a.uid != b.uid
             || a.generation != b.generation
@@ -306,11 +306,11 @@ mod tests {
         assert_eq!(watched.status_field("nothing"), None);
         // and only the first caller gets the spec
         let copy = watched.clone();
-        let Some(Ok(object)) = watched.take() else {
+        let Some(Ok(object)) = watched.take_content() else {
             panic!("nothing handed over")
         };
         assert_eq!(object.id(), (Kind::HttpRoute, &Key::new("team", "shop")));
-        assert_eq!(copy.take(), None);
+        assert_eq!(copy.take_content(), None);
     }
 
     #[test]
@@ -318,7 +318,10 @@ mod tests {
         let item =
             json!({"metadata": {"name": "web", "namespace": "team"}, "spec": {"clusterIP": "10.0.0.1"}});
         let watched: WatchedService = serde_json::from_value(item).unwrap();
-        assert!(matches!(*watched.take().unwrap().unwrap(), Object::Service(_)));
+        assert!(matches!(
+            *watched.take_content().unwrap().unwrap(),
+            Object::Service(_)
+        ));
     }
 
     #[test]
@@ -331,14 +334,14 @@ mod tests {
         let watched: WatchedGateway = serde_json::from_value(odd).unwrap();
         assert_eq!(watched.key().name, "Shop_1");
         assert!(watched.meta().deletion_timestamp.is_some());
-        assert!(watched.take().unwrap().is_err());
+        assert!(watched.take_content().unwrap().is_err());
     }
 
     #[test]
     fn a_secret_shows_no_content() {
         let secret = json!({"metadata": {"name": "s", "namespace": "n", "annotations": {"a": "b"}}, "data": {"a": "c2VjcmV0"}});
         let watched: WatchedSecret = serde_json::from_value(secret).unwrap();
-        assert_eq!(watched.take(), None);
+        assert_eq!(watched.take_content(), None);
         assert!(!format!("{watched:?}").contains("c2Vj"));
     }
 

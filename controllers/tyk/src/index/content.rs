@@ -84,7 +84,7 @@ impl Contents {
     }
 
     /// Whether a verdict refers to the object.
-    pub(super) fn names(&self, kind: Kind, key: &Key) -> bool {
+    pub(super) fn is_referenced(&self, kind: Kind, key: &Key) -> bool {
         self.entries.contains_key(&(kind, key.clone()))
     }
 
@@ -111,7 +111,7 @@ impl Contents {
             wanted
         });
         for (kind, key) in named {
-            if !self.names(*kind, key) {
+            if !self.is_referenced(*kind, key) {
                 self.entries.insert((*kind, key.clone()), ContentState::default());
                 let more = self.record_version(*kind, key, announced(*kind, key), now);
                 steps.events.extend(more.events);

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    fmt,
     sync::{Arc, OnceLock},
 };
 
@@ -53,12 +52,6 @@ pub(super) struct IndexShared {
     pub(super) cluster: Arc<OnceLock<String>>,
 }
 
-impl fmt::Debug for Index {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Index").finish_non_exhaustive()
-    }
-}
-
 impl Index {
     pub(super) fn new(settings: Settings, cluster: Option<String>, caches: Option<Caches>) -> Self {
         Self(Arc::new(IndexShared {
@@ -87,7 +80,7 @@ impl Index {
     /// The verdict for a GatewayClass; `None` if it is not found or not ours.
     pub fn class(&self, name: &str) -> Answer<ClassVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.classes, &Key::cluster(name));
-        self.ask(Kind::GatewayClass, &Key::cluster(name), cached, |model| {
+        self.query(Kind::GatewayClass, &Key::cluster(name), cached, |model| {
             model.class(name)
         })
     }
@@ -95,19 +88,19 @@ impl Index {
     /// The verdict for a Gateway; `None` if it is not found or its class is not ours.
     pub fn gateway(&self, key: &Key) -> Answer<GatewayVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.gateways, key);
-        self.ask(Kind::Gateway, key, cached, |model| model.gateway(key))
+        self.query(Kind::Gateway, key, cached, |model| model.gateway(key))
     }
 
     /// Returns the answer for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Answer<RouteVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.routes, key);
-        self.ask(Kind::HttpRoute, key, cached, |model| model.route(key))
+        self.query(Kind::HttpRoute, key, cached, |model| model.route(key))
     }
 
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
     pub fn definition(&self, key: &Key) -> Answer<DefinitionVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.definitions, key);
-        self.ask(Kind::TykOasApiDefinition, key, cached, |model| {
+        self.query(Kind::TykOasApiDefinition, key, cached, |model| {
             model.definition(key)
         })
     }
@@ -139,17 +132,17 @@ impl Index {
     }
 
     /// Whether a GatewayClass of this installation names an OperatorContext now, readable or not.
-    pub fn names(&self, context: &Key) -> bool {
-        self.0.state.lock().model().names(context)
+    pub(crate) fn is_context_in_use(&self, context: &Key) -> bool {
+        self.0.state.lock().model().is_context_in_use(context)
     }
 
     /// The Secret that a context names.
-    pub fn secret_of(&self, context: &Key) -> Option<Key> {
+    pub(crate) fn secret_of(&self, context: &Key) -> Option<Key> {
         self.0.state.lock().model().secret_of(context)
     }
 
     /// Reports the Gateways through which a route could not be served; see [`crate::model::Input::Failing`].
-    pub fn report_failing(&self, route: &Key, gateways: BTreeSet<Key>) {
+    pub(crate) fn report_failing(&self, route: &Key, gateways: BTreeSet<Key>) {
         let changes = self.0.state.lock().fail(route, gateways);
         self.notify_listeners(&changes);
     }
@@ -171,7 +164,7 @@ impl Index {
 
     /// Completes when answers can be given and none is older than the caches were at the call. A new leader waits for this:
     /// an older answer would undo the last leader's writes to Tyk (decision 44).
-    pub async fn catch_up(&self) {
+    pub(crate) async fn catch_up(&self) {
         if self.0.caches.is_some() {
             self.0.inbox.flush().await;
         }
@@ -192,7 +185,7 @@ impl Index {
     }
 
     /// Returns a verdict only if it matches the cached object. If the cache is ahead, the model soon catches up and notifies.
-    fn ask<T: Clone>(
+    fn query<T: Clone>(
         &self,
         kind: Kind,
         key: &Key,

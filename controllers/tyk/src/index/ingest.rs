@@ -4,7 +4,7 @@
 //! After a watch is stopped and restarted, objects that it no longer lists count as deleted. The model gives no answer until
 //! that watch is synced.
 
-use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use indexmap::IndexMap;
@@ -69,12 +69,6 @@ impl Index {
 pub struct Feeding {
     feed: Arc<tokio::sync::Mutex<Feed>>,
     watches: Arc<Watches>,
-}
-
-impl fmt::Debug for Feeding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Feeding").finish_non_exhaustive()
-    }
 }
 
 impl Feeding {
@@ -315,7 +309,7 @@ impl Feed {
 
     /// Compares a referenced Secret or ConfigMap with its watched metadata.
     fn refresh_content(&mut self, kind: Kind, key: &Key) {
-        if self.contents.names(kind, key) {
+        if self.contents.is_referenced(kind, key) {
             let version = self.watches.content_version(kind, key);
             let steps = self.contents.record_version(kind, key, version, Instant::now());
             self.apply_steps(steps);

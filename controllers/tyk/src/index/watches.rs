@@ -152,7 +152,7 @@ impl Watches {
             Change::Applied { old, new } => Some(Message::Seen {
                 source,
                 key: new.key(),
-                content: new.take()?,
+                content: new.take_content()?,
                 reconcile: cached::has_own_status(M::KIND) && old.as_ref().is_none_or(|old| new.differs(old)),
             }),
             Change::Deleted { old } => Some(Message::Gone(source, old.key())),

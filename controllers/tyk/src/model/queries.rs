@@ -99,7 +99,7 @@ impl Model {
     }
 
     /// Whether a GatewayClass of this installation names an OperatorContext, readable or not.
-    pub fn names(&self, context: &Key) -> bool {
+    pub(crate) fn is_context_in_use(&self, context: &Key) -> bool {
         let ours = |class: &&GatewayClass| class.controller_name == self.settings.controller_name;
         let named = |parameters: &ParametersRef| {
             is_context_ref(parameters)
@@ -111,7 +111,7 @@ impl Model {
     }
 
     /// The Secret that an OperatorContext names.
-    pub fn secret_of(&self, context: &Key) -> Option<Key> {
+    pub(crate) fn secret_of(&self, context: &Key) -> Option<Key> {
         let (name, namespace) = self.store.contexts.get(context)?.secret_ref.as_ref()?;
         Some(Key::new(namespace.as_ref().unwrap_or(&context.namespace), name))
     }

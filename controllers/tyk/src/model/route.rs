@@ -65,9 +65,9 @@ impl Draft {
         plans
             .filter(|(plan, _)| {
                 // An API that is gone from a Tyk blocks no other route there, even while the route waits for another Tyk.
-                self.remembers
-                    .as_ref()
-                    .is_none_or(|memory| memory.knows(&plan.connection.digest(), &translate::identity(plan)))
+                self.remembers.as_ref().is_none_or(|memory| {
+                    memory.has_at_tyk(&plan.connection.digest(), &translate::identity(plan))
+                })
             })
             .map(|(_, claim)| claim.clone())
             .collect()
@@ -324,7 +324,9 @@ impl RoutePlanner<'_> {
     /// refuses the same values with a field path; this check makes sure that every accepted route has its documents.
     fn check_translation(&self, plan: &ApiPlan, draft: &mut DraftGateway) {
         let judged = translate::attach::conflict(plan).and_then(|conflict| match conflict {
-            None if !translate::certain(plan) => translate::translate(plan, self.view.settings).map(|_| None),
+            None if !translate::is_surely_translatable(plan) => {
+                translate::translate(plan, self.view.settings).map(|_| None)
+            }
             conflict => Ok(conflict),
         });
         match judged {

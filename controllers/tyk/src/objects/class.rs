@@ -20,7 +20,7 @@ pub struct GatewayClass {
     /// spec.parametersRef
     pub parameters: Option<ParametersRef>,
     /// Namespaces whose Gateways may be of the class, sorted; `None` for all. See [`GATEWAY_NAMESPACES`].
-    pub gateway_namespaces: Option<Vec<String>>,
+    pub(crate) gateway_namespaces: Option<Vec<String>>,
 }
 
 /// Annotation of a GatewayClass: names of the namespaces whose Gateways may be of the class, with commas or white space

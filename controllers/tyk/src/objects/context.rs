@@ -14,51 +14,48 @@ use super::{
 /// `secret_ref` and `connection_problems` are ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorContext {
-    /// Namespace and name.
-    pub key: Key,
-    /// spec.env
-    pub env: Option<ConnectionFields>,
+    pub(crate) key: Key,
+    pub(crate) env: Option<ConnectionFields>,
     /// spec.secretRef: name, and namespace if written (default: the context's own).
-    pub secret_ref: Option<(String, Option<String>)>,
-    /// spec.dataPlane
-    pub data_plane: Option<DataPlane>,
+    pub(crate) secret_ref: Option<(String, Option<String>)>,
+    pub(crate) data_plane: Option<DataPlane>,
     /// Fields that do not decode, except those of the connection. Any of them makes the context unreadable.
-    pub problems: Vec<Problem>,
+    pub(crate) problems: Vec<Problem>,
     /// Fields of the connection (`env`, `secret_ref`) that do not decode. Any of them makes a class's context unreadable.
-    pub connection_problems: Vec<Problem>,
+    pub(crate) connection_problems: Vec<Problem>,
 }
 
 /// Fields of a connection, from `spec.env` or from a Secret's `TYK_…` keys. A Secret's value beats that of `env`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConnectionFields {
     /// `ce` or `pro`, as written.
-    pub mode: Option<String>,
+    pub(crate) mode: Option<String>,
     /// Base URL, as written: of the gateway for `ce`, of the Dashboard for `pro`. Never with a user name, a password, a
     /// query or a fragment: those may hold credentials, and the URL is logged.
-    pub url: Option<String>,
+    pub(crate) url: Option<String>,
     /// The credential, as a fingerprint. `None` when absent or empty.
-    pub auth: Option<Fingerprint>,
+    pub(crate) auth: Option<Fingerprint>,
     /// Organisation id.
-    pub org: Option<String>,
+    pub(crate) org: Option<String>,
     /// Certificates of the API are not verified.
-    pub insecure_skip_verify: Option<bool>,
+    pub(crate) insecure_skip_verify: Option<bool>,
     /// Dashboard users that own the created APIs.
-    pub user_owners: Vec<String>,
+    pub(crate) user_owners: Vec<String>,
     /// Dashboard groups that own the created APIs.
-    pub user_group_owners: Vec<String>,
+    pub(crate) user_group_owners: Vec<String>,
     /// Invalid fields, e.g. an organisation id that Tyk would replace. Any makes the connection unreadable; a
     /// value that has a problem is left out. Paths are those of the object that the fields were read from.
-    pub problems: Vec<Problem>,
+    pub(crate) problems: Vec<Problem>,
 }
 
 /// Which gateways serve, and where they are reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataPlane {
     /// Service of the gateways: name, and namespace if written (default: the context's own).
-    pub service_ref: Option<(String, Option<String>)>,
+    pub(crate) service_ref: Option<(String, Option<String>)>,
     /// Segment tags, in the order written, without duplicates. `None` when the field is left out, so that a Gateway's
     /// context which sets only `serviceRef` keeps the tags of the class.
-    pub tags: Option<Vec<String>>,
+    pub(crate) tags: Option<Vec<String>>,
 }
 
 impl OperatorContext {

@@ -21,31 +21,27 @@ use super::{
 /// A Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Service {
-    /// Namespace and name.
-    pub key: Key,
+    pub(crate) key: Key,
     /// spec.type; `ClusterIP` when left out.
-    pub type_: String,
+    pub(crate) type_: String,
     /// spec.clusterIP; `None` when empty, `Some("None")` for a headless one.
-    pub cluster_ip: Option<String>,
-    /// spec.externalName
-    pub external_name: Option<String>,
+    pub(crate) cluster_ip: Option<String>,
+    pub(crate) external_name: Option<String>,
     /// spec.ports, those of TCP: HTTP is reached through no other.
-    pub ports: Vec<ServicePort>,
+    pub(crate) ports: Vec<ServicePort>,
     /// Whether it has ports of other protocols.
-    pub other_ports: bool,
+    pub(crate) other_ports: bool,
     /// status.loadBalancer.ingress, in order.
-    pub ingress: Vec<IngressAddress>,
+    pub(crate) ingress: Vec<IngressAddress>,
 }
 
 /// One port of a Service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServicePort {
     /// Name; empty for a single unnamed port.
-    pub name: String,
-    /// The Service's port.
-    pub port: u16,
-    /// appProtocol, as written.
-    pub app_protocol: Option<String>,
+    pub(crate) name: String,
+    pub(crate) port: u16,
+    pub(crate) app_protocol: Option<String>,
 }
 
 /// One address of a load balancer.
@@ -60,14 +56,13 @@ pub enum IngressAddress {
 /// An EndpointSlice of IP addresses; slices of type FQDN have no endpoints here.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EndpointSlice {
-    /// Namespace and name.
-    pub key: Key,
+    pub(crate) key: Key,
     /// Label kubernetes.io/service-name.
-    pub service: Option<String>,
+    pub(crate) service: Option<String>,
     /// Ports of TCP by name (empty for unnamed); a port without number is left out.
-    pub ports: Vec<(String, u16)>,
+    pub(crate) ports: Vec<(String, u16)>,
     /// Addresses of endpoints that are ready (`ready` absent counts as ready), in order, the first of each endpoint.
-    pub ready: Vec<String>,
+    pub(crate) ready: Vec<String>,
 }
 
 /// The facts derived from a Secret; its bytes are not kept.
@@ -86,10 +81,9 @@ pub struct Secret {
 /// A ConfigMap; values are decoded where a definition asks for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigMap {
-    /// Namespace and name.
-    pub key: Key,
+    pub(crate) key: Key,
     /// The JSON or YAML document under each key, or why the value is not a document. Values are shared, not copied.
-    pub documents: BTreeMap<String, Result<Document, String>>,
+    pub(crate) documents: BTreeMap<String, Result<Document, String>>,
 }
 
 /// A Namespace.

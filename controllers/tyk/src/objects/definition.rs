@@ -16,9 +16,9 @@ pub struct TykOasApiDefinition {
     /// spec.targetRefs
     pub targets: Vec<TargetRef>,
     /// spec.tykOAS.configmapRef; `None` when missing.
-    pub config_map: Option<ConfigMapRef>,
+    pub(crate) config_map: Option<ConfigMapRef>,
     /// Field paths of the object itself that set what the route sets, e.g. `spec.customDomain`.
-    pub route_owned: Vec<String>,
+    pub(crate) route_owned: Vec<String>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
 }
@@ -35,12 +35,11 @@ pub struct TargetRef {
 /// The location of the document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConfigMapRef {
-    /// Name of the ConfigMap.
-    pub name: String,
+    pub(crate) name: String,
     /// Namespace, if written. Any but the definition's own is refused.
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
     /// spec.tykOAS.configmapRef.keyName, if written.
-    pub key: Option<String>,
+    pub(crate) key: Option<String>,
 }
 
 /// Fields of spec that belong to the document of an attached definition and are read nowhere else. Ignoring one

@@ -25,7 +25,7 @@ pub struct Gateway {
     /// spec.infrastructure.parametersRef
     pub parameters: Option<ParametersRef>,
     /// spec.addresses as (type, value).
-    pub addresses: Vec<(String, String)>,
+    pub(crate) addresses: Vec<(String, String)>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
 }
@@ -34,40 +34,38 @@ pub struct Gateway {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub struct Listener {
-    pub name: String,
-    pub port: u16,
-    pub protocol: String,
+    pub(crate) name: String,
+    pub(crate) port: u16,
+    pub(crate) protocol: String,
     /// hostname, lower-cased; `None` when absent or empty.
-    pub hostname: Option<String>,
-    pub tls: Option<ListenerTls>,
+    pub(crate) hostname: Option<String>,
+    pub(crate) tls: Option<ListenerTls>,
     /// allowedRoutes.namespaces
-    pub namespaces: AllowedNamespaces,
+    pub(crate) namespaces: AllowedNamespaces,
     /// allowedRoutes.kinds as (group, kind), the group defaulted; empty when left out.
-    pub kinds: Vec<(String, String)>,
+    pub(crate) kinds: Vec<(String, String)>,
     /// Fields of this listener that do not decode.
-    pub problems: Vec<Problem>,
+    pub(crate) problems: Vec<Problem>,
 }
 
 /// TLS of a listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListenerTls {
     /// mode, as written; `Terminate` when left out.
-    pub mode: String,
-    /// certificateRefs
-    pub certificates: Vec<CertificateRef>,
+    pub(crate) mode: String,
+    pub(crate) certificates: Vec<CertificateRef>,
 }
 
 /// A reference to a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertificateRef {
     /// API group, empty for core.
-    pub group: String,
+    pub(crate) group: String,
     /// Kind; `Secret` when left out.
-    pub kind: String,
-    /// Name.
-    pub name: String,
+    pub(crate) kind: String,
+    pub(crate) name: String,
     /// Namespace, if written (default: the Gateway's).
-    pub namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
 }
 
 /// The namespaces whose routes may attach.
@@ -88,9 +86,9 @@ pub enum AllowedNamespaces {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LabelSelector {
     /// matchLabels
-    pub labels: BTreeMap<String, String>,
+    pub(crate) labels: BTreeMap<String, String>,
     /// matchExpressions as (key, operator, values).
-    pub expressions: Vec<(String, String, Vec<String>)>,
+    pub(crate) expressions: Vec<(String, String, Vec<String>)>,
 }
 
 impl Gateway {

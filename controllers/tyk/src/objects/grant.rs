@@ -11,12 +11,11 @@ use super::{
 /// A ReferenceGrant in the namespace of what it grants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReferenceGrant {
-    /// Namespace and name.
-    pub key: Key,
+    pub(crate) key: Key,
     /// spec.from as (group, kind, namespace).
-    pub from: Vec<(String, String, String)>,
+    pub(crate) from: Vec<(String, String, String)>,
     /// spec.to as (group, kind, name); no name means all. The core group is the empty string.
-    pub to: Vec<(String, String, Option<String>)>,
+    pub(crate) to: Vec<(String, String, Option<String>)>,
 }
 
 impl ReferenceGrant {

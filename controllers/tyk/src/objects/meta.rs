@@ -70,14 +70,14 @@ pub struct Meta {
     pub generation: i64,
     /// metadata.creationTimestamp in seconds since 1970; `i64::MAX` if absent, so that a manifest without a timestamp is
     /// younger than the objects in the cluster.
-    pub created: i64,
+    pub(crate) created: i64,
     /// metadata.deletionTimestamp is set.
     pub deleting: bool,
 }
 
 impl Meta {
     /// Order of precedence: oldest first, then namespace and name.
-    pub fn age(&self) -> (i64, &Key) {
+    pub(crate) fn age(&self) -> (i64, &Key) {
         (self.created, &self.key)
     }
 

@@ -23,9 +23,9 @@ pub struct HttpRoute {
     /// Problems of the whole route (a hostname, a field of spec that is not known): nothing of it can be served.
     pub problems: Vec<Problem>,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
-    pub held_by: Vec<String>,
+    pub(crate) held_by: Vec<String>,
     /// The operator's own annotations of a route that is being deleted, empty for any other: they list its APIs.
-    pub marks: BTreeMap<String, String>,
+    pub(crate) marks: BTreeMap<String, String>,
 }
 
 /// One entry of spec.parentRefs, as the user wrote it, group and kind defaulted.
@@ -199,7 +199,7 @@ pub struct BackendRef {
 
 impl BackendRef {
     /// Returns whether the reference did not decode; its rule then has a problem.
-    pub fn is_unreadable(&self) -> bool {
+    pub(crate) fn is_unreadable(&self) -> bool {
         self.name.is_empty()
     }
 }

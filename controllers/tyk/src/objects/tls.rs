@@ -36,7 +36,7 @@ pub struct Certificate {
 impl Certificate {
     /// Returns whether a gateway may serve the certificate for a hostname, or for some name below a wildcard. One without
     /// names is served for none, and fits every listener.
-    pub fn is_for(&self, host: &str) -> bool {
+    pub(crate) fn is_for(&self, host: &str) -> bool {
         self.names.is_empty() || self.names.iter().any(|name| certifies(name, host))
     }
 }

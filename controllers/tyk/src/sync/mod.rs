@@ -195,26 +195,26 @@ pub trait Syncing: Send + Sync + 'static {
 
     /// Returns the route's known ids, with the connection to their Tyk. These are more than the annotation lists if another
     /// client removed the annotation. Costs no request.
-    fn known(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
+    fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
         let _ = route;
         Vec::new()
     }
 
     /// Whether documents in that Tyk say that the operator wrote them to the Tyk `tyk` ([`Connection::digest`]): then both
     /// names lead to one Tyk. Costs no request, and knows the documents that this process has read since it leads.
-    fn is_same(&self, connection: &Connection, tyk: &str) -> bool {
+    fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
         let _ = (connection, tyk);
         false
     }
 
     /// Searches a Tyk for documents of deleted routes, even if no route submits a job. The sweep lists once per term as
-    /// leader, and again only after a failure. Does nothing before [`Syncing::ask`].
+    /// leader, and again only after a failure. Does nothing before [`Syncing::set_routes`].
     fn sweep(&self, connection: &Arc<Connection>) {
         let _ = connection;
     }
 
     /// Sets the source that knows which routes exist. No sweep runs without it.
-    fn ask(&self, routes: Arc<dyn Routes>) {
+    fn set_routes(&self, routes: Arc<dyn Routes>) {
         let _ = routes;
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    fmt,
     sync::{Arc, OnceLock},
 };
 
@@ -43,12 +42,6 @@ struct Running {
 pub struct ActorPool {
     seams: Arc<Seams>,
     actors: Arc<Mutex<HashMap<ActorKey, Running>>>,
-}
-
-impl fmt::Debug for ActorPool {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ActorPool").finish_non_exhaustive()
-    }
 }
 
 impl ActorPool {
@@ -203,7 +196,7 @@ impl Syncing for ActorPool {
         }
     }
 
-    fn known(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
+    fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
         let actors = self.actors.lock();
         let known = actors.values().map(|running| {
             let ids = running.shared.state().documents.known_ids(route);
@@ -212,7 +205,7 @@ impl Syncing for ActorPool {
         known.filter(|(_, ids)| !ids.is_empty()).collect()
     }
 
-    fn is_same(&self, connection: &Connection, tyk: &str) -> bool {
+    fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
         let actors = self.actors.lock();
         let running = actors.get(&actor_key(connection));
         running.is_some_and(|running| running.shared.state().has_alias(tyk))
@@ -231,7 +224,7 @@ impl Syncing for ActorPool {
         }
     }
 
-    fn ask(&self, routes: Arc<dyn Routes>) {
+    fn set_routes(&self, routes: Arc<dyn Routes>) {
         let _ = self.seams.routes.set(routes);
     }
 }

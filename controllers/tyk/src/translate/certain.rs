@@ -7,7 +7,7 @@ use crate::{
 
 /// Whether [`super::translate`] is certain to succeed; on `false` the caller must try it. Without an attached definition and a
 /// ReplaceFullPath, only a substitution token can cause a refusal.
-pub fn certain(plan: &ApiPlan) -> bool {
+pub fn is_surely_translatable(plan: &ApiPlan) -> bool {
     let plain = |operation: &OperationPlan| {
         let edits = [&operation.request_headers, &operation.response_headers];
         let mut set = edits.iter().flat_map(|edit| edit.set.iter());

@@ -19,7 +19,7 @@ mod upstream;
 pub(crate) use api::canonical;
 pub use api::{EVERY_PATH, EXTENSION, ID, OasApi, Refusal, certificate_id, identity, identity_of};
 pub use assemble::translate;
-pub use certain::certain;
+pub use certain::is_surely_translatable;
 pub(super) use rewrite::has_group_reference;
 pub use stamp::{Owner, stamp};
 pub use upstream::UNRESOLVED;

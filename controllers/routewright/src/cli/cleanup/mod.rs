@@ -23,7 +23,7 @@ use routewright_tyk::{
     CONTROLLER_NAME,
     client::http::{Limits, Pools},
     contexts::{open_record, record_name},
-    controllers::{Reach, reach},
+    controllers::{Reach, build_reach},
     metrics::TykMeter,
     objects::Key,
 };
@@ -189,7 +189,7 @@ async fn build_tyk_access(args: &CleanupArgs, client: &Client) -> Result<tyk::Ty
     } else {
         args.tyk_cluster_id.clone()
     };
-    let Reach { sync, contexts } = reach(
+    let Reach { sync, contexts } = build_reach(
         client,
         Arc::new(pools),
         Arc::new(|| true),

@@ -48,7 +48,13 @@ impl ContextCache {
         {
             return cached.clone();
         }
-        let found = follow_context(&*self.contexts, &*self.record, index.names(context), context).await;
+        let found = follow_context(
+            &*self.contexts,
+            &*self.record,
+            index.is_context_in_use(context),
+            context,
+        )
+        .await;
         let found = found.map_err(|error| error.describe_for_tenant(context));
         let mut resolved = self.resolved.lock();
         resolved.retain(|_, (at, _)| at.elapsed() < TIME_TO_LIVE);

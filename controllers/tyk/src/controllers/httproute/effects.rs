@@ -27,7 +27,7 @@ use crate::{
     contexts::Record,
     index::{Index, WatchedRoute},
     markers,
-    metrics::failed,
+    metrics::mark_span_failed,
     objects::Key,
     sync::{Contexts, Done, Job, Syncing},
     verdict::Connection,
@@ -65,7 +65,7 @@ impl RouteEffects {
     }
 
     /// Returns the routes that wait for a changed context. Their next reconcile resolves the context afresh.
-    pub fn unblock_routes(&self, has_changed: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
+    pub(crate) fn unblock_routes(&self, has_changed: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
         self.contexts.evict_blockers(has_changed)
     }
 
@@ -74,14 +74,14 @@ impl RouteEffects {
     /// leads to now are not restored: a user who removed those from the annotation wants the APIs left there.
     async fn recall_ids(&self, plan: &RoutePlan) -> RecordedIds {
         let mut recorded = plan.recorded.clone();
-        for (connection, ids) in self.sync.known(&plan.owner.route) {
+        for (connection, ids) in self.sync.known_ids(&plan.owner.route) {
             let there = connection.digest();
             let apis = &plan.wanted.apis;
             let is_there = |api: &WantedApi| api.connection.digest() == there;
             let forgotten: Vec<String> = ids
                 .into_iter()
                 .filter(|id| {
-                    !recorded.knows(&there, id) && !apis.iter().any(|api| api.id == *id && is_there(api))
+                    !recorded.has_at_tyk(&there, id) && !apis.iter().any(|api| api.id == *id && is_there(api))
                 })
                 .collect();
             if forgotten.is_empty() {
@@ -108,7 +108,7 @@ impl RouteEffects {
     async fn probe_new_tyks(&self, route: &Key, sync_plan: &mut SyncPlan, known: &RecordedIds) -> Unreached {
         let mut unreached = BTreeMap::new();
         for (number, task) in sync_plan.tasks.iter().enumerate() {
-            let new = |id: &&str| !known.knows(&task.place.tyk, id);
+            let new = |id: &&str| !known.has_at_tyk(&task.place.tyk, id);
             let new: Vec<&str> = task.ids().filter(new).collect();
             if new.is_empty() {
                 continue;
@@ -116,7 +116,7 @@ impl RouteEffects {
             let span = create_span("reach", &task.connection, 0, 0);
             let reached = self.sync.reach(&task.connection, route);
             if let Err(error) = reached.instrument(span.clone()).await {
-                failed(&span, error.class.label());
+                mark_span_failed(&span, error.class.label());
                 for id in new {
                     sync_plan.before.remove(&task.place, id);
                 }
@@ -131,7 +131,7 @@ impl RouteEffects {
         let span = create_span("submit", connection, job.apis.len(), job.remove.len());
         let done = self.sync.submit(connection, job).instrument(span.clone()).await;
         if let Some(trouble) = done.trouble() {
-            failed(&span, trouble);
+            mark_span_failed(&span, trouble);
         }
         done
     }
@@ -143,7 +143,7 @@ impl RouteEffects {
             match self.contexts.resolve_context(context, &self.index).await {
                 Ok(connection) if connection.digest() == leftover.tyk => return Ok(connection),
                 // The same Tyk under a new URL: its documents name the old one.
-                Ok(connection) if self.sync.is_same(&connection, &leftover.tyk) => return Ok(connection),
+                Ok(connection) if self.sync.is_same_tyk(&connection, &leftover.tyk) => return Ok(connection),
                 Ok(_) => {
                     let why = "it leads to another Tyk now (its url or org is another)";
                     errors.push((context.clone(), TykError::new(TykErrorClass::NoConnection, why)));
@@ -193,7 +193,7 @@ impl RouteEffects {
         };
         let job = build_removal_job(plan, &connection.digest(), asked.clone());
         let mut done = self.submit_job(&connection, job).await;
-        if !self.index.names(&connection.context) {
+        if !self.index.is_context_in_use(&connection.context) {
             redact_errors(&mut done);
         }
         result.record_leftover(leftover, &asked, &done);

@@ -29,7 +29,8 @@ impl Batch<'_> {
                     // Accepted once and never loaded: Tyk deletes only what is loaded.
                     Some(placeholder) => {
                         let placeholder = &placeholder;
-                        let put = session.call(|api| async move { api.put(id, placeholder, true).await });
+                        let put = session
+                            .call(|api| async move { api.write_document(id, placeholder, true).await });
                         put.await.map(|()| false)
                     }
                     None => session.call(|api| async move { api.delete(id).await }).await,

@@ -58,7 +58,7 @@ impl Batch<'_> {
                     &document::render(&write.api, &write.owner, &self.shared.here, write.wanted.nonce);
                 let put = self
                     .session
-                    .call(|api| async move { api.put(id, document, exists).await });
+                    .call(|api| async move { api.write_document(id, document, exists).await });
                 let answer = put.await;
                 (write, answer)
             })

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     client::TykError,
-    metrics::Standing,
+    metrics::StateCounts,
     objects::{Fingerprint, Key},
     translate::Owner,
     verdict::Connection,
@@ -253,17 +253,17 @@ impl SyncState {
         was_down
     }
 
-    pub(super) fn count_for_gauges(&self) -> Standing {
-        let mut standing = Standing::default();
+    pub(super) fn count_for_gauges(&self) -> StateCounts {
+        let mut counts = StateCounts::default();
         for state in self.documents.states() {
             match state {
-                DocumentState::Served(_) => standing.standing += 1,
-                DocumentState::Trusted | DocumentState::Found => standing.unverified += 1,
+                DocumentState::Served(_) => counts.served += 1,
+                DocumentState::Trusted | DocumentState::Found => counts.unverified += 1,
                 DocumentState::Gone => {}
-                _ => standing.troubled += 1,
+                _ => counts.troubled += 1,
             }
         }
-        (standing.up, standing.down) = self.links.count();
-        standing
+        (counts.up, counts.down) = self.links.count();
+        counts
     }
 }

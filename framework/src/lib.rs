@@ -17,6 +17,7 @@ pub mod cache;
 pub mod children;
 pub mod concurrency_limit;
 pub mod controller;
+pub mod dns;
 pub mod error;
 pub mod events;
 pub mod hex;

@@ -24,17 +24,13 @@ use prometheus_client::{
 };
 use tower::{Layer, Service};
 
-/// Label of a controller.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct ControllerLabel {
-    /// Unique controller name.
+pub(crate) struct ControllerLabel {
     pub controller: String,
 }
 
-/// Label of an end of a reconcile.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct ResultLabel {
-    /// Unique controller name.
+pub(crate) struct ResultLabel {
     pub controller: String,
     /// `success`, `requeue_after`, `waiting`, `skipped` or `error`.
     pub result: &'static str,
@@ -42,68 +38,56 @@ pub struct ResultLabel {
 
 /// Label of a queue, as client-go writes it.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct QueueLabel {
-    /// Unique controller name.
+pub(crate) struct QueueLabel {
     pub name: String,
-    /// The same: controller-runtime has both.
+    /// Equals `name`: controller-runtime has both.
     pub controller: String,
 }
 
 /// Label of a request, as client-go writes it.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct CodeLabel {
+pub(crate) struct CodeLabel {
     /// HTTP status code, or `<error>` when no answer came.
     pub code: String,
-    /// HTTP method.
     pub method: String,
 }
 
-/// Label of a failed reconcile.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct ClassLabel {
-    /// Unique controller name.
+pub(crate) struct ClassLabel {
     pub controller: String,
-    /// Error class.
     pub class: &'static str,
 }
 
-/// Label of a state of a controller.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct StateLabel {
-    /// Unique controller name.
+pub(crate) struct StateLabel {
     pub controller: String,
     /// One of the supervisor's states.
     pub state: &'static str,
 }
 
-/// Label of a watch.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct WatchLabel {
+pub(crate) struct WatchLabel {
     /// `Ingress.networking.k8s.io/v1`.
     pub kind: String,
     /// Label or field selector; empty for everything.
     pub selector: String,
 }
 
-/// Label of a kind.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct KindLabel {
+pub(crate) struct KindLabel {
     /// `Ingress.networking.k8s.io/v1`.
     pub kind: String,
 }
 
-/// Label of an applied child.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct ApplyLabel {
-    /// Kind of the child.
+pub(crate) struct ApplyLabel {
     pub kind: crate::ApiKind,
     /// `unchanged`, `created`, `updated`, `foreign`, `noop` and so on.
     pub result: &'static str,
 }
 
-/// Label of an API request.
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
-pub struct RequestLabel {
+pub(crate) struct RequestLabel {
     /// The operation: `get`, `list`, `watch`, `patch`, `patch_status` and so on.
     pub verb: &'static str,
     /// Plural resource name, empty for requests that are about none.
@@ -141,17 +125,17 @@ macro_rules! define_metrics {
 }
 
 define_metrics! {
-    pub reconciles: Family<ResultLabel, Counter> = Family::default(),
+    pub(crate) reconciles: Family<ResultLabel, Counter> = Family::default(),
         register_as("controller_runtime_reconcile", "Finished reconciles");
-    pub reconcile_errors: Family<ClassLabel, Counter> = Family::default(),
+    pub(crate) reconcile_errors: Family<ClassLabel, Counter> = Family::default(),
         register_as("controller_runtime_reconcile_errors", "Failed reconciles by error class");
-    pub reconcile_panics: Family<ControllerLabel, Counter> = Family::default(),
+    pub(crate) reconcile_panics: Family<ControllerLabel, Counter> = Family::default(),
         register_as("controller_runtime_reconcile_panics", "Reconciles that panicked");
-    pub reconcile_duration: Durations<ControllerLabel> = Durations::new_with_constructor(durations),
+    pub(crate) reconcile_duration: Durations<ControllerLabel> = Durations::new_with_constructor(durations),
         register_as("controller_runtime_reconcile_time_seconds", "Duration of reconciles");
-    pub reconcile_active: Family<ControllerLabel, Gauge> = Family::default(),
+    pub(crate) reconcile_active: Family<ControllerLabel, Gauge> = Family::default(),
         register_as("controller_runtime_active_workers", "Reconciles that run now");
-    pub max_concurrent: Family<ControllerLabel, Gauge> = Family::default(),
+    pub(crate) max_concurrent: Family<ControllerLabel, Gauge> = Family::default(),
         register_as("controller_runtime_max_concurrent_reconciles", "Reconciles that may run at once");
     queue_depth: Family<QueueLabel, Gauge> = Family::default(),
         register_as("workqueue_depth", "Objects that wait for a reconcile");
@@ -165,25 +149,25 @@ define_metrics! {
         register_as("workqueue_work_duration_seconds", "How long an object was worked at");
     requests: Family<CodeLabel, Counter> = Family::default(),
         register_as("rest_client_requests", "Requests to the API server by status code and method");
-    pub api_requests: Family<RequestLabel, Counter> = Family::default(),
+    pub(crate) api_requests: Family<RequestLabel, Counter> = Family::default(),
         register("api_requests", "Requests to the API server by what they were for");
-    pub status_rewrites: Family<ControllerLabel, Counter> = Family::default(),
+    pub(crate) status_rewrites: Family<ControllerLabel, Counter> = Family::default(),
         register("status_rewrites", "Statuses that were written again after another client overwrote them");
-    pub child_apply: Family<ApplyLabel, Counter> = Family::default(),
+    pub(crate) child_apply: Family<ApplyLabel, Counter> = Family::default(),
         register("child_apply", "Owned children applied, by result");
-    pub cache_objects: Family<WatchLabel, Gauge> = Family::default(),
+    pub(crate) cache_objects: Family<WatchLabel, Gauge> = Family::default(),
         register("cache_objects", "Objects in a cache");
-    pub cache_undecodable: Family<WatchLabel, Gauge> = Family::default(),
+    pub(crate) cache_undecodable: Family<WatchLabel, Gauge> = Family::default(),
         register("cache_undecodable", "Objects that do not fit their type");
-    pub watch_errors: Family<WatchLabel, Counter> = Family::default(),
+    pub(crate) watch_errors: Family<WatchLabel, Counter> = Family::default(),
         register("watch_errors", "Failures of a watch");
-    pub watch_last_event: Family<WatchLabel, FloatGauge> = Family::default(),
+    pub(crate) watch_last_event: Family<WatchLabel, FloatGauge> = Family::default(),
         register("watch_last_event_timestamp_seconds", "Time of the last event of a watch");
-    pub controller_state: Family<StateLabel, Gauge> = Family::default(),
+    pub(crate) controller_state: Family<StateLabel, Gauge> = Family::default(),
         register("controller_state", "1 for the state that a controller is in");
-    pub controller_restarts: Family<ControllerLabel, Counter> = Family::default(),
+    pub(crate) controller_restarts: Family<ControllerLabel, Counter> = Family::default(),
         register("controller_restarts", "Restarts of a controller that ended or panicked");
-    pub api_served: Family<KindLabel, Gauge> = Family::default(),
+    pub(crate) api_served: Family<KindLabel, Gauge> = Family::default(),
         register("api_served", "1 if a kind is served");
     pub leader: Gauge = Gauge::default(),
         register("leader", "1 while this process leads");

@@ -3,6 +3,7 @@
 //! * [`exposure`] publishes the website of a bucket through an Ingress or an HTTPRoute.
 //! * [`bucket`] creates, updates and deletes buckets in Garage.
 //! * [`connect_only`] finds the Admin API of a GarageCluster, and probes it for connect-only clusters.
+//! * [`facts`] holds the lookups and checks that these controllers share: clusters, grants, guards.
 //! * [`admin`] is the client of Garage's Admin API v2; `testing` is a Garage in memory.
 //! * [`controllers`] registers the controllers with the framework.
 #![cfg_attr(

@@ -32,7 +32,7 @@ impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Decoded
         let value = read_tree(deserializer, is_child)?;
         if is_child {
             // Takes the tree apart by value, and reads managedFields itself.
-            let identity = identity(&value);
+            let identity = read_identity(&value);
             return Ok(match serde_json::from_value::<K>(value) {
                 Ok(object) => Self::Good(object),
                 Err(error) => Self::bad(identity, error.to_string()),
@@ -42,7 +42,7 @@ impl<'de, K: DeserializeOwned + Resource + 'static> Deserialize<'de> for Decoded
             Ok(object) => Self::Good(object),
             // Once more, slower, for the path to the field.
             Err(plain) => Self::bad(
-                identity(&value),
+                read_identity(&value),
                 serde_path_to_error::deserialize::<_, K>(&value)
                     .err()
                     .map_or_else(|| plain.to_string(), |e| e.to_string()),
@@ -57,7 +57,7 @@ impl<K> Decoded<K> {
     }
 }
 
-fn identity(value: &Value) -> ObjectMeta {
+fn read_identity(value: &Value) -> ObjectMeta {
     let text = |name: &str| {
         value
             .get("metadata")

@@ -32,12 +32,6 @@ impl Drop for WatchGuard {
     }
 }
 
-impl Debug for WatchGuard {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WatchGuard").finish_non_exhaustive()
-    }
-}
-
 impl<K: Cached> Handle<K> {
     /// Starts the watch unless it runs, and keeps it running until the guard is dropped.
     pub fn start(&self) -> WatchGuard {
@@ -151,7 +145,8 @@ impl<K: Cached> Handle<K> {
     }
 
     /// Whether this object exists and does not fit its type.
-    pub fn is_undecodable(&self, namespace: &str, name: &str) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_undecodable(&self, namespace: &str, name: &str) -> bool {
         let namespace = Some(namespace).filter(|n| !n.is_empty());
         let cache = self.0.cache.load_full();
         cache.is_some_and(|c| c.decode_error(namespace, name).is_some())

@@ -79,12 +79,6 @@ impl Relister {
     }
 }
 
-impl Debug for WatchHub {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WatchHub").finish_non_exhaustive()
-    }
-}
-
 impl WatchHub {
     /// A hub whose watches go through `client` (its own retry must be off: back-off is the hub's).
     pub fn new(client: Client, metrics: Metrics) -> Self {

@@ -148,7 +148,7 @@ fn find_drift(desired: &Desired, stamp: &Stamp, live: &Child, known: Option<Fing
     if !owned || !desired.labels.iter().all(has_label) || !desired.annotations.iter().all(has_annotation) {
         return Drift::Differs;
     }
-    let rest = tolerated(desired, live);
+    let rest = apply_tolerance(desired, live);
     let surplus = if is_subset(&desired.body, &rest) {
         surplus_of(desired, &rest)
     } else {
@@ -165,7 +165,7 @@ fn find_drift(desired: &Desired, stamp: &Stamp, live: &Child, known: Option<Fing
     }
 }
 
-fn tolerated(desired: &Desired, live: &Child) -> Value {
+fn apply_tolerance(desired: &Desired, live: &Child) -> Value {
     let mut rest = live.rest();
     if let Some(tolerate) = desired.options.tolerate {
         tolerate(&mut rest, &desired.body);
@@ -188,7 +188,7 @@ fn hash_of(mut rest: Value) -> Fingerprint {
 /// Hash of the object without metadata and status, tolerated differences aside: the API server's spelling of an intent, if
 /// it is the answer to a write of it.
 pub(super) fn rendering(desired: &Desired, live: &Child) -> Fingerprint {
-    hash_of(tolerated(desired, live))
+    hash_of(apply_tolerance(desired, live))
 }
 
 /// Builds the JSON patch that removes the surplus below the `whole` pointers, if there is any.
@@ -196,12 +196,12 @@ pub(super) fn build_trim_patch(desired: &Desired, live: &Child) -> Option<Vec<Va
     if desired.options.whole.is_empty() {
         return None;
     }
-    let rest = tolerated(desired, live);
+    let rest = apply_tolerance(desired, live);
     let mut operations: Vec<Value> = Vec::new();
     for part in desired.options.whole {
         for at in surplus(&desired.body, &rest, part) {
             // Indices of a list are those of the live object, what is tolerated included: its part goes as a whole.
-            let kept = crosses_list(&rest, &at).then(|| kept(desired, live));
+            let kept = crosses_list(&rest, &at).then(|| merge_kept_parts(desired, live));
             let operation = match kept.as_ref().and_then(|body| body.pointer(part)) {
                 Some(value) => json!({"op": "replace", "path": part, "value": value}),
                 None => json!({"op": "remove", "path": at}),
@@ -215,7 +215,7 @@ pub(super) fn build_trim_patch(desired: &Desired, live: &Child) -> Option<Vec<Va
 }
 
 /// Returns the desired body plus the live parts that the options keep.
-fn kept(desired: &Desired, live: &Child) -> Value {
+fn merge_kept_parts(desired: &Desired, live: &Child) -> Value {
     let mut body = desired.body.clone();
     if let Some(keep) = desired.options.keep {
         keep(&mut body, &live.rest());

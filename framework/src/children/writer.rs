@@ -113,7 +113,7 @@ impl ChildWriter for KubeChildWriter {
     }
 
     async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<String, WriteError> {
-        let Some(fields) = rewritten(meta, &self.manager) else {
+        let Some(fields) = rewrite_managed_fields(meta, &self.manager) else {
             return Ok(meta.resource_version.clone().unwrap_or_default());
         };
         let operations = json!([
@@ -161,7 +161,7 @@ impl ChildWriter for KubeChildWriter {
 
 /// Returns managedFields in which one `Apply` entry of `manager` holds the fields of the managers that wrote our
 /// ownerReference. All other entries stay. `None` if no other manager wrote the reference.
-fn rewritten(meta: &ObjectMeta, manager: &str) -> Option<Vec<Value>> {
+fn rewrite_managed_fields(meta: &ObjectMeta, manager: &str) -> Option<Vec<Value>> {
     let owner = meta
         .owner_references
         .as_deref()?
@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn the_writers_of_our_owner_reference_become_us_and_everybody_else_stays() {
         let owner = json!({"f:metadata": {"f:ownerReferences": {"k:{\"uid\":\"U\"}": {}}}});
-        let fields = rewritten(
+        let fields = rewrite_managed_fields(
             &meta(json!([
                 {"manager": "old", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1", "fieldsV1": owner},
                 {"manager": "old", "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
@@ -262,6 +262,6 @@ mod tests {
     fn nothing_to_take_over_where_only_we_applied() {
         let ours = json!([{"manager": "new", "operation": "Apply", "apiVersion": "v1", "fieldsType": "FieldsV1",
             "fieldsV1": {"f:metadata": {"f:ownerReferences": {"k:{\"uid\":\"U\"}": {}}}}}]);
-        assert_eq!(rewritten(&meta(ours), "new"), None);
+        assert_eq!(rewrite_managed_fields(&meta(ours), "new"), None);
     }
 }

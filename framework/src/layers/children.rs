@@ -282,7 +282,7 @@ mod tests {
 
     type Stack = tower::util::BoxCloneSyncService<Request<ConfigMap>, Settled<u32>, ReconcileError>;
 
-    /// The layer alone around a planner that always wants this.
+    /// The layer alone around a controller that always wants this.
     fn stack(world: &World, children: Vec<ChildPlan>) -> Stack {
         stack_on(world.applier(), children)
     }

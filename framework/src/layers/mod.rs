@@ -21,13 +21,13 @@ macro_rules! story {
             "# fn answers<P: Controller, S>(_: S) where S: Service<Request<P::Object>, Response = ",
             $answer,
             ", Error = ReconcileError> {}\n",
-            "# fn stack<P: Controller<Done = ()>, E: Effects<P>>(planner: Arc<P>, effects: Arc<E>, reporting: Arc<Reporter>,\n",
+            "# fn stack<P: Controller<Done = ()>, E: Effects<P>>(controller: Arc<P>, effects: Arc<E>, reporting: Arc<Reporter>,\n",
             "# owned: Arc<Applier>, metadata: Arc<OperatorMetadata>, presence: Arc<dyn PresenceSnapshot>,\n",
             "# writer: Arc<dyn OwnerWriter>, features: Features) {\n",
             "# answers::<P, _>(\n",
             "ServiceBuilder::new()",
             $layers,
-            "\n    .service(PlanService::new(planner))\n",
+            "\n    .service(PlanService::new(controller))\n",
             "# );\n# }\n```\n"
         )
     };

@@ -7,11 +7,11 @@
 //! [`Outcome`](crate::Outcome). This order compiles:
 #![doc = story!("", "Outcome", "
     .layer(RetryLayer(FailureCounts::default()))
-    .layer(ReportLayer::new(planner.clone(), reporting))
+    .layer(ReportLayer::new(controller.clone(), reporting))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
-    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
+    .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! # Removed
 //!
 //! Without `Report`, no layer turns the settled result into an outcome:
@@ -19,16 +19,16 @@
     .layer(RetryLayer(FailureCounts::default()))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
-    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
+    .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! Without `OwnedChildren` nothing is settled:
 #![doc = story!("compile_fail", "Outcome", "
-    .layer(ReportLayer::new(planner.clone(), reporting))
+    .layer(ReportLayer::new(controller.clone(), reporting))
     .layer(LabelsLayer(metadata))
-    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
+    .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! Without `Labels` children would be created without labels, never seen by the cache, and created again:
 #![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
-    .layer(RequirementsLayer::new(planner.clone(), presence, features))")]
+    .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! # Swapped
 //!
 //! `OwnedChildren` outside `Effects`: effects work on what was settled, and children are applied before:
@@ -43,5 +43,5 @@
 //! `Requirements` outside `Labels`: what holds answers a plan, and only a plan can be labelled:
 #![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
-    .layer(RequirementsLayer::new(planner.clone(), presence, features))
+    .layer(RequirementsLayer::new(controller.clone(), presence, features))
     .layer(LabelsLayer(metadata))")]

@@ -72,14 +72,16 @@ where
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Poll::Ready(match self.project() {
-            Projected::Running { inner } => ready!(inner.poll(cx)).unwrap_or_else(|_| Err(panicked())),
-            Projected::Panicked => Err(panicked()),
+            Projected::Running { inner } => {
+                ready!(inner.poll(cx)).unwrap_or_else(|_| Err(build_panic_error()))
+            }
+            Projected::Panicked => Err(build_panic_error()),
         })
     }
 }
 
 /// The payload stays in the log (the panic hook prints it): it may hold what does not belong on a condition.
-fn panicked() -> ReconcileError {
+fn build_panic_error() -> ReconcileError {
     ReconcileError::new(
         ErrorClass::Panic,
         "internal error: the reconcile panicked; the operator's log has the details",

@@ -12,6 +12,7 @@ use super::{context::Context, error::StartError};
 use crate::{
     ApiKind, StatusContract,
     cache::{Cached, Handle, Listener, Origin, WatchGuard},
+    dns::is_dns_label,
     run::{Supervisor, Unit},
     status::StatusMemory,
 };
@@ -179,11 +180,6 @@ impl Operator {
         let repeated = self.names.iter().find(|name| !seen.insert(**name));
         repeated.map_or(Ok(()), |name| Err(StartError::DuplicateName(name)))
     }
-}
-
-fn is_dns_label(text: &str) -> bool {
-    let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
-    (1..=63).contains(&text.len()) && text.bytes().all(is_allowed) && text.trim_matches('-') == text
 }
 
 /// A started operator. End it with [`shutdown`](Self::shutdown): a drop skips the drain, and a remaining clone of the

@@ -35,12 +35,6 @@ impl From<Client> for Clients {
     }
 }
 
-impl std::fmt::Debug for Clients {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Clients").finish_non_exhaustive()
-    }
-}
-
 impl Clients {
     /// Counts and guards the requests of an existing client.
     pub fn around(client: Client, metrics: &Metrics, guard: &WriteGuard) -> Self {

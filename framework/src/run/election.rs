@@ -104,7 +104,7 @@ impl Candidate {
         let room = config.fence.saturating_sub(renew) / 2;
         Self {
             api: Api::namespaced(client, &config.namespace),
-            manager: manager(&config.field_manager, &config.identity),
+            manager: build_manager_name(&config.field_manager, &config.identity),
             terms: Terms {
                 identity: config.identity.clone(),
                 duration,
@@ -410,7 +410,7 @@ async fn await_answer<T>(
 }
 
 /// A field manager of this process alone. The end of the identity tells processes apart, so its beginning is cut.
-fn manager(prefix: &str, identity: &str) -> String {
+fn build_manager_name(prefix: &str, identity: &str) -> String {
     let room = MANAGER_LIMIT.saturating_sub(prefix.len() + 1);
     let mut from = identity.len().saturating_sub(room);
     while !identity.is_char_boundary(from) {
@@ -425,11 +425,11 @@ mod tests {
 
     #[test]
     fn each_process_has_a_field_manager_of_its_own_that_the_api_server_takes() {
-        assert_eq!(manager("op-lease", "pod-1-ab"), "op-lease-pod-1-ab");
-        let long = |end: &str| manager("op-lease", &format!("{}é{end}", "x".repeat(300)));
+        assert_eq!(build_manager_name("op-lease", "pod-1-ab"), "op-lease-pod-1-ab");
+        let long = |end: &str| build_manager_name("op-lease", &format!("{}é{end}", "x".repeat(300)));
         assert!(long("1").len() <= MANAGER_LIMIT);
         assert_ne!(long("1"), long("2"));
-        let umlauts = manager("op", &"é".repeat(100));
+        let umlauts = build_manager_name("op", &"é".repeat(100));
         assert!(
             umlauts.len() <= MANAGER_LIMIT && umlauts.ends_with('é'),
             "{umlauts}"

@@ -2,7 +2,6 @@
 //! requests for the Lease live in `election`.
 
 use std::{
-    fmt::Debug,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -41,14 +40,6 @@ pub fn lease_client(config: &Config) -> Result<Client, kube::Error> {
 /// Whether this process leads. Cheap to clone and to ask.
 #[derive(Clone)]
 pub struct Leadership(Arc<LeaderState>);
-
-impl Debug for Leadership {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Leadership")
-            .field("leads", &self.is_leader())
-            .finish_non_exhaustive()
-    }
-}
 
 impl Lease for Leadership {
     fn held(&self) -> bool {

@@ -55,14 +55,18 @@ enum Record {
 /// The next action of a candidate.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Step {
-    /// Read the Lease.
     Read,
     /// Create the Lease with this process as its holder.
     Create,
     /// Take the Lease of this version.
-    Acquire { version: String, transitions: i32 },
+    Acquire {
+        version: String,
+        transitions: i32,
+    },
     /// Renew the own Lease of this version.
-    Renew { version: String },
+    Renew {
+        version: String,
+    },
     /// Do nothing before this moment.
     Wait(Instant),
 }

@@ -47,7 +47,7 @@ pub enum ServeError {
 }
 
 /// The sources of the probes.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Probes {
     /// The controllers.
     pub supervisor: Supervisor,

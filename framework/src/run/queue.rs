@@ -61,7 +61,6 @@ impl<K: Resource<DynamicType = ()>> Clone for ReadyQueue<K> {
 /// How a run ended, as far as its object is concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ran {
-    /// The reconcile did its work.
     Worked,
     /// The reconcile may have been postponed (a back-off, no lease), so its duration proves nothing.
     PutOff,
@@ -225,7 +224,6 @@ impl<K: Resource<DynamicType = ()>> Lanes<K> {
         }
     }
 
-    /// Takes the next object of a lane.
     fn pop(&mut self, lane: usize) -> Option<Name<K>> {
         let Self {
             slots,

@@ -1,7 +1,7 @@
 //! The registry of controllers and of the watches of optional kinds, and the order of their shutdown. Knows no product:
 //! controllers are names and factories.
 
-use std::{fmt::Debug, panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
@@ -35,12 +35,6 @@ pub struct Supervisor {
     units: Arc<Mutex<Vec<Arc<UnitHandle>>>>,
     tasks: Arc<Mutex<JoinSet<()>>>,
     followers: Arc<Mutex<JoinSet<()>>>,
-}
-
-impl Debug for Supervisor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Supervisor").finish_non_exhaustive()
-    }
 }
 
 impl Supervisor {

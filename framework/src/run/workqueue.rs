@@ -4,7 +4,6 @@
 use std::{
     any::TypeId,
     collections::{HashMap, HashSet, hash_map::RandomState},
-    fmt::Debug,
     hash::BuildHasher,
     sync::Arc,
     task::Waker,
@@ -21,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    cache::{Cached, Change, Handle, Listener, Lookup},
+    cache::{Cached, Change, Listener, Lookup},
     metrics::Queue,
 };
 
@@ -93,12 +92,6 @@ impl WaitTracker {
 impl<K: Resource<DynamicType = ()>> Clone for WorkQueue<K> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
-    }
-}
-
-impl<K: Resource<DynamicType = ()>> Debug for WorkQueue<K> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("WorkQueue").field("len", &self.len()).finish()
     }
 }
 
@@ -315,19 +308,6 @@ where
             for reference in refers(object) {
                 triggers.push(reference);
             }
-        }
-    })
-}
-
-/// A listener that enqueues every object of `owners` when another cache becomes ready.
-pub fn all_on_ready<K, C>(triggers: &WorkQueue<K>, owners: &Handle<K>) -> Listener<C>
-where
-    K: Cached + Resource<DynamicType = ()>,
-{
-    let (triggers, owners) = (triggers.clone(), owners.clone());
-    Box::new(move |change| {
-        if matches!(change, Change::Ready) {
-            triggers.push_all(&owners.store());
         }
     })
 }

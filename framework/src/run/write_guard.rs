@@ -14,7 +14,7 @@ use super::leadership::Leadership;
 use crate::{ErrorClass, ReconcileError};
 
 /// Asks whether a write may start. Cheap to clone.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct WriteGuard(Leadership);
 
 impl WriteGuard {
@@ -41,7 +41,7 @@ impl WriteGuard {
 }
 
 /// Puts a [`WriteGuard`] into a client stack.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct WriteGuardLayer(WriteGuard);
 
 impl<S> Layer<S> for WriteGuardLayer {
@@ -55,7 +55,7 @@ impl<S> Layer<S> for WriteGuardLayer {
 }
 
 /// Refuses writes without the lease and passes reads.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct WriteGuardService<S> {
     inner: S,
     guard: WriteGuard,

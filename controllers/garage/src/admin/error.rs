@@ -98,7 +98,7 @@ impl AdminError {
             class,
             call,
             endpoint: endpoint.to_string(),
-            detail: printable(detail),
+            detail: make_printable(detail),
         }
     }
 
@@ -122,7 +122,7 @@ impl AdminError {
 }
 
 /// One line of at most [`ERROR_TEXT_CAP`] bytes.
-fn printable(text: &str) -> String {
+fn make_printable(text: &str) -> String {
     cut(one_line(text, ERROR_TEXT_CAP), ERROR_TEXT_CAP)
 }
 
@@ -161,7 +161,7 @@ pub(super) fn describe_failure(status: StatusCode, document: Option<&ErrorDocume
             if status.is_server_error() || document.message.is_empty() {
                 return format!("{status} {code}");
             }
-            let message = cut(printable(&document.message), QUOTE_CAP);
+            let message = cut(make_printable(&document.message), QUOTE_CAP);
             format!("{status} {code}: {message}")
         }
         _ => status.to_string(),

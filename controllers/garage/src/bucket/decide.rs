@@ -4,7 +4,7 @@ use super::{
     Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage,
     WantedBucket,
     step::{Lookup, Observed, Question, Step},
-    values::{difference, reservation_alias, wanted_alias, wanted_quotas, website_url},
+    values::{compute_update, reservation_alias, wanted_alias, wanted_quotas, website_url},
 };
 use crate::{
     admin::{BucketId, BucketQuotas},
@@ -190,7 +190,7 @@ fn next_recorded(
     if known.aliases.len() != 1 {
         return Ok(Step::PersistAliases(vec![alias.to_owned()]));
     }
-    if let Some(update) = difference(info, wanted.website.as_ref(), quotas) {
+    if let Some(update) = compute_update(info, wanted.website.as_ref(), quotas) {
         return Ok(Step::Update(id, update));
     }
     if known.creation == Creation::Late {

@@ -16,7 +16,7 @@ use crate::{
         Facts, FoundCluster, NotReady, Unseen,
         cluster::{self, Unavailable},
         grant,
-        reference::{cluster_of, needs_namespace_labels, reference},
+        reference::{build_grant_reference, cluster_of, needs_namespace_labels},
     },
 };
 
@@ -165,7 +165,7 @@ pub fn plan(
             return not_ready(why);
         }
     };
-    if !deleting && let Err(why) = cluster::availability(&cluster) {
+    if !deleting && let Err(why) = cluster::check_available(&cluster) {
         let state = match why {
             Unavailable::Deleting => "is being deleted".to_owned(),
             Unavailable::NotRunning => describe_phase(&cluster),
@@ -232,6 +232,6 @@ fn find_grant_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option
     } else {
         None
     };
-    let denied = grant::check(reference(bucket), grants, labels.as_ref()).err();
+    let denied = grant::check(build_grant_reference(bucket), grants, labels.as_ref()).err();
     Ok(denied.map(|denied| denied.where_unseen(facts.unseen_grants(namespace)).to_string()))
 }

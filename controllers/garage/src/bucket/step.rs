@@ -11,7 +11,6 @@ pub(super) enum Lookup {
     Unknown,
     /// Garage reports that the bucket does not exist.
     Absent,
-    /// Garage has it.
     Found(BucketInfo),
 }
 
@@ -44,7 +43,6 @@ pub(super) enum Question {
 /// The next action of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Ask Garage.
     Look(Question),
     /// Write the reservation alias into its annotation.
     PersistReservation(String),
@@ -64,9 +62,7 @@ pub(super) enum Step {
     RemoveOldAlias(BucketId, String),
     /// Change the website and the quotas where they differ.
     Update(BucketId, BucketUpdate),
-    /// Delete the bucket.
     Delete(BucketId),
-    /// The end.
     End(End),
 }
 

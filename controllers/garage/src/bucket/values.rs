@@ -87,7 +87,7 @@ pub(super) fn wanted_quotas(wanted: &WantedBucket) -> Result<BucketQuotas, Refus
 }
 
 /// Returns the update that Garage needs, if any.
-pub(super) fn difference(
+pub(super) fn compute_update(
     info: &BucketInfo,
     website: Option<&WebsiteDocuments>,
     quotas: BucketQuotas,

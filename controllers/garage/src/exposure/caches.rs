@@ -91,7 +91,7 @@ fn is_default_class(class: &IngressClass) -> bool {
     annotation.is_some_and(|value| value == "true")
 }
 
-/// Whether a bucket's status changed in a field that the planner reads, or another client changed a field that we wrote.
+/// Whether a bucket's status changed in a field that the plan reads, or another client changed a field that we wrote.
 pub(super) fn status_matters(old: &GarageBucket, new: &GarageBucket) -> bool {
     fn read_fields(bucket: &GarageBucket) -> impl PartialEq {
         let status = bucket.status.as_ref();

@@ -7,7 +7,7 @@ use std::fmt;
 use reconcile_kit::Child;
 use serde_json::Value;
 
-use super::ingress::addresses;
+use super::ingress::read_addresses;
 
 /// The older way to name a class. Controllers that know only this way have no IngressClass object.
 pub const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
@@ -65,7 +65,7 @@ impl ClassState {
             (IngressClasses::Assumed, _) => Self::Fine,
             // Nothing can be looked up for the annotation: some controllers know no IngressClass objects.
             (_, None) if annotation => Self::Fine,
-            (IngressClasses::Unreadable, _) if !addresses(&rest).is_empty() => Self::Fine,
+            (IngressClasses::Unreadable, _) if !read_addresses(&rest).is_empty() => Self::Fine,
             (IngressClasses::Unreadable, named) => Self::Unchecked(named.map(str::to_owned)),
             (IngressClasses::Known(all), Some(name)) => match all.iter().any(|class| class.name == name) {
                 true => Self::Fine,

@@ -14,7 +14,7 @@ use super::{
     caches::{ExposureCaches, on_class, status_matters},
     child::ChildRef,
     condition::CONTRACT,
-    ingress::addresses,
+    ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::Exposures,
     pace::AddressPace,
@@ -99,7 +99,7 @@ impl<E: Exposer> ExposureController<E> {
         };
         if let Some((shown, wait)) =
             self.pace
-                .hold(namespace, &bucket.name_any(), &uid, &addresses(&live.rest()))
+                .hold(namespace, &bucket.name_any(), &uid, &read_addresses(&live.rest()))
         {
             *held = Some(shown);
             plan.requeue = Some(plan.requeue.map_or(wait, |before| before.min(wait)));

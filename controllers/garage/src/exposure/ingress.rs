@@ -48,7 +48,7 @@ pub(super) fn build_spec(resolved: &Resolved, settings: &IngressSettings) -> Ing
 
 /// Addresses that the load balancer of a live Ingress has, each once and sorted: the order in its status may change with
 /// every write of it.
-pub(super) fn addresses(live: &Value) -> Vec<String> {
+pub(super) fn read_addresses(live: &Value) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     let entries = live
         .pointer("/status/loadBalancer/ingress")
@@ -210,7 +210,10 @@ mod tests {
             { "ip": "192.0.2.1", "ports": [] }, { "hostname": "lb.example.com" }, { "ip": "192.0.2.1" }, { "ip": "" },
             { "ip": "192.0.2.0" },
         ] } } });
-        assert_eq!(addresses(&live), ["192.0.2.0", "192.0.2.1", "lb.example.com"]);
+        assert_eq!(
+            read_addresses(&live),
+            ["192.0.2.0", "192.0.2.1", "lb.example.com"]
+        );
     }
 
     #[test]
@@ -220,7 +223,7 @@ mod tests {
             json!({ "status": {} }),
             json!({ "status": { "loadBalancer": { "ingress": "odd" } } }),
         ] {
-            assert!(addresses(&live).is_empty(), "{live}");
+            assert!(read_addresses(&live).is_empty(), "{live}");
         }
     }
 }

@@ -16,7 +16,7 @@ use super::{
     selection::{Selection, WantedExposure},
     sharing::SharedHostname,
 };
-use crate::facts::{Facts, NotReady, grant, reference::reference};
+use crate::facts::{Facts, NotReady, grant, reference::build_grant_reference};
 
 /// The access of a controller to its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ fn look_up_and_resolve(
     wanted: &WantedExposure<'_>,
     facts: &dyn Facts,
 ) -> Result<Result<Resolved, Blocked>, NotReady> {
-    let reference = reference(bucket);
+    let reference = build_grant_reference(bucket);
     let namespace = reference.to_namespace;
     let cluster = facts.cluster(namespace, reference.to_name)?;
     let (grants, unseen_grants) = match namespace == reference.from_namespace {

@@ -72,7 +72,7 @@ impl ParentReadiness {
 ///
 /// A parent serves the route when a controller says Accepted and ResolvedRefs True for the route's present generation,
 /// and no controller refuses it. A condition without observedGeneration may be about an older route and counts as such.
-pub(super) fn readiness(live: &Value, wanted: &[Parent]) -> Readiness {
+pub(super) fn judge_readiness(live: &Value, wanted: &[Parent]) -> Readiness {
     let generation = live.pointer("/metadata/generation").and_then(Value::as_i64);
     let namespace = live
         .pointer("/metadata/namespace")
@@ -324,7 +324,7 @@ mod tests {
     }
 
     fn read(parents: Vec<Value>) -> Readiness {
-        readiness(&route(parents), &[gateway("public")])
+        judge_readiness(&route(parents), &[gateway("public")])
     }
 
     fn flags(readiness: &Readiness) -> Vec<(bool, bool, bool)> {
@@ -353,7 +353,7 @@ mod tests {
             json!({ "metadata": { "generation": 1 } }),
             json!({}),
         ] {
-            let found = readiness(&live, &[gateway("public")]);
+            let found = judge_readiness(&live, &[gateway("public")]);
             assert!(!found.ready());
             assert!(
                 found
@@ -364,7 +364,7 @@ mod tests {
             );
         }
         assert!(
-            !readiness(&route(vec![entry(good())]), &[]).ready(),
+            !judge_readiness(&route(vec![entry(good())]), &[]).ready(),
             "no Gateway serves a route without parents"
         );
     }
@@ -496,7 +496,7 @@ mod tests {
 
     #[test]
     fn every_wanted_parent_needs_its_own_entry() {
-        let found = readiness(
+        let found = judge_readiness(
             &route(vec![entry(good())]),
             &[gateway("public"), gateway("private")],
         );
@@ -521,7 +521,7 @@ mod tests {
         let at = |reference: Value| {
             let mut entry = entry(good());
             entry["parentRef"] = reference;
-            readiness(&route(vec![entry]), std::slice::from_ref(&wanted)).ready()
+            judge_readiness(&route(vec![entry]), std::slice::from_ref(&wanted)).ready()
         };
         let full = json!({
             "group": GATEWAY_GROUP, "kind": "Gateway", "namespace": "gw", "name": "public",
@@ -560,8 +560,8 @@ mod tests {
             namespace: "sites".into(),
             ..gateway("public")
         };
-        assert!(readiness(&route(vec![entry.clone()]), &[own]).ready());
-        assert!(!readiness(&route(vec![entry]), &[gateway("public")]).ready());
+        assert!(judge_readiness(&route(vec![entry.clone()]), &[own]).ready());
+        assert!(!judge_readiness(&route(vec![entry]), &[gateway("public")]).ready());
     }
 
     #[test]
@@ -572,7 +572,7 @@ mod tests {
             json!([{ "parentRef": [], "conditions": {} }]),
         ] {
             let live = json!({ "metadata": { "generation": 3 }, "status": { "parents": parents } });
-            assert!(!readiness(&live, &[gateway("public")]).ready());
+            assert!(!judge_readiness(&live, &[gateway("public")]).ready());
         }
     }
 
@@ -585,7 +585,7 @@ mod tests {
             port: Some(80),
             ..gateway("mesh")
         };
-        let found = readiness(&route(vec![]), &[wanted]);
+        let found = judge_readiness(&route(vec![]), &[wanted]);
         let status = serde_json::to_value(found.status()).unwrap();
         assert_eq!(status[0]["parent"], "gw/mesh");
         assert_eq!(status[0]["group"], "");

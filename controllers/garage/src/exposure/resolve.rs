@@ -19,7 +19,7 @@ use crate::facts::{
     dns_name::HostnameProblem,
     grant,
     guards::Guards,
-    reference::{cluster_of, name_of, namespace_of, non_empty, reference},
+    reference::{build_grant_reference, cluster_of, name_of, namespace_of, non_empty},
 };
 
 /// Everything that the decision depends on.
@@ -53,7 +53,7 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
         require_web_cluster(inputs)?;
     }
     grant::check(
-        reference(bucket),
+        build_grant_reference(bucket),
         inputs.grants.iter().copied(),
         inputs.namespace_labels,
     )

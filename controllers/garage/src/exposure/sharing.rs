@@ -107,7 +107,7 @@ impl HostnameIndex {
 }
 
 /// The hostnames that a bucket's status says are exposed.
-fn exposed(bucket: &GarageBucket) -> &[String] {
+fn read_exposed_hostnames(bucket: &GarageBucket) -> &[String] {
     bucket
         .status
         .as_ref()
@@ -129,10 +129,12 @@ impl SharedIndex {
         let this = self.clone();
         Box::new(move |change| {
             let (bucket, old, new): (_, &[String], &[String]) = match change {
-                Change::Applied { old, new } => {
-                    (new, old.as_deref().map(exposed).unwrap_or_default(), exposed(new))
-                }
-                Change::Deleted { old } => (old, exposed(old), &[]),
+                Change::Applied { old, new } => (
+                    new,
+                    old.as_deref().map(read_exposed_hostnames).unwrap_or_default(),
+                    read_exposed_hostnames(new),
+                ),
+                Change::Deleted { old } => (old, read_exposed_hostnames(old), &[]),
                 Change::Ready => return,
                 Change::Stopped => return this.0.lock().0.clear(),
             };
@@ -181,7 +183,7 @@ mod tests {
         // given: the younger bucket is exposed first
         assert_eq!(names(&index.replace_hostnames(&young, &[], &www)), [""; 0]);
         assert_eq!(index.find_older(&young, &www), []);
-        // when: the older one follows, then: the younger one is looked at again and told
+        // when: the older one follows, then: the younger one is reconciled and reports it
         assert_eq!(names(&index.replace_hostnames(&old, &[], &www)), ["young"]);
         assert_eq!(
             index.find_older(&young, &www)[0].describe("sites"),
@@ -219,17 +221,17 @@ mod tests {
             let mut index = HostnameIndex::default();
             let mut exposes: HashMap<i64, Vec<String>> = HashMap::new();
             for (who, bits) in steps {
-                let told = |index: &HostnameIndex, exposes: &HashMap<i64, Vec<String>>| -> HashMap<i64, Vec<SharedHostname>> {
+                let list_shared = |index: &HostnameIndex, exposes: &HashMap<i64, Vec<String>>| -> HashMap<i64, Vec<SharedHostname>> {
                     (0..5).map(|b| {
                         let own = exposes.get(&b).cloned().unwrap_or_default();
                         (b, index.find_older(&at(b, &b.to_string()), &own))
                     }).collect()
                 };
-                let before = told(&index, &exposes);
+                let before = list_shared(&index, &exposes);
                 let (old, new) = (exposes.get(&who).cloned().unwrap_or_default(), chosen(bits));
                 let again = index.replace_hostnames(&at(who, &who.to_string()), &old, &new);
                 exposes.insert(who, new);
-                let after = told(&index, &exposes);
+                let after = list_shared(&index, &exposes);
                 for b in (0..5).filter(|b| *b != who && before[b] != after[b]) {
                     prop_assert!(again.contains(&at(b, &b.to_string())), "{} was missed", b);
                 }

@@ -15,10 +15,10 @@ use super::{
     child::{ChildRef, hostnames_of},
     class::{ClassState, IngressClasses},
     condition::{CONDITION, FIELD, LONG_RETRY, Reason, SHORT_RETRY, find_condition, recorded_kind},
-    ingress::addresses,
+    ingress::read_addresses,
     names::child_name,
     plan::ExposurePlan,
-    readiness::readiness,
+    readiness::judge_readiness,
     resolved::{Resolved, Via},
     selection::Selection,
     sharing::SharedHostname,
@@ -374,7 +374,7 @@ fn report_applied(
             report
         }
         Via::HttpRoute(settings) => {
-            let readiness = readiness(&read_live(live), &settings.parents);
+            let readiness = judge_readiness(&read_live(live), &settings.parents);
             if readiness.ready() {
                 let message = resolved.to_string() + &changed;
                 return report.condition(condition(Reason::Exposed, message));
@@ -418,10 +418,10 @@ fn build_status(
     let (mut found, mut parents) = (None, None);
     match &resolved.via {
         Via::Ingress(_) => {
-            let list = held.map_or_else(|| addresses(&whole), <[String]>::to_vec);
+            let list = held.map_or_else(|| read_addresses(&whole), <[String]>::to_vec);
             found = Some(list).filter(|list| !list.is_empty());
         }
-        Via::HttpRoute(settings) => parents = Some(readiness(&whole, &settings.parents).status()),
+        Via::HttpRoute(settings) => parents = Some(judge_readiness(&whole, &settings.parents).status()),
     }
     let hostnames = live.map(|live| hostnames_of(kind, live)).unwrap_or_default();
     WebsiteExposureStatus {

@@ -1,10 +1,10 @@
 //! Recognises reservations: global aliases under which a bucket is created, but never reached.
 
 /// The prefix of Routewright's reservations.
-pub const RESERVATION_PREFIX: &str = "garage-rsv-";
+pub(crate) const RESERVATION_PREFIX: &str = "garage-rsv-";
 const COSI_RESERVATION_PREFIX: &str = "cosi-rsv-";
 
 /// Whether an alias is a reservation of Routewright or of a COSI driver.
-pub fn is_reservation(alias: &str) -> bool {
+pub(crate) fn is_reservation(alias: &str) -> bool {
     alias.starts_with(RESERVATION_PREFIX) || alias.starts_with(COSI_RESERVATION_PREFIX)
 }

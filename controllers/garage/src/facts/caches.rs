@@ -21,11 +21,12 @@ use super::{
 };
 
 /// `GarageBucket.garage.rajsingh.info/v1beta1`
-pub const BUCKETS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageBucket", "garagebuckets");
+pub(crate) const BUCKETS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageBucket", "garagebuckets");
 /// `GarageCluster.garage.rajsingh.info/v1beta2`
-pub const CLUSTERS: ApiKind = ApiKind::new(GROUP, "v1beta2", "GarageCluster", "garageclusters");
+pub(crate) const CLUSTERS: ApiKind = ApiKind::new(GROUP, "v1beta2", "GarageCluster", "garageclusters");
 /// `GarageReferenceGrant.garage.rajsingh.info/v1beta1`
-pub const GRANTS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageReferenceGrant", "garagereferencegrants");
+pub(crate) const GRANTS: ApiKind =
+    ApiKind::new(GROUP, "v1beta1", "GarageReferenceGrant", "garagereferencegrants");
 /// Name of the CRD of GarageCluster.
 const CLUSTER_CRD: &str = "garageclusters.garage.rajsingh.info";
 

@@ -7,11 +7,11 @@ use super::dns_name::{HostnameProblem, RootDomain};
 const DEFAULT_WEB_PORT: u16 = 3902;
 
 /// Name of the web port on a cluster's Service.
-pub const WEB_PORT_NAME: &str = "web";
+pub(crate) const WEB_PORT_NAME: &str = "web";
 
 /// Which parts of a cluster exist. Presence counts, not the number of replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub(crate) enum Shape {
     /// A storage tier only: Service `<cluster>`.
     Storage,
     /// Storage and gateway tier: traffic goes to Service `<cluster>-gateway`.
@@ -24,7 +24,7 @@ pub enum Shape {
 
 impl Shape {
     /// The shape that the spec describes.
-    pub fn of(spec: &GarageClusterSpec) -> Self {
+    pub(crate) fn of(spec: &GarageClusterSpec) -> Self {
         match (spec.storage.is_some(), spec.gateway.is_some()) {
             (true, true) => Self::Unified,
             (true, false) => Self::Storage,
@@ -34,7 +34,7 @@ impl Shape {
     }
 
     /// Name of the Service that fronts the web API of a cluster of this name; none for a handle.
-    pub fn web_service(self, cluster: &str) -> Option<String> {
+    pub(crate) fn web_service(self, cluster: &str) -> Option<String> {
         match self {
             Self::Unified => Some(format!("{cluster}-gateway")),
             Self::Storage | Self::EdgeGateway => Some(cluster.to_owned()),
@@ -45,7 +45,7 @@ impl Shape {
 
 /// Why a cluster cannot be relied on now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unavailable {
+pub(crate) enum Unavailable {
     /// It is being deleted.
     Deleting,
     /// Its phase is not `Running`.
@@ -53,7 +53,7 @@ pub enum Unavailable {
 }
 
 /// Whether the cluster is `Running` and not being deleted.
-pub fn availability(cluster: &GarageCluster) -> Result<(), Unavailable> {
+pub(crate) fn check_available(cluster: &GarageCluster) -> Result<(), Unavailable> {
     if cluster.metadata.deletion_timestamp.is_some() {
         return Err(Unavailable::Deleting);
     }
@@ -64,7 +64,7 @@ pub fn availability(cluster: &GarageCluster) -> Result<(), Unavailable> {
 }
 
 /// `status.phase`.
-pub fn phase(cluster: &GarageCluster) -> Option<&str> {
+pub(crate) fn phase(cluster: &GarageCluster) -> Option<&str> {
     cluster
         .status
         .as_ref()?
@@ -74,7 +74,7 @@ pub fn phase(cluster: &GarageCluster) -> Option<&str> {
 }
 
 /// Whether the cluster serves websites. It does unless it says otherwise.
-pub fn web_enabled(spec: &GarageClusterSpec) -> bool {
+pub(crate) fn web_enabled(spec: &GarageClusterSpec) -> bool {
     spec.web_api.as_ref().and_then(|web| web.enabled).unwrap_or(true)
 }
 
@@ -82,7 +82,7 @@ pub fn web_enabled(spec: &GarageClusterSpec) -> bool {
 ///
 /// The one of the spec, else `<cluster>.<namespace>.svc`. `Ok(None)` for a handle that does not say: what a Garage that
 /// runs elsewhere is configured with cannot be guessed. `Err` for one that no hostname can be made from.
-pub fn root_domain(cluster: &GarageCluster) -> Result<Option<RootDomain>, HostnameProblem> {
+pub(crate) fn root_domain(cluster: &GarageCluster) -> Result<Option<RootDomain>, HostnameProblem> {
     let configured = cluster
         .spec
         .web_api
@@ -101,7 +101,7 @@ pub fn root_domain(cluster: &GarageCluster) -> Result<Option<RootDomain>, Hostna
 
 /// An invalid port setting of the web API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PortProblem {
+pub(crate) enum PortProblem {
     /// `webApi.bindAddress` is no `0.0.0.0:<port>` or `[::]:<port>`.
     BindAddress,
     /// `webApi.bindPort` is outside 1..=65535.
@@ -110,7 +110,7 @@ pub enum PortProblem {
 
 impl PortProblem {
     /// Field of the GarageCluster.
-    pub fn field(self) -> &'static str {
+    pub(crate) fn field(self) -> &'static str {
         match self {
             Self::BindAddress => "spec.webApi.bindAddress",
             Self::BindPort => "spec.webApi.bindPort",
@@ -118,7 +118,7 @@ impl PortProblem {
     }
 
     /// The valid values, as the end of a message.
-    pub fn hint(self) -> &'static str {
+    pub(crate) fn hint(self) -> &'static str {
         match self {
             Self::BindAddress => "must be 0.0.0.0:<port> or [::]:<port>, so that its Service reaches it",
             Self::BindPort => "must be a port from 1 to 65535",
@@ -127,7 +127,7 @@ impl PortProblem {
 }
 
 /// Number of the web port: that of `bindAddress` if set, else `bindPort` if not zero, else 3902.
-pub fn web_port(web: Option<&WebApi>) -> Result<u16, PortProblem> {
+pub(crate) fn web_port(web: Option<&WebApi>) -> Result<u16, PortProblem> {
     if let Some(address) = web
         .and_then(|web| web.bind_address.as_deref())
         .filter(|a| !a.is_empty())
@@ -145,7 +145,7 @@ pub fn web_port(web: Option<&WebApi>) -> Result<u16, PortProblem> {
 }
 
 /// A port number from a field of the API; `None` outside 1..=65535.
-pub fn port_number(port: i32) -> Option<u16> {
+pub(crate) fn port_number(port: i32) -> Option<u16> {
     u16::try_from(port).ok().filter(|port| *port != 0)
 }
 
@@ -202,7 +202,7 @@ mod tests {
     fn only_a_running_cluster_that_stays_is_available() {
         let mut cluster = cluster(json!({ "storage": {} }));
         assert_eq!(
-            availability(&cluster),
+            check_available(&cluster),
             Err(Unavailable::NotRunning),
             "no status yet"
         );
@@ -211,16 +211,16 @@ mod tests {
                 phase: Some(phase.into()),
                 ..Default::default()
             });
-            assert_eq!(availability(&cluster), Err(Unavailable::NotRunning), "{phase}");
+            assert_eq!(check_available(&cluster), Err(Unavailable::NotRunning), "{phase}");
         }
         cluster.status = Some(GarageClusterStatus {
             phase: Some("Running".into()),
             ..Default::default()
         });
-        assert_eq!(availability(&cluster), Ok(()));
+        assert_eq!(check_available(&cluster), Ok(()));
         cluster.metadata.deletion_timestamp =
             Some(serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap());
-        assert_eq!(availability(&cluster), Err(Unavailable::Deleting));
+        assert_eq!(check_available(&cluster), Err(Unavailable::Deleting));
     }
 
     #[test]

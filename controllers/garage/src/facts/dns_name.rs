@@ -2,22 +2,19 @@
 
 use std::{fmt, net::IpAddr};
 
+use reconcile_kit::dns::is_dns_label;
+
 const MAX_HOSTNAME: usize = 253;
 
 /// The defect of an invalid hostname.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HostnameProblem {
-    /// No text.
+pub(crate) enum HostnameProblem {
     Empty,
     /// More than 253 characters.
     TooLong,
-    /// Contains `*`.
     Wildcard,
-    /// An IPv4 or IPv6 address.
     IpAddress,
-    /// Upper-case letters.
     UpperCase,
-    /// Ends with a dot.
     TrailingDot,
     /// Some label is empty, longer than 63 characters, starts or ends with a dash, or has other characters.
     InvalidLabel,
@@ -40,15 +37,7 @@ impl fmt::Display for HostnameProblem {
 }
 
 /// Checks that this is a lower-case DNS name that both Ingress and HTTPRoute take.
-pub fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
-    let label_ok = |label: &str| {
-        (1..=63).contains(&label.len())
-            && label
-                .bytes()
-                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-    };
+pub(crate) fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
     if host.is_empty() {
         Err(HostnameProblem::Empty)
     } else if host.len() > MAX_HOSTNAME {
@@ -61,7 +50,7 @@ pub fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
         Err(HostnameProblem::UpperCase)
     } else if host.ends_with('.') {
         Err(HostnameProblem::TrailingDot)
-    } else if !host.split('.').all(label_ok) {
+    } else if !host.split('.').all(is_dns_label) {
         Err(HostnameProblem::InvalidLabel)
     } else {
         Ok(())
@@ -70,28 +59,28 @@ pub fn check_hostname(host: &str) -> Result<(), HostnameProblem> {
 
 /// A root domain under which Garage can be reached: without leading dots, a valid lower-case DNS name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RootDomain(String);
+pub(crate) struct RootDomain(String);
 
 impl RootDomain {
     /// Reads `webApi.rootDomain`. Leading dots mean nothing to Garage and are dropped.
     ///
     /// Refuses what no canonical host can be made from: empty, `.`, upper case (Garage would never match it), a trailing
     /// dot, invalid labels.
-    pub fn parse(text: &str) -> Result<Self, HostnameProblem> {
+    pub(crate) fn parse(text: &str) -> Result<Self, HostnameProblem> {
         let bare = text.trim_start_matches('.');
         check_hostname(bare)?;
         Ok(Self(bare.to_owned()))
     }
 
     /// The domain without leading dots.
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 
     /// The host under which Garage always serves this alias.
     ///
     /// An alias may hold what no DNS name may (`a..b`), and both together may be too long.
-    pub fn canonical_host(&self, alias: &str) -> Result<String, HostnameProblem> {
+    pub(crate) fn canonical_host(&self, alias: &str) -> Result<String, HostnameProblem> {
         let host = format!("{alias}.{}", self.0);
         check_hostname(&host)?;
         Ok(host)

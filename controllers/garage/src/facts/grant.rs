@@ -14,15 +14,10 @@ const COVERED_BY_EMPTY_TO: [&str; 2] = ["GarageCluster", "GarageBucket"];
 /// A reference from one object to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reference<'a> {
-    /// Kind of the referring object.
     pub from_kind: &'a str,
-    /// Namespace of the referring object.
     pub from_namespace: &'a str,
-    /// Kind of the target.
     pub to_kind: &'a str,
-    /// Namespace of the target.
     pub to_namespace: &'a str,
-    /// Name of the target.
     pub to_name: &'a str,
 }
 
@@ -88,7 +83,7 @@ impl fmt::Display for Denied {
 /// Within one namespace always. Otherwise some grant in the target's namespace must list the source, by the name of its
 /// namespace or by its labels, and cover the target. `namespace_labels` are the labels of the source's namespace;
 /// `None`: it was not found, and no selector matches it. Grants of other namespaces are ignored.
-pub fn check<'a>(
+pub(crate) fn check<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
     namespace_labels: Option<&BTreeMap<String, String>>,
@@ -122,7 +117,7 @@ pub fn check<'a>(
 
 /// Whether the answer of [`check`] depends on the labels of the source's namespace: a grant for it selects by label and
 /// none names it. Namespaces need to be watched only then.
-pub fn depends_on_labels<'a>(
+pub(crate) fn depends_on_labels<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
 ) -> bool {
@@ -141,7 +136,7 @@ pub fn depends_on_labels<'a>(
 }
 
 /// Whether a grant selects namespaces by label, so that these have to be watched.
-pub fn has_selector(grant: &GarageReferenceGrant) -> bool {
+pub(crate) fn has_selector(grant: &GarageReferenceGrant) -> bool {
     grant
         .spec
         .from

@@ -1,4 +1,4 @@
-//! The lookups that planners make, and their results. "Not in the cache" has several meanings, and only certain absence
+//! The lookups that plans make, and their results. "Not in the cache" has several meanings, and only certain absence
 //! may release an object. No cache lives here.
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
@@ -7,7 +7,7 @@ use reconcile_kit::{ErrorClass, ReconcileError};
 use routewright_crds::{GarageCluster, GarageReferenceGrant};
 
 use super::{
-    cluster::{Unavailable, availability, phase},
+    cluster::{Unavailable, check_available, phase},
     guards::{Guards, UNLIMITED},
 };
 
@@ -67,7 +67,7 @@ impl FoundCluster {
             Self::NotServed => "the API server does not serve GarageCluster v1beta2: install its CRD".into(),
             Self::Missing => "not found: create it or correct spec.clusterRef".into(),
             Self::Unseen(unseen) => unseen.to_string(),
-            Self::Found(cluster) => match availability(cluster) {
+            Self::Found(cluster) => match check_available(cluster) {
                 Ok(()) => return Ok(cluster),
                 Err(Unavailable::Deleting) => "is being deleted".into(),
                 Err(Unavailable::NotRunning) => {

@@ -2,15 +2,15 @@
 //!
 //! Exposure and the bucket controllers both read them through [`Facts`]. This module imports neither and sends no write.
 
-pub mod alias;
-pub mod caches;
-pub mod cluster;
-pub mod dns_name;
-pub mod grant;
+pub(crate) mod alias;
+pub(crate) mod caches;
+pub(crate) mod cluster;
+pub(crate) mod dns_name;
+pub(crate) mod grant;
 pub mod guards;
-pub mod kind;
+pub(crate) mod kind;
 mod lookup;
 pub mod reference;
-pub mod triggers;
+pub(crate) mod triggers;
 
 pub use lookup::{Facts, FoundCluster, NotReady, Unseen};

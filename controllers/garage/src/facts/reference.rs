@@ -15,7 +15,7 @@ pub fn cluster_of(bucket: &GarageBucket) -> (&str, &str) {
 }
 
 /// The reference of a bucket to its cluster, as grants see it.
-pub fn reference(bucket: &GarageBucket) -> Reference<'_> {
+pub fn build_grant_reference(bucket: &GarageBucket) -> Reference<'_> {
     let (to_namespace, to_name) = cluster_of(bucket);
     Reference {
         from_kind: "GarageBucket",
@@ -28,7 +28,7 @@ pub fn reference(bucket: &GarageBucket) -> Reference<'_> {
 
 /// Whether the decision depends on the labels of the bucket's namespace.
 pub fn needs_namespace_labels(bucket: &GarageBucket, grants: &[&GarageReferenceGrant]) -> bool {
-    grant::depends_on_labels(reference(bucket), grants.iter().copied())
+    grant::depends_on_labels(build_grant_reference(bucket), grants.iter().copied())
 }
 
 pub(crate) fn name_of(metadata: &ObjectMeta) -> &str {

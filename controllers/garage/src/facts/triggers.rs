@@ -21,7 +21,7 @@ pub(crate) fn enqueue_buckets(
 }
 
 /// Enqueues the buckets of a cluster that changed in a way that matters.
-pub fn on_cluster(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageCluster> {
+pub(crate) fn on_cluster(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageCluster> {
     let (buckets, queue) = (caches.buckets.clone(), queue.clone());
     Box::new(move |change| {
         let cluster = match change {
@@ -46,7 +46,7 @@ fn is_same_for_buckets(old: &GarageCluster, new: &GarageCluster) -> bool {
 }
 
 /// Enqueues the buckets of other namespaces whose cluster lives where a grant changed.
-pub fn on_grant(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageReferenceGrant> {
+pub(crate) fn on_grant(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageReferenceGrant> {
     let (buckets, queue) = (caches.buckets.clone(), queue.clone());
     Box::new(move |change| {
         let grant = match change {
@@ -63,7 +63,7 @@ pub fn on_grant(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<Ga
 }
 
 /// Enqueues the buckets of a namespace whose labels changed, if their cluster lives elsewhere.
-pub fn on_namespace(
+pub(crate) fn on_namespace(
     caches: &Caches,
     queue: &WorkQueue<GarageBucket>,
 ) -> Listener<PartialObjectMeta<Namespace>> {

@@ -4,7 +4,7 @@ use std::{
     fmt,
     io::IsTerminal as _,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use axum::{
@@ -15,6 +15,7 @@ use axum::{
     routing::get,
 };
 use clap::ValueEnum;
+use parking_lot::Mutex;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::{
     EnvFilter, Layer, Registry,
@@ -52,7 +53,7 @@ pub struct Level {
 impl Level {
     /// The filter as it was given last.
     pub fn get(&self) -> String {
-        self.text.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.text.lock().clone()
     }
 
     /// Logs by this filter from now on.
@@ -63,7 +64,7 @@ impl Level {
         let text = text.trim();
         let filter = filter(text)?;
         self.handle.reload(filter).map_err(|error| error.to_string())?;
-        text.clone_into(&mut self.text.lock().unwrap_or_else(PoisonError::into_inner));
+        text.clone_into(&mut self.text.lock());
         Ok(())
     }
 }
@@ -170,14 +171,14 @@ where
 /// loopback, and never through the network.
 pub fn router(level: Level) -> Router {
     Router::new()
-        .route("/loglevel", get(tell).put(change))
+        .route("/loglevel", get(get_level).put(set_level))
         .with_state(level)
 }
 
 /// Longest filter that is taken.
 const MAX_FILTER: usize = 1024;
 
-fn elsewhere(peer: SocketAddr) -> Option<Response> {
+fn refuse_remote_peer(peer: SocketAddr) -> Option<Response> {
     // Not all of 127.0.0.0/8: a mesh's sidecar hands over what comes from the network as 127.0.0.6.
     let peer = peer.ip().to_canonical();
     let near = peer == Ipv4Addr::LOCALHOST || peer == Ipv6Addr::LOCALHOST;
@@ -187,16 +188,16 @@ fn elsewhere(peer: SocketAddr) -> Option<Response> {
     })
 }
 
-async fn tell(State(level): State<Level>, ConnectInfo(peer): ConnectInfo<SocketAddr>) -> Response {
-    elsewhere(peer).unwrap_or_else(|| format!("{}\n", level.get()).into_response())
+async fn get_level(State(level): State<Level>, ConnectInfo(peer): ConnectInfo<SocketAddr>) -> Response {
+    refuse_remote_peer(peer).unwrap_or_else(|| format!("{}\n", level.get()).into_response())
 }
 
-async fn change(
+async fn set_level(
     State(level): State<Level>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     body: String,
 ) -> Response {
-    if let Some(refused) = elsewhere(peer) {
+    if let Some(refused) = refuse_remote_peer(peer) {
         return refused;
     }
     let set = if body.len() > MAX_FILTER {
@@ -248,7 +249,7 @@ mod tests {
     async fn no_log_level_shows_the_body_of_an_undecodable_answer() {
         async fn log_read(filter: impl Filter<Registry> + Send + Sync + 'static) -> String {
             let (reader, writer) = std::io::pipe().unwrap();
-            let lines = tracing_subscriber::fmt::layer().with_writer(Mutex::new(writer));
+            let lines = tracing_subscriber::fmt::layer().with_writer(std::sync::Mutex::new(writer));
             let logging = tracing::subscriber::set_default(
                 tracing_subscriber::registry().with(lines.with_filter(filter)),
             );

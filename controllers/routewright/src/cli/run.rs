@@ -7,6 +7,7 @@ use clap::{ArgAction, Args};
 use kube::Client;
 use reconcile_kit::{
     cache::Scope,
+    dns::is_dns_label,
     run::probes::{Endpoint, ServeError},
 };
 use tokio_util::sync::CancellationToken;
@@ -287,14 +288,6 @@ fn parse_switch(text: &str) -> Result<bool, String> {
         "false" | "no" | "off" | "0" | "f" | "n" => Ok(false),
         _ => Err("must be one of true, false, yes, no, on, off, 1, 0".to_owned()),
     }
-}
-
-fn is_dns_label(text: &str) -> bool {
-    let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
-    (1..=63).contains(&text.len())
-        && text.bytes().all(inner)
-        && !text.starts_with('-')
-        && !text.ends_with('-')
 }
 
 /// Runs until SIGTERM or SIGINT.

@@ -2,7 +2,6 @@
 //! children are the calls to the API server and to Garage. Nothing is installed where no endpoint is named.
 
 use std::{
-    fmt,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
@@ -96,14 +95,6 @@ pub struct Traces {
     pub endpoint: String,
 }
 
-impl fmt::Debug for Traces {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Traces")
-            .field("endpoint", &self.endpoint)
-            .finish_non_exhaustive()
-    }
-}
-
 impl Traces {
     /// Starts traces if the environment asks for them. `extra_ca`: PEM certificates that are trusted besides the system's.
     /// Must be called inside the runtime: the connection lives in it.
@@ -114,7 +105,7 @@ impl Traces {
         let Some(endpoint) = endpoint(env)? else {
             return Ok(None);
         };
-        let told = without_user(&endpoint);
+        let redacted = without_user(&endpoint);
         let mut exporter = OtlpExporter::builder().with_tonic();
         if endpoint.starts_with("https://") {
             exporter = exporter.with_tls_config(tls(env, extra_ca)?);
@@ -125,7 +116,7 @@ impl Traces {
             .map_err(|error: ExporterBuildError| format!("OTEL_EXPORTER_OTLP_*: {error}"))?;
         let exporter = Telling {
             inner: exporter,
-            endpoint: told.clone(),
+            endpoint: redacted.clone(),
             broken: AtomicBool::new(false),
         };
         let provider = SdkTracerProvider::builder()
@@ -137,7 +128,7 @@ impl Traces {
         Ok(Some(Self {
             tracer: provider.tracer("routewright"),
             provider,
-            endpoint: told,
+            endpoint: redacted,
         }))
     }
 

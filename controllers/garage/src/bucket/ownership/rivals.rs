@@ -15,7 +15,7 @@ use crate::{
     admin::{BucketId, CanonicalEndpoint, Endpoint},
     bucket::{RefusalReason, inputs::recorded_id},
     connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
-    facts::{Facts, FoundCluster, cluster::availability, reference::cluster_of},
+    facts::{Facts, FoundCluster, cluster::check_available, reference::cluster_of},
 };
 
 /// Finds the owner of a bucket in caches and memory. Clones share both.
@@ -178,7 +178,7 @@ enum Verification {
 }
 
 fn verify_cluster(cluster: &GarageCluster) -> Verification {
-    let running = availability(cluster).is_ok();
+    let running = check_available(cluster).is_ok();
     if HandleSpec::of(cluster).is_none() {
         return match running {
             true => Verification::Verified,

@@ -1,4 +1,4 @@
-//! Computes a cluster's answer to manifests with the operator's own decoders, planner, model and translation. Pure.
+//! Computes a cluster's answer to manifests with the operator's own decoders, plans, model and translation. Pure.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -56,7 +56,7 @@ pub struct Answer {
 /// One API and its origin.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Api {
-    /// Its id.
+    /// The id of the API in Tyk.
     pub id: String,
     /// `namespace/name` of the HTTPRoute.
     pub route: String,
@@ -106,7 +106,7 @@ const ALLOCATED: &str = "<allocated by the cluster>";
 pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<String>> {
     let mut input = Input::default();
     for one in found {
-        input.take(one);
+        input.add_object(one);
     }
     if !input.errors.is_empty() {
         return Err(input.errors);
@@ -135,14 +135,14 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
             .notes
             .push(format!("{kind} is not handled: {count} {objects} passed over"));
     }
-    let mut told = BTreeSet::new();
-    input.notes.retain(|note| told.insert(note.clone()));
+    let mut seen = BTreeSet::new();
+    input.notes.retain(|note| seen.insert(note.clone()));
     answer.notes.append(&mut input.notes);
     Ok(answer)
 }
 
 impl Input {
-    fn take(&mut self, Found { place, mut value }: Found) {
+    fn add_object(&mut self, Found { place, mut value }: Found) {
         as_created(&mut value);
         match Object::decode(&value) {
             Ok(Some(object)) => {
@@ -160,7 +160,7 @@ impl Input {
                 {
                     return self.crd(&value);
                 }
-                match self.buckets.take(&api_version, &kind, value) {
+                match self.buckets.add_object(&api_version, &kind, value) {
                     Some(Ok(name)) => self.once(&format!("{kind} {name}"), place),
                     Some(Err(error)) => self.errors.push(format!("{place}: {error}")),
                     None => *self.unhandled.entry(format!("{api_version} {kind}")).or_default() += 1,
@@ -254,7 +254,7 @@ impl Answer {
             let status = match object {
                 Object::GatewayClass(_) => model.class(&key.name).map(|verdict| class(verdict, generation)),
                 Object::Gateway(_) => model.gateway(key).map(|verdict| {
-                    self.tell(*kind, key, &verdict.notices);
+                    self.record_events(*kind, key, &verdict.notices);
                     gateway(verdict, generation)
                 }),
                 Object::HttpRoute(route) if route.meta.deleting => {
@@ -264,7 +264,7 @@ impl Answer {
                     continue;
                 }
                 Object::HttpRoute(_) => model.route(key).map(|verdict| {
-                    self.tell(*kind, key, &verdict.notices);
+                    self.record_events(*kind, key, &verdict.notices);
                     self.translate(key, verdict, settings);
                     self.rejected |= verdict.parents.iter().any(refuses);
                     let mut entries = foreign_parents(value, settings);
@@ -282,14 +282,17 @@ impl Answer {
             }
         }
         let missing = model.missing();
-        self.missing
-            .extend(missing.iter().map(|(kind, key)| lacking(*kind, key, settings)));
+        self.missing.extend(
+            missing
+                .iter()
+                .map(|(kind, key)| describe_remedy(*kind, key, settings)),
+        );
         for (kind, key) in unanswered {
             self.unanswered(kind, &key, input, &missing, settings);
         }
     }
 
-    fn tell(&mut self, kind: Kind, key: &Key, notices: &[Notice]) {
+    fn record_events(&mut self, kind: Kind, key: &Key, notices: &[Notice]) {
         for notice in notices {
             self.events.push(ObjectEvent {
                 object: format!("{kind} {key}"),
@@ -464,7 +467,7 @@ fn refuses(parent: &ParentVerdict) -> bool {
 }
 
 /// Returns the remedy for a missing object.
-fn lacking(kind: Kind, key: &Key, settings: &Settings) -> String {
+fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
     let what = match kind {
         Kind::GatewayClass => format!(
             "its Gateways and their routes are not judged: add it, with spec.controllerName {:?} and a parametersRef to \

@@ -1,4 +1,4 @@
-//! GarageBuckets of the input: what the exposure controllers would make of them, by their own planner and reports.
+//! Computes the children and statuses of the input's GarageBuckets with the exposure controllers' plans and reports.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -37,15 +37,14 @@ pub(super) struct Buckets {
 /// What was planned for a bucket.
 #[derive(Debug)]
 pub(super) struct Exposed {
-    /// Namespace and name of the bucket.
     pub(super) key: Key,
     /// The bucket, as it was given.
     pub(super) value: Value,
     /// The Ingress or HTTPRoute that would stand.
     pub(super) child: Option<Value>,
-    /// What was taken for granted, for people.
+    /// The assumptions, as messages for the user.
     pub(super) assumed: Vec<String>,
-    /// What the input lacks, with what to add.
+    /// The objects that the input lacks, each with a remedy.
     pub(super) missing: Vec<String>,
     bucket: GarageBucket,
     kind: ExposureKind,
@@ -54,20 +53,18 @@ pub(super) struct Exposed {
 }
 
 impl Exposed {
-    /// Namespace and name of the child.
     pub(super) fn child_key(&self) -> Key {
         Key::new(&self.key.namespace, child_name(&self.key.name))
     }
 
-    /// Generation of the bucket.
     pub(super) fn generation(&self) -> i64 {
         self.bucket.metadata.generation.unwrap_or(1)
     }
 }
 
 impl Buckets {
-    /// Takes an object of one of the kinds in; `None` if it is of none of them.
-    pub(super) fn take(
+    /// Adds an object; `None` if exposure does not read its kind.
+    pub(super) fn add_object(
         &mut self,
         api_version: &str,
         kind: &str,
@@ -93,12 +90,12 @@ impl Buckets {
         }
         let taken = match (kind, version) {
             ("GarageBucket", "v1beta1") => self.bucket(value),
-            ("GarageCluster", "v1beta2") => typed::<GarageCluster>(&value).map(|(key, cluster)| {
+            ("GarageCluster", "v1beta2") => decode_typed::<GarageCluster>(&value).map(|(key, cluster)| {
                 self.clusters.insert(key.clone(), Arc::new(cluster));
                 key
             }),
             ("GarageReferenceGrant", "v1beta1") => {
-                typed::<GarageReferenceGrant>(&value).map(|(key, grant)| {
+                decode_typed::<GarageReferenceGrant>(&value).map(|(key, grant)| {
                     let own = self.grants.entry(key.namespace.clone()).or_default();
                     own.retain(|known| known.name_any() != key.name);
                     own.push(Arc::new(grant));
@@ -117,7 +114,7 @@ impl Buckets {
                 .entry("uid")
                 .or_insert_with(|| json!("00000000-0000-0000-0000-000000000000"));
         }
-        let (key, bucket) = typed::<GarageBucket>(&value)?;
+        let (key, bucket) = decode_typed::<GarageBucket>(&value)?;
         self.buckets.insert(key.clone(), (bucket, value));
         Ok(key)
     }
@@ -279,7 +276,7 @@ fn object(desired: &Desired, live: Option<&Value>) -> Value {
 }
 
 /// An object of a kind with a type; errors name the field.
-fn typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key, K), String> {
+fn decode_typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key, K), String> {
     let object: K = serde_path_to_error::deserialize(value)
         .map_err(|error| format!("{}: {}", error.path(), error.inner()))?;
     let name = object.meta().name.clone().filter(|name| !name.is_empty());
@@ -287,7 +284,7 @@ fn typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key, K), S
     Ok((Key::new(object.namespace().unwrap_or_default(), name), object))
 }
 
-/// What the manifests hold, as the planner asks for it.
+/// Answers the lookups of a plan from the manifests.
 #[derive(Debug)]
 struct Manifests {
     clusters: BTreeMap<Key, Arc<GarageCluster>>,
@@ -375,8 +372,8 @@ mod tests {
             "clusterRef": { "name": "garage" }, "website": { "enabled": true },
             "websiteExposure": { "gateway": { "parentRefs": [{ "name": "public" }] } },
         } });
-        buckets.take(&format!("{GROUP}/v1beta2"), "GarageCluster", cluster);
-        buckets.take(&format!("{GROUP}/v1beta1"), "GarageBucket", bucket);
+        buckets.add_object(&format!("{GROUP}/v1beta2"), "GarageCluster", cluster);
+        buckets.add_object(&format!("{GROUP}/v1beta1"), "GarageBucket", bucket);
         for (uid, foreign) in [("u-2", Some("no object")), ("u-1", None)] {
             let route = json!({ "metadata": { "annotations": { "routewright.dev/adopt": uid } } });
             let routes = [(Key::new("default", "blog-website"), route)];

@@ -14,7 +14,7 @@ use serde_json::Value;
 pub struct Source {
     /// The name in messages.
     pub name: String,
-    /// Its content.
+    /// The YAML or JSON text.
     pub text: String,
 }
 
@@ -49,7 +49,7 @@ impl fmt::Display for Place {
 pub struct Found {
     /// The position of the object.
     pub place: Place,
-    /// The object.
+    /// The object, not yet decoded.
     pub value: Value,
 }
 
@@ -221,7 +221,7 @@ fn yaml(source: &Source, number: usize, first: usize, text: &str) -> Option<(Pla
             Err(format!(
                 "{}, document {number}, line {line}{column}: {}",
                 place.source,
-                plain(&error.to_string())
+                strip_position(&error.to_string())
             ))
         }
     };
@@ -229,7 +229,7 @@ fn yaml(source: &Source, number: usize, first: usize, text: &str) -> Option<(Pla
 }
 
 /// The first line of a parser's message, without the position, which is printed before the message.
-fn plain(message: &str) -> String {
+fn strip_position(message: &str) -> String {
     let line = message.lines().next().unwrap_or_default();
     let line = line.strip_prefix("error: ").unwrap_or(line);
     let end = line.rfind(" at line ").unwrap_or(line.len());

@@ -67,12 +67,12 @@ Exit codes:
 
 /// Runs the command. The exit code is that of the failure, or 0 or 1.
 pub fn run(args: &TranslateArgs) -> Result<u8, Failure> {
-    let sources = input::read(&args.filename).map_err(unreadable)?;
+    let sources = input::read(&args.filename).map_err(build_input_failure)?;
     let settings = Settings {
         controller_name: args.tyk_controller_name.clone(),
         cluster_domain: args.cluster_domain.trim_matches('.').to_owned(),
     };
-    let answer = answer_for(&sources, &settings).map_err(unreadable)?;
+    let answer = answer_for(&sources, &settings).map_err(build_input_failure)?;
     let text = render(&answer, args.output)?;
     // A closed pipe is the reader's decision.
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
@@ -122,6 +122,6 @@ pub fn render(answer: &Answer, output: Output) -> Result<String, Failure> {
     }
 }
 
-fn unreadable(errors: Vec<String>) -> Failure {
+fn build_input_failure(errors: Vec<String>) -> Failure {
     Failure::usage(errors.join("\n"))
 }

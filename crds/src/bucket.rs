@@ -1,4 +1,6 @@
 //! `GarageBucket`: a bucket in a Garage, and how its website is made reachable.
+//!
+//! Large optional parts are boxed: every bucket is cached, and an inline `None` takes the size of its struct.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +94,7 @@ pub struct GarageBucketSpec {
     pub local_aliases: Option<Vec<Open>>,
     /// Limits of the bucket. Left out: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quotas: Option<BucketQuotas>,
+    pub quotas: Option<Box<BucketQuotas>>,
     /// Whether and how Garage serves the bucket as a website.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website: Option<BucketWebsite>,
@@ -206,13 +208,13 @@ pub struct WebsiteExposure {
     pub hostnames: Option<Vec<String>>,
     /// Backend instead of the cluster's own Service, for example a ServiceImport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub backend_ref: Option<BackendReference>,
+    pub backend_ref: Option<Box<BackendReference>>,
     /// Expose by an Ingress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub ingress: Option<IngressExposure>,
+    pub ingress: Option<Box<IngressExposure>>,
     /// Expose by a Gateway API HTTPRoute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gateway: Option<GatewayExposure>,
+    pub gateway: Option<Box<GatewayExposure>>,
 }
 
 /// The backend that traffic goes to.
@@ -338,10 +340,10 @@ pub struct GarageBucketStatus {
     pub website_url: Option<String>,
     /// Documents of the website that Garage has recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub website_config: Option<WebsiteConfigStatus>,
+    pub website_config: Option<Box<WebsiteConfigStatus>>,
     /// Use of the quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub quota_usage: Option<QuotaUsage>,
+    pub quota_usage: Option<Box<QuotaUsage>>,
     /// What exposes the website.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website_exposure: Option<WebsiteExposureStatus>,

@@ -44,7 +44,7 @@ pub(super) struct ChildKey {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Remembered {
     /// The response to our last write, kept until the cache has caught up.
-    pub written: Option<Written>,
+    pub written: Option<Box<Written>>,
     /// The uid that was deleted by us, while the cache still shows it, and for a while after.
     pub removed: Option<Box<Removed>>,
     /// The last version that matched the intent.
@@ -165,11 +165,11 @@ impl WriteMemory {
                 rendering,
             }));
             (entry.removed, entry.vanished) = (None, None);
-            entry.written = Some(Written {
+            entry.written = Some(Box::new(Written {
                 live,
                 hash,
                 at: Instant::now(),
-            });
+            }));
         });
     }
 

@@ -63,9 +63,10 @@ pub(crate) struct Permit {
 }
 
 /// The write histories of all objects of one contract.
-// The map gets an empty uid: each object has a record, and the hash in the record is an eighth of the size.
+// The map gets an empty uid: each object has a record, and the hash in the record is an eighth of the size. Boxed,
+// or each spare slot would have the size of a record.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Overwrites(PerObject<WriteHistory>);
+pub(crate) struct Overwrites(PerObject<Box<WriteHistory>>);
 
 #[derive(Debug)]
 struct WriteHistory {
@@ -218,7 +219,7 @@ impl WriteHistory {
 
 impl Overwrites {
     fn find<R>(&self, id: ObjectId<'_>, visit: impl FnOnce(&mut WriteHistory) -> R) -> Option<R> {
-        let visit = |record: &mut WriteHistory| (record.uid == hash(id.uid)).then(|| visit(record));
+        let visit = |record: &mut Box<WriteHistory>| (record.uid == hash(id.uid)).then(|| visit(record));
         self.0.with(id.namespace, id.name, "", visit)?
     }
 
@@ -274,7 +275,7 @@ impl Overwrites {
             std::mem::swap(old, &mut new);
         });
         if replaced.is_none() {
-            self.0.insert(id.namespace, id.name, "", new);
+            self.0.insert(id.namespace, id.name, "", Box::new(new));
         }
     }
 

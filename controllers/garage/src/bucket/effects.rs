@@ -152,7 +152,7 @@ impl BucketEffects {
     fn choose_usage(&self, bucket: &GarageBucket, wanted: &WantedBucket, fresh: Usage) -> Usage {
         let (namespace, name, uid) = (&wanted.namespace, &wanted.name, &wanted.uid);
         let since = self.usage_changed.with(namespace, name, uid, |at| at.elapsed());
-        let shown = bucket.status.as_ref().and_then(|s| s.quota_usage.as_ref());
+        let shown = bucket.status.as_ref().and_then(|s| s.quota_usage.as_deref());
         let shown = shown.and_then(Usage::from_status);
         let chosen = usage_to_publish(shown, since, fresh);
         if shown != Some(chosen) {

@@ -71,7 +71,7 @@ fn read_spec(bucket: &GarageBucket) -> Result<WantedExposure<'_>, Blocked> {
     Ok(WantedExposure {
         via,
         hostnames: exposure.hostnames.as_deref().unwrap_or_default(),
-        backend: exposure.backend_ref.as_ref(),
+        backend: exposure.backend_ref.as_deref(),
         labels,
         annotations,
     })

@@ -444,7 +444,7 @@ fn test_names() -> BTreeSet<String> {
 fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
     let known = test_names();
     let text = page("docs/src/findings.md");
-    let mut repaired = 0;
+    let mut mended = 0;
     for area in ["framework", "exposure", "tyk", "files"] {
         let (begin, end) = (
             format!("<!-- findings:{area}:begin -->"),
@@ -468,22 +468,22 @@ fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
             );
             let stands = cells[2];
             assert!(
-                ["repaired", "left", "not a fault", "not worth it"]
+                ["mended", "left", "not a fault", "not worth it"]
                     .iter()
                     .any(|word| stands.starts_with(word)),
                 "{row}"
             );
-            // What is repaired has a test, or is a matter of documents and versions alone.
-            if stands.starts_with("repaired") {
+            // What is mended has a test, or is a matter of documents and versions alone.
+            if stands.starts_with("mended") {
                 assert!(
                     !shown.is_empty() || stands.ends_with("by documents") || cells[0] == "m12",
                     "{row}"
                 );
-                repaired += 1;
+                mended += 1;
             }
         }
     }
-    assert!(repaired > 80, "found only {repaired}");
+    assert!(mended > 80, "found only {repaired}");
 }
 
 #[test]

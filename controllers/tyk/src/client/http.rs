@@ -235,16 +235,19 @@ impl Http {
     async fn exchange(&self, call: &Call<'_>) -> Result<HttpReply, (TykError, Option<Duration>)> {
         let lost = |error: &reqwest::Error| {
             self.meter.request(self.mode, call.verb, 0);
-            let detail = one_line(&describe_error(error), MAX_QUOTE);
+            let detail = one_line(&self.credential.scrub(&describe_error(error)), MAX_QUOTE);
             (self.error(Unreachable, call, &detail), None)
         };
         let response = self.send(call).await.map_err(|error| lost(&error))?;
         let status = response.status();
         tracing::Span::current().record("http.response.status_code", status.as_u16());
         let asked = retry_after(&response);
-        let to = describe_redirect(redirect_target(&response).unwrap_or("nowhere"));
-        let body = LimitedBody::new(response, call.parse.map_or(self.limits.body, |_| MAX_LIST_BYTES));
-        let read = match call.parse.filter(|_| status.is_success()) {
+        let target = redirect_target(&response).unwrap_or("nowhere");
+        let to = describe_redirect(&self.credential.scrub(target));
+        // Only a streamed list may be large.
+        let parse = call.parse.filter(|_| status.is_success());
+        let body = LimitedBody::new(response, parse.map_or(self.limits.body, |_| MAX_LIST_BYTES));
+        let read = match parse {
             Some(parse) => parse_list(body, parse).await.map(|listed| (Vec::new(), listed)),
             None => body.read_all().await.map(|bytes| (bytes, None)),
         };
@@ -380,5 +383,47 @@ mod tests {
             assert_eq!(describe_redirect(location), says);
         }
         assert_eq!(describe_redirect(&"a".repeat(100_000)).chars().count(), MAX_QUOTE);
+    }
+
+    /// Lists the APIs of a gateway that always sends this reply, and returns the error's message.
+    async fn list_with_reply(status: u16, location: &'static str, bytes: usize) -> String {
+        use crate::client::{TykClient, gateway::GatewayClient};
+        let wire: Wire = std::sync::Arc::new(move |_| {
+            let reply = ::http::Response::builder()
+                .status(status)
+                .header("location", location);
+            Box::pin(std::future::ready(Ok(reply
+                .body(vec![b'x'; bytes])
+                .unwrap()
+                .into())))
+        });
+        let limits = Limits {
+            body: 1000,
+            ..Limits::default()
+        };
+        let pools = Pools::new(None, limits).unwrap().through(wire);
+        let access = Access {
+            url: "http://127.0.0.1:9".into(),
+            org: String::new(),
+            credential: "top-secret?1".into(),
+            insecure: false,
+        };
+        let client = GatewayClient::new(&pools, &access, std::sync::Arc::new(|| true), TykMeter::default());
+        client.unwrap().list().await.err().unwrap().message
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_error_reply_to_a_list_has_the_limit_of_any_other_reply() {
+        assert!(list_with_reply(500, "", 1000).await.contains("xxx"));
+        assert!(!list_with_reply(500, "", 1001).await.contains("xxx"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_shortened_redirect_shows_no_part_of_the_credential() {
+        let message = list_with_reply(302, "/login/top-secret?1", 0).await;
+        assert!(
+            message.contains("/login/") && !message.contains("top-secret"),
+            "{message}"
+        );
     }
 }

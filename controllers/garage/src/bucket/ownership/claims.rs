@@ -114,7 +114,8 @@ impl Claims {
         self.0.waiting.lock().contains(&uid(bucket))
     }
 
-    fn remove(&self, bucket: &GarageBucket) {
+    /// Holds one lock throughout: a rival that misses the object for a moment could delete their common bucket.
+    fn replace(&self, bucket: &GarageBucket, new: Option<&GarageBucket>) {
         let (mut map, gone) = (self.0.by_id.lock(), key(bucket));
         for id in ids(bucket) {
             if let Some(keys) = map.get_mut(id) {
@@ -124,11 +125,7 @@ impl Claims {
                 }
             }
         }
-    }
-
-    fn index(&self, bucket: &GarageBucket) {
-        let mut map = self.0.by_id.lock();
-        for id in ids(bucket) {
+        for id in new.into_iter().flat_map(ids) {
             map.entry(id.to_owned()).or_default().push(key(bucket));
         }
     }
@@ -154,17 +151,16 @@ impl Claims {
         Box::new(move |change| match change {
             Change::Applied { old: Some(old), new } if has_same_claim(old, new) => {}
             Change::Applied { old, new } => {
+                claims.replace(old.as_ref().unwrap_or(new), Some(new));
                 if let Some(old) = old {
-                    claims.remove(old);
                     wake(&claims, old);
                 }
-                claims.index(new);
                 // The object is in the index now, or no longer refers to that id.
                 claims.release_id(new);
                 wake(&claims, new);
             }
             Change::Deleted { old } => {
-                claims.remove(old);
+                claims.replace(old, None);
                 claims.release_id(old);
                 claims.0.left.lock().remove(&uid(old));
                 claims.0.waiting.lock().remove(&uid(old));
@@ -406,6 +402,29 @@ mod tests {
                 Some(names[second]),
                 "for good"
             );
+        }
+    }
+
+    #[test]
+    fn a_claimant_stays_in_the_index_while_its_claim_changes() {
+        let claimant = |name: &str, deleted: Option<&str>| {
+            let object = serde_json::json!({
+                "metadata": {"namespace": "web", "name": name, "deletionTimestamp": deleted},
+                "spec": {"clusterRef": {"name": "garage"}}, "status": {"bucketId": "ab".repeat(32)},
+            });
+            Arc::new(serde_json::from_value::<GarageBucket>(object).unwrap())
+        };
+        let (old, new) = (claimant("a", None), claimant("a", Some("2026-01-01T00:00:00Z")));
+        let (claims, rival) = (Claims::default(), claimant("b", None));
+        let listener = claims.listener(&WorkQueue::default());
+        listener(&Change::Applied {
+            old: None,
+            new: old.clone(),
+        });
+        let change = Change::Applied { old: Some(old), new };
+        let writer = std::thread::spawn(move || (0..20_000).for_each(|_| listener(&change)));
+        while !writer.is_finished() {
+            assert_eq!(claims.find_others(&rival).len(), 1);
         }
     }
 }

@@ -84,6 +84,8 @@ impl<'a> Objects<'a> {
     ) -> Result<(), String> {
         let key = key_of(&first);
         let api = self.api(&key.namespace);
+        let describe =
+            |error: &kube::Error| format!("{} {key}: {}", self.resource.kind, connect::one_line(error));
         let mut object = first;
         let mut tries = 0;
         loop {
@@ -95,16 +97,17 @@ impl<'a> Objects<'a> {
             match classify(&error).0 {
                 ErrorClass::NotFound => return Ok(()),
                 _ if tries < TRIES && is_transient(&error) => {}
-                _ => {
-                    let why = connect::one_line(&error);
-                    return Err(format!("{} {key}: {why}", self.resource.kind));
-                }
+                _ => return Err(describe(&error)),
             }
             tokio::time::sleep(PAUSE).await;
             // A list of one object needs no right to `get`.
             let one = ListParams::default().fields(&format!("metadata.name={}", key.name));
-            let list = api.list(&one).await.ok();
-            match list.and_then(|list| list.items.into_iter().next()) {
+            let list = match retry_request(|| api.list(&one)).await {
+                Ok(list) => list,
+                Err(error) if classify(&error).0 == ErrorClass::NotServed => return Ok(()),
+                Err(error) => return Err(describe(&error)),
+            };
+            match list.items.into_iter().next() {
                 Some(Pruned(found)) => object = found,
                 None => return Ok(()),
             }

@@ -61,7 +61,7 @@ What the input lacks (a GatewayClass, a Gateway, an OperatorContext, a Secret, a
 Namespace that is not in the input has the label kubernetes.io/metadata.name alone.
 
 Exit codes:
-  0  nothing was rejected; an unresolved backend or an invalid listener is only told
+  0  nothing was rejected; an unresolved backend or an invalid listener is only reported
   1  a route, a rule or a bucket's exposure was rejected, or not judged for what the input lacks
   2  the input could not be read or holds no object, or wrong usage";
 

@@ -223,8 +223,8 @@ async fn two_that_disagree_write_ever_more_rarely_in_every_way_of_writing() {
     for mode in [StatusMode::Apply, StatusMode::Force, StatusMode::Patch] {
         // Given two installations that watch the same objects and say different things of them
         let server = site_world();
-        let contract = StatusContract { mode, ..SITE.clone() };
-        let us = Process::start(&server, USER, Voice(mind("Here")), contract.clone());
+        let contract = StatusContract { mode, ..SITE };
+        let us = Process::start(&server, USER, Voice(mind("Here")), contract);
         let they = Process::start(&server, OTHER, Voice(mind("There")), contract);
         // When an hour passes, then neither has written more than a few times
         tokio::time::sleep(HOUR).await;

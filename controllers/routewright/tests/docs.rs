@@ -483,7 +483,7 @@ fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
             }
         }
     }
-    assert!(mended > 80, "found only {repaired}");
+    assert!(mended > 80, "found only {mended}");
 }
 
 #[test]

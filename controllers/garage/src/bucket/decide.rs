@@ -82,13 +82,13 @@ fn next_creating(
     let (own, written) = own_reservation(wanted, known);
     if written {
         match &observed.by_reservation {
-            Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
+            Lookup::Unknown => return Ok(Step::Look(Question::Reservation(own))),
             Lookup::Found(info) => return Ok(Step::PersistBucketId(info.id.clone())),
             Lookup::Absent => {}
         }
     }
     match &observed.by_alias {
-        Lookup::Unknown => Ok(Step::Look(Question::ByAlias(alias.to_owned()))),
+        Lookup::Unknown => Ok(Step::Look(Question::Alias(alias.to_owned()))),
         Lookup::Found(_) => Err(alias_taken(wanted, alias)),
         Lookup::Absent if written => Ok(Step::Create(own)),
         Lookup::Absent => Ok(Step::PersistReservation(own)),
@@ -112,7 +112,7 @@ fn next_adopting(
     let (own, written) = own_reservation(wanted, known);
     if written {
         match &observed.by_reservation {
-            Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
+            Lookup::Unknown => return Ok(Step::Look(Question::Reservation(own))),
             Lookup::Found(_) if observed.not_empty => {
                 return Err(Refusal::new(
                     RefusalReason::BucketNotEmpty,
@@ -128,7 +128,7 @@ fn next_adopting(
         }
     }
     match &observed.by_id {
-        Lookup::Unknown => Ok(Step::Look(Question::ById(id))),
+        Lookup::Unknown => Ok(Step::Look(Question::Id(id))),
         Lookup::Found(info) if info.global_aliases.iter().any(|a| is_reservation(a) && *a != own) => {
             Err(Refusal::new(
                 RefusalReason::BucketClaimed,
@@ -155,7 +155,7 @@ fn next_recorded(
     quotas: BucketQuotas,
 ) -> Result<Step, Refusal> {
     let info = match &observed.by_id {
-        Lookup::Unknown => return Ok(Step::Look(Question::ById(id.clone()))),
+        Lookup::Unknown => return Ok(Step::Look(Question::Id(id.clone()))),
         Lookup::Found(info) => info,
         Lookup::Absent => {
             return Err(Refusal::new(
@@ -195,7 +195,7 @@ fn next_recorded(
     }
     if known.creation == Creation::Late {
         match &observed.by_reservation {
-            Lookup::Unknown => return Ok(Step::Look(Question::ByReservation(own))),
+            Lookup::Unknown => return Ok(Step::Look(Question::Reservation(own))),
             // The object has a second bucket, from a create that finished after the controller stopped waiting.
             Lookup::Found(stray) if stray.id != id && !observed.not_empty => {
                 return Ok(Step::DiscardReserved(stray.id.clone()));
@@ -242,7 +242,7 @@ fn next_deleting(
     let (own, written) = own_reservation(wanted, known);
     Ok(match &observed.by_reservation {
         _ if !written => Step::End(End::Gone),
-        Lookup::Unknown => Step::Look(Question::ByReservation(own)),
+        Lookup::Unknown => Step::Look(Question::Reservation(own)),
         Lookup::Absent if known.creation == Creation::Open => Step::End(End::Stay(Refusal::new(
             RefusalReason::CreationUnanswered,
             "status.bucketId",

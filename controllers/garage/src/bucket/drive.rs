@@ -79,7 +79,7 @@ pub async fn drive(
             }
             done.push(step.clone());
         }
-        tracing::debug!(?step, "Performing a step on the bucket");
+        tracing::debug!(?step, "the driver performs a bucket step");
         if let Some(end) = perform_step(step, admin, owner, known, &mut observed).await? {
             return Ok(end);
         }
@@ -96,11 +96,11 @@ async fn perform_step(
 ) -> Result<Option<End>, DriveError> {
     match step {
         Step::End(end) => return Ok(Some(end)),
-        Step::Look(Question::ById(id)) => observed.by_id = lookup(admin.bucket_by_id(&id).await)?,
-        Step::Look(Question::ByReservation(alias)) => {
+        Step::Look(Question::Id(id)) => observed.by_id = lookup(admin.bucket_by_id(&id).await)?,
+        Step::Look(Question::Reservation(alias)) => {
             observed.by_reservation = lookup(admin.bucket_by_alias(&alias).await)?;
         }
-        Step::Look(Question::ByAlias(alias)) => {
+        Step::Look(Question::Alias(alias)) => {
             observed.by_alias = lookup(admin.bucket_by_alias(&alias).await)?;
         }
         Step::PersistReservation(alias) => {

@@ -129,7 +129,7 @@ impl Usage {
     }
 
     /// Converts to the status type. Figures that do not fit saturate.
-    pub(super) fn to_status(&self) -> QuotaUsage {
+    pub(super) fn to_status(self) -> QuotaUsage {
         let wide = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         let narrow = |n: u32| i32::try_from(n).unwrap_or(i32::MAX);
         QuotaUsage {

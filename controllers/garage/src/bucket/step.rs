@@ -33,11 +33,11 @@ pub(super) struct Observed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Question {
     /// Answered in [`Observed::by_id`].
-    ById(BucketId),
+    Id(BucketId),
     /// Answered in [`Observed::by_reservation`].
-    ByReservation(String),
+    Reservation(String),
     /// Answered in [`Observed::by_alias`].
-    ByAlias(String),
+    Alias(String),
 }
 
 /// The next action of a run.

@@ -100,7 +100,7 @@ fn creating_goes_step_by_step() {
         (
             Known::default(),
             Observed::default(),
-            Step::Look(Question::ByAlias("site".into())),
+            Step::Look(Question::Alias("site".into())),
         ),
         (
             Known::default(),
@@ -111,12 +111,12 @@ fn creating_goes_step_by_step() {
         (
             reserved(),
             Observed::default(),
-            Step::Look(Question::ByReservation(own())),
+            Step::Look(Question::Reservation(own())),
         ),
         (
             reserved(),
             reservation(absent.clone(), Lookup::Unknown),
-            Step::Look(Question::ByAlias("site".into())),
+            Step::Look(Question::Alias("site".into())),
         ),
         (
             reserved(),
@@ -133,7 +133,7 @@ fn creating_goes_step_by_step() {
         (
             recorded(&[]),
             Observed::default(),
-            Step::Look(Question::ById(id(ID))),
+            Step::Look(Question::Id(id(ID))),
         ),
         (
             recorded(&[]),
@@ -279,7 +279,7 @@ fn adopting_needs_the_id_and_nothing_else() {
         bucket_id: Some(ID.into()),
         ..wanted()
     };
-    let look = Step::Look(Question::ById(id(ID)));
+    let look = Step::Look(Question::Id(id(ID)));
     assert_eq!(next_step(&adopt, &Known::default(), &Observed::default()), look);
     assert_eq!(
         next_step(&adopt, &Known::default(), &seen(found(&["theirs"]))),
@@ -325,7 +325,7 @@ fn adopting_after_a_bucket_was_made_removes_the_made_one() {
     };
     assert_eq!(
         next_step(&adopt, &reserved(), &Observed::default()),
-        Step::Look(Question::ByReservation(own()))
+        Step::Look(Question::Reservation(own()))
     );
     let made = Observed {
         by_reservation: found(&[&own()]),
@@ -529,7 +529,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
         (
             recorded(&["site"]),
             seen(Lookup::Absent),
-            Step::Look(Question::ByReservation(own())),
+            Step::Look(Question::Reservation(own())),
         ),
         (
             recorded(&["site"]),
@@ -553,7 +553,7 @@ fn deleting_removes_what_is_ours_and_nothing_else() {
         (
             reserved(),
             Observed::default(),
-            Step::Look(Question::ByReservation(own())),
+            Step::Look(Question::Reservation(own())),
         ),
         (reserved(), reservation(Lookup::Absent), gone.clone()),
         (reserved(), reservation(found(&[&own()])), Step::Delete(id(ID))),
@@ -982,7 +982,7 @@ fn a_late_creation_is_looked_for_once_and_its_bucket_discarded() {
     };
     assert_eq!(
         next_step(&wanted(), &late, &seen(Lookup::Unknown, false)),
-        Step::Look(Question::ByReservation(own()))
+        Step::Look(Question::Reservation(own()))
     );
     let mut stray = info(&[&own()]);
     stray.id = id(OTHER);

@@ -9,6 +9,7 @@ use std::{
 };
 
 use futures::{FutureExt, future::BoxFuture};
+use parking_lot::Mutex;
 
 use super::{context::Context, error::StartError, manager::Operator};
 use crate::{
@@ -173,11 +174,20 @@ impl<C: Controller> Registration<C> {
                 self.waits.push(synced);
                 continue;
             }
-            let enqueue_all = self.build_enqueue_all();
-            (dependency.supervise)(&operator.supervisor, Box::new(move |_| enqueue_all()));
+            // A start enqueues all objects by itself. The state that it waited for must not enqueue them a second time.
+            let handled = Arc::new(Mutex::new(ApiState::Unknown));
+            let (enqueue_all, last) = (self.build_enqueue_all(), Arc::clone(&handled));
+            let on_change = move |state| {
+                if std::mem::replace(&mut *last.lock(), state) != state {
+                    enqueue_all();
+                }
+            };
+            (dependency.supervise)(&operator.supervisor, Box::new(on_change));
             let presence = operator.context.presence.clone();
             self.waits.push(Arc::new(move || {
-                await_absent_or(presence.clone(), kind, Arc::clone(&synced)).boxed()
+                let handled = Arc::clone(&handled);
+                let settled = await_absent_or(presence.clone(), kind, Arc::clone(&synced));
+                settled.map(move |state| *handled.lock() = state).boxed()
             }));
         }
         watches
@@ -282,12 +292,13 @@ async fn await_synced_or_refused<K: Cached>(cache: Handle<K>) {
 }
 
 /// Completes when the kind is known to be absent, or is served and `synced`.
-async fn await_absent_or(presence: Presence, kind: ApiKind, synced: Readiness) {
+async fn await_absent_or(presence: Presence, kind: ApiKind, synced: Readiness) -> ApiState {
     let mut changed = presence.changed();
     while presence.get(&kind) != ApiState::Absent {
         tokio::select! {
-            () = synced(), if presence.get(&kind) == ApiState::Served => return,
+            () = synced(), if presence.get(&kind) == ApiState::Served => return ApiState::Served,
             _ = changed.changed() => {}
         }
     }
+    ApiState::Absent
 }

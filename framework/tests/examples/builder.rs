@@ -226,3 +226,25 @@ async fn a_missing_requirement_ends_when_its_kind_appears_and_keeps_no_finalizer
         assert_eq!(server.get("Site", "default", "home"), None);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_start_reconciles_once_although_a_followed_kind_syncs_with_it() {
+    // The order in which tokio wakes the waiters of a cache is random.
+    for _ in 0..30 {
+        let (server, first) = prepare();
+        let count_reconciles = async |operator: Operator| {
+            let counts = PerObject::default();
+            let operator = operator.presence(Origin::Builtin, &[MAP, ApiKind::of::<Secret>()]);
+            let builder = operator
+                .controller(Counting::<0>(counts.clone()))
+                .owns::<ConfigMap>();
+            let running = builder.watches(|_: &Secret| Vec::new()).status(READY).start();
+            settle(&server).await;
+            running.unwrap().shutdown().await;
+            counts.with("default", "home", "", |count| *count)
+        };
+        count_reconciles(first).await;
+        let second = Operator::builder("sites", "example.org").connect(server.client());
+        assert_eq!(count_reconciles(second.unwrap()).await, Some(1));
+    }
+}

@@ -17,6 +17,7 @@ pub mod annotation;
 pub mod client;
 pub mod contexts;
 pub mod controllers;
+pub mod extension;
 pub mod index;
 pub mod markers;
 pub mod metrics;
@@ -33,6 +34,8 @@ pub struct Settings {
     pub controller_name: String,
     /// `--cluster-domain`: the DNS domain of Services, without dots at its ends.
     pub cluster_domain: String,
+    /// `--tyk-extensions`: none by default.
+    pub extensions: extension::Extensions,
 }
 
 /// Default of `--tyk-controller-name`.
@@ -43,6 +46,7 @@ impl Default for Settings {
         Self {
             controller_name: CONTROLLER_NAME.to_owned(),
             cluster_domain: "cluster.local".to_owned(),
+            extensions: extension::Extensions::default(),
         }
     }
 }

@@ -49,6 +49,16 @@ pub struct RunArgs {
     #[arg(long, env = "TYK_CONTROLLER_NAME", value_name = "NAME", default_value = tyk::CONTROLLER_NAME)]
     pub tyk_controller_name: String,
 
+    /// Features of Gateway API on Tyk that are off by default: `all`, or names separated by commas.
+    #[arg(
+        long,
+        env = "TYK_EXTENSIONS",
+        value_name = "NAMES",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub tyk_extensions: tyk::extension::Extensions,
+
     /// Which cluster this is, in the owner key of every API in Tyk. Left out: the uid of the namespace kube-system.
     #[arg(long, env = "TYK_CLUSTER_ID", value_name = "ID")]
     pub tyk_cluster_id: Option<String>,
@@ -236,6 +246,7 @@ impl RunArgs {
             settings: tyk::Settings {
                 controller_name: name.clone(),
                 cluster_domain: self.cluster_domain.clone(),
+                extensions: self.tyk_extensions,
             },
             cluster: cluster.map(str::to_owned),
             record: Some(Key::new(

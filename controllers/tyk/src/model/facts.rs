@@ -70,7 +70,17 @@ pub(super) struct GatewayFacts {
     pub(super) site: Option<Arc<str>>,
     /// Segment tags.
     pub(super) tags: Arc<[String]>,
+    pub(super) abilities: Abilities,
     pub(super) listeners: Vec<ListenerFacts>,
+}
+
+/// The settings of a Gateway's Tyk gateways that some extensions need. Tyk does not report them, so the class's context does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Abilities {
+    /// `spec.gateway.rawHeaderNames`: Tyk writes header names as they are spelled.
+    pub(super) raw_header_names: bool,
+    /// `spec.gateway.hopPort`: a plain HTTP port that Tyk may open for requests to itself, and that no listener uses.
+    pub(super) hop_port: Option<u16>,
 }
 
 /// The facts that routes need about a listener.
@@ -78,6 +88,8 @@ pub(super) struct GatewayFacts {
 pub(super) struct ListenerFacts {
     pub(super) name: String,
     pub(super) port: u16,
+    /// The port that Tyk opens for the listener's APIs; `None` for Tyk's main port.
+    pub(super) tyk_port: Option<u16>,
     /// HTTPS, else HTTP.
     pub(super) secure: bool,
     pub(super) hostname: Option<String>,

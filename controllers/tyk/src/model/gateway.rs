@@ -6,7 +6,7 @@ use reconcile_kit::Condition;
 
 use super::{
     claims, class,
-    facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, Unusable},
+    facts::{Abilities, ClassFacts, GatewayAnswer, GatewayFacts, Plane, Unusable},
     listener::{self, JudgedListener},
     text,
     view::View,
@@ -82,6 +82,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             site: connection.as_deref().ok().map(claims::site),
             connection,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
+            abilities: Abilities::default(),
             listeners: facts,
         },
     }

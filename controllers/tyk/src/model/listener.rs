@@ -311,6 +311,7 @@ pub(super) fn judge(
         facts: ListenerFacts {
             name: listener.name.clone(),
             port: listener.port,
+            tyk_port: None,
             secure: listener.protocol == "HTTPS",
             hostname: listener.hostname.clone(),
             has_bad_hostname: listener.hostname.is_none()

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 
 use self::{answer::Answer, input::Source};
 use super::Failure;
-use routewright_tyk::{CONTROLLER_NAME, Settings};
+use routewright_tyk::{CONTROLLER_NAME, Settings, extension::Extensions};
 
 /// Arguments of `routewright translate`.
 #[derive(Clone, Debug, Args)]
@@ -29,6 +29,17 @@ pub struct TranslateArgs {
     /// GatewayClasses with another controllerName are left alone.
     #[arg(long, env = "TYK_CONTROLLER_NAME", value_name = "NAME", default_value = CONTROLLER_NAME)]
     pub tyk_controller_name: String,
+
+    /// The extensions that the operator runs with (its --tyk-extensions): `all`, or names separated by commas.
+    #[arg(
+        long,
+        alias = "tyk-extensions",
+        env = "TYK_EXTENSIONS",
+        value_name = "NAMES",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub extensions: Extensions,
 
     /// DNS domain of the cluster.
     #[arg(
@@ -71,6 +82,7 @@ pub fn run(args: &TranslateArgs) -> Result<u8, Failure> {
     let settings = Settings {
         controller_name: args.tyk_controller_name.clone(),
         cluster_domain: args.cluster_domain.trim_matches('.').to_owned(),
+        extensions: args.extensions,
     };
     let answer = answer_for(&sources, &settings).map_err(build_input_failure)?;
     let text = render(&answer, args.output)?;

@@ -23,6 +23,7 @@ pub mod markers;
 pub mod metrics;
 pub mod model;
 pub mod objects;
+pub mod ranked;
 pub mod sync;
 pub mod translate;
 pub mod verdict;

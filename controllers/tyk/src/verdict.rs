@@ -179,7 +179,8 @@ pub struct RouteVerdict {
     pub parents: Vec<ParentVerdict>,
     /// The action for the route's APIs on each of our Gateways.
     pub gateways: BTreeMap<Key, Disposition>,
-    /// The APIs of the Gateways whose disposition is [`Disposition::Serve`], sorted by (gateway, host, path).
+    /// The APIs of the Gateways whose disposition is [`Disposition::Serve`], sorted by (gateway, host, path). With
+    /// extensions, also the selectors of kept APIs: a stale selector would misroute the requests of other routes.
     pub apis: Vec<ApiPlan>,
     /// Ids ([`crate::translate::identity`]) that may remain in addition to `apis`, by Gateway. For a parent with
     /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a
@@ -245,6 +246,8 @@ pub struct ApiPlan {
     pub operations: BTreeMap<Method, OperationPlan>,
     /// The attached definition's document.
     pub base: Option<Arc<BaseDocument>>,
+    /// The API's entrance and role; `None` without extensions.
+    pub ranked: Option<Box<crate::ranked::RankedApi>>,
 }
 
 /// A certificate, and the Secret to upload it from.
@@ -272,7 +275,7 @@ pub struct OperationPlan {
 /// A redirect with everything decided.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StaticRedirect {
-    /// Value of the Location header.
+    /// Value of the Location header; empty for an answer without a fixed one.
     pub location: String,
     /// Status code.
     pub status: u16,

@@ -150,7 +150,12 @@ fn stable(value: &Value) {
                     .all(|problem| problem.path.starts_with("spec.rules["))
             );
         }
-        if route.problems.is_empty() && route.rules.iter().all(|rule| rule.problems.is_empty()) {
+        if route.problems.is_empty()
+            && route
+                .rules
+                .iter()
+                .all(|rule| rule.problems.is_empty() && rule.needs.is_empty())
+        {
             let mut read = HttpRoute::decode(&encode(&route)).unwrap();
             read.meta = route.meta.clone();
             // Where a filter stands in its list is for messages alone.
@@ -239,11 +244,14 @@ fn encode_rule(rule: &Rule) -> Value {
         None => {}
     }
     if let Some(redirect) = &rule.filters.redirect {
+        let Some(PathRewrite::Full(path)) = &redirect.path else {
+            panic!("a redirect without a full path needs an extension");
+        };
         filter(
             "RequestRedirect",
             "requestRedirect",
             json!({"scheme": redirect.scheme, "hostname": redirect.hostname, "port": redirect.port,
-                   "path": {"type": "ReplaceFullPath", "replaceFullPath": redirect.path}, "statusCode": redirect.status}),
+                   "path": {"type": "ReplaceFullPath", "replaceFullPath": path}, "statusCode": redirect.status}),
         );
     }
     json!({"matches": matches, "filters": filters, "backendRefs": backends})

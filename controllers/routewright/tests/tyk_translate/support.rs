@@ -37,6 +37,7 @@ pub(crate) fn plan() -> ApiPlan {
         prefix: None,
         operations: every_method(&OperationPlan::default()),
         base: None,
+        ranked: None,
     }
 }
 

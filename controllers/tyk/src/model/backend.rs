@@ -5,7 +5,15 @@ use std::collections::BTreeSet;
 use reconcile_kit::Condition;
 
 use super::{grants, text, view::View};
-use crate::objects::{HttpRoute, Key, core::ServicePort, route::BackendRef, text::is_label};
+use crate::{
+    extension::Extension,
+    objects::{HttpRoute, Key, core::ServicePort, route::BackendRef, text::is_label},
+};
+
+/// The appProtocol of HTTP/2 without TLS.
+const H2C: &str = "kubernetes.io/h2c";
+/// The appProtocol of WebSocket without TLS.
+const WEBSOCKET: &str = "kubernetes.io/ws";
 
 /// The authorities that share a backend's weight evenly (`None`: none is known), or reason and message.
 pub(super) type Resolved = Result<Vec<Option<String>>, (&'static str, String)>;
@@ -104,21 +112,39 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
         let message = format!("Service {key} has no TCP port {port}; it has: {ports}");
         return Err(("BackendNotFound", message));
     };
-    if let Some(protocol) = found
-        .app_protocol
-        .as_deref()
-        .filter(|p| !matches!(*p, "" | "http"))
-    {
-        let message =
-            format!("port {port} of Service {key} has appProtocol {protocol}; only http is supported");
+    let is_headless = service.cluster_ip.as_deref() == Some("None");
+    let protocol = found.app_protocol.as_deref().unwrap_or_default();
+    if let Err(why) = check_protocol(view, protocol, is_headless) {
+        let message = format!("port {port} of Service {key} has appProtocol {protocol}; {why}");
         return Err(("UnsupportedProtocol", message));
     }
-    if service.cluster_ip.as_deref() == Some("None") {
+    if is_headless {
         return Ok(endpoints(view, &key, found));
     }
     let Key { namespace, name } = &key;
     let domain = &view.settings.cluster_domain;
     Ok(vec![Some(format!("{name}.{namespace}.svc.{domain}:{port}"))])
+}
+
+fn check_protocol(view: &View<'_>, protocol: &str, is_headless: bool) -> Result<(), &'static str> {
+    match (
+        protocol,
+        view.settings.extensions.has(Extension::BackendProtocols),
+    ) {
+        ("" | "http", _) | (WEBSOCKET, true) => Ok(()),
+        (H2C, true) if is_headless => Err("Tyk cannot balance h2c, so use a Service with a cluster IP"),
+        (H2C, true) => Ok(()),
+        (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),
+        (_, true) => Err("only http, kubernetes.io/h2c and kubernetes.io/ws are supported"),
+        (_, false) => Err("only http is supported"),
+    }
+}
+
+/// Whether a resolved backend speaks HTTP/2 without TLS.
+pub(super) fn is_h2c(view: &View<'_>, namespace: &str, backend: &BackendRef) -> bool {
+    let key = Key::new(backend.namespace.as_deref().unwrap_or(namespace), &backend.name);
+    let mut ports = view.service(&key).into_iter().flat_map(|service| &service.ports);
+    ports.any(|port| Some(port.port) == backend.port && port.app_protocol.as_deref() == Some(H2C))
 }
 
 /// Ready addresses of a headless Service, each once.

@@ -43,7 +43,7 @@ pub(super) struct Claimant {
 
 impl Claimant {
     /// Whether some gateway may load APIs of both: a test of pairs, not an equivalence.
-    fn shares_data_plane(&self, other: &Self) -> bool {
+    pub(super) fn shares_data_plane(&self, other: &Self) -> bool {
         self.open_source || other.open_source || share_data_plane(&self.tags, &other.tags)
     }
 }

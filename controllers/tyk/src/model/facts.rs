@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{claims::Claim, graph::TargetKind, host};
+use super::{claims::Claim, decisions::Contribution, graph::TargetKind, host};
 use crate::{
     objects::{Key, OperatorContext, context::DataPlane, gateway::AllowedNamespaces},
     verdict::{
@@ -170,6 +170,7 @@ const SHARED_HOST: &str = "SharedHost";
 pub(super) struct RouteAnswer {
     pub(super) verdict: RouteVerdict,
     pub(super) claims: Box<[Claim]>,
+    pub(super) contributions: Box<[Arc<Contribution>]>,
     pub(super) counted: Box<[(Key, usize)]>,
 }
 

@@ -1,19 +1,23 @@
 //! Combines the draft of a route with the outcome of its claims into the verdict. Reads no objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use reconcile_kit::Condition;
 
 use super::{
     claims::{Claimant, Claims},
+    draft::{Draft, DraftGateway},
     facts::RouteAnswer,
+    fronts::Offer,
     parent::{DraftParent, ParentRefusal},
-    route::{Draft, DraftGateway},
     text,
 };
 use crate::{
     objects::Key,
-    translate::{identity, identity_of},
+    translate::identity,
     verdict::{ApiPlan, Disposition, ParentVerdict, RouteVerdict},
 };
 
@@ -23,29 +27,21 @@ const RULES: usize = 16;
 /// The conditions of an accepted parent: Accepted, and PartiallyInvalid if rules are dropped.
 type Acceptance = (Condition, Option<Condition>);
 
-/// Turns a draft into the route's verdict, now that the claims are settled.
-pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
+type Hosts<'a> = BTreeSet<&'a Option<String>>;
+
+/// Turns a draft into the route's verdict, now that the claims are settled. Also returns the offers that the route makes.
+pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>) {
     let own_claims = draft.claims();
     let mut verdict = RouteVerdict {
         notices: draft.notices,
         ..RouteVerdict::default()
     };
     let mut counted: BTreeSet<(Key, usize)> = BTreeSet::new();
-    let mut hosts: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
-    let mut kept: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
-    // The winner that blocks each plan, by Gateway and in the order of its plans.
-    let lost: BTreeMap<&Key, Vec<Option<&Claimant>>> = draft
-        .gateways
-        .iter()
-        .map(|(key, gateway)| {
-            let lost = gateway.plans.iter().map(|(_, claim)| claims.lost_to(claim));
-            (key, lost.collect())
-        })
-        .collect();
+    let mut hosts: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
+    let mut kept: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
     for parent in &draft.parents {
-        let lost = lost.get(&parent.gateway).map_or(&[][..], Vec::as_slice);
         let (disposition, (accepted, partially)) =
-            match judge(parent, draft.gateways.get(&parent.gateway), lost) {
+            match judge(parent, draft.gateways.get(&parent.gateway), claims) {
                 Ok(acceptance) => (Disposition::Serve, acceptance),
                 Err(refusal) => (refusal.disposition, (refusal.into_condition(), None)),
             };
@@ -73,35 +69,63 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
             conditions,
         });
     }
-    // Mark the plans to serve first, so that they can be moved instead of copied. A deleting route has no hosts here.
-    let mut is_served: Vec<bool> = Vec::new();
-    for (key, gateway) in &draft.gateways {
-        let lost = lost.get(key).map_or(&[][..], Vec::as_slice);
-        let (hosts, kept) = (hosts.get(key), kept.get(key));
-        let serves = |host| hosts.is_some_and(|hosts| hosts.contains(host));
-        let keeps = |host| kept.is_some_and(|kept| kept.contains(host)) && !serves(host);
-        let won = || {
-            let plans = gateway.plans.iter().zip(lost);
-            plans.map(|((plan, _), lost)| (plan, lost.is_none()))
-        };
-        is_served.extend(won().map(|(plan, won)| won && serves(&plan.host)));
-        if kept.is_some() {
-            let may = won().filter(|(plan, won)| *won && keeps(&plan.host));
-            let unplanned = gateway.unplanned.iter().filter(|(host, _)| keeps(host));
-            let ids = may
-                .map(|(plan, _)| identity(plan))
-                .chain(unplanned.map(|(host, path)| identity_of(&draft.route, key, host.as_deref(), path)));
-            verdict.keep.insert(key.clone(), ids.collect());
-        }
+    let mut offers = Vec::new();
+    for (key, gateway) in draft.gateways {
+        // A deleting route has no hosts here.
+        let (served, kept) = (hosts.remove(&key).unwrap_or_default(), kept.remove(&key));
+        offers.extend(sort_out(
+            &mut verdict,
+            (key, gateway),
+            &served,
+            kept.as_ref(),
+            claims,
+        ));
     }
-    let plans = draft.gateways.into_values().flat_map(|gateway| gateway.plans);
-    let apis = plans.zip(is_served).filter(|(_, is_served)| *is_served);
-    verdict.apis = apis.map(|((plan, _), _)| plan).collect();
-    RouteAnswer {
+    verdict.apis.shrink_to_fit();
+    let answer = RouteAnswer {
         verdict,
         claims: own_claims.into(),
+        contributions: offers
+            .iter()
+            .map(|offer| Arc::clone(&offer.contribution))
+            .collect(),
         counted: counted.into_iter().collect(),
+    };
+    (answer, offers)
+}
+
+/// Moves the plans of a Gateway that won their claims into the verdict, to be served or kept. Returns the offers that won.
+fn sort_out(
+    verdict: &mut RouteVerdict,
+    (key, gateway): (Key, DraftGateway),
+    served: &Hosts<'_>,
+    kept: Option<&Hosts<'_>>,
+    claims: &Claims,
+) -> Vec<Offer> {
+    let keeps =
+        |host: &Option<String>| kept.is_some_and(|kept| kept.contains(host)) && !served.contains(host);
+    let unplanned = gateway.unplanned.into_iter().filter(|(host, _)| keeps(host));
+    let mut ids: BTreeSet<String> = unplanned.map(|(_, id)| id).collect();
+    for (plan, claim) in gateway.plans {
+        if claims.lost_to(&claim).is_some() {
+            continue;
+        }
+        if served.contains(&plan.host) {
+            verdict.apis.push(plan);
+        } else if keeps(&plan.host) {
+            ids.insert(identity(&plan));
+        }
     }
+    verdict.keep.extend(kept.map(|_| (key, ids)));
+    let mut offers = gateway.offers;
+    offers.retain(|offer| {
+        (served.contains(&offer.host) || keeps(&offer.host))
+            && offer
+                .claim
+                .as_ref()
+                .is_none_or(|claim| claims.lost_to(claim).is_none())
+    });
+    offers
 }
 
 /// Combines two parents of one Gateway: serving outweighs keeping, and keeping outweighs removing.
@@ -117,7 +141,7 @@ fn stronger(a: Disposition, b: Disposition) -> Disposition {
 fn judge(
     parent: &DraftParent,
     gateway: Option<&DraftGateway>,
-    lost: &[Option<&Claimant>],
+    claims: &Claims,
 ) -> Result<Acceptance, ParentRefusal> {
     if let Some(refusal) = &parent.refusal {
         return Err(refusal.clone());
@@ -141,22 +165,22 @@ fn judge(
         let all = gateway.failed.iter();
         failed.extend(all.map(|(path, why)| (path.as_str(), no_document(path, why))));
     }
-    for ((plan, _), lost) in gateway.plans.iter().zip(lost) {
-        if !parent.hosts.contains(&plan.host) {
+    let mut seen = BTreeSet::new();
+    for (plan, claim) in &gateway.plans {
+        if !parent.hosts.contains(&plan.host) || !seen.insert(&claim.place) {
             continue;
         }
-        match lost {
+        let path = &*claim.place.path;
+        match claims.lost_to(claim) {
             None => {
                 served += 1;
-                if let Some(why) = gateway.failed.get(&plan.path) {
-                    failed
-                        .entry(&plan.path)
-                        .or_insert_with(|| no_document(&plan.path, why));
+                if let Some(why) = gateway.failed.get(path) {
+                    failed.entry(path).or_insert_with(|| no_document(path, why));
                 }
             }
             Some(winner) if winner.route == plan.route => to_own.push(describe_shared(plan, winner)),
             Some(winner) => {
-                let rule = rule_of(&plan.path);
+                let rule = rule_of(path);
                 to_others.push((rule, describe_loss(rule, plan, winner)));
             }
         }
@@ -173,7 +197,11 @@ fn judge(
         let message = text::list(failed.into_values());
         return Err(ParentRefusal::keep("TranslationFailed", message));
     }
-    let mut notes = vec![text::count(served, "API")];
+    let mut notes = vec![match (gateway.is_ranked, served) {
+        (false, _) => text::count(served, "API"),
+        (true, 1) => "1 match".to_owned(),
+        (true, _) => format!("{served} matches"),
+    }];
     notes.extend(parent.unserved.iter().cloned());
     notes.extend(to_own);
     let mut dropped = gateway.dropped.clone();

@@ -240,6 +240,7 @@ pub(super) fn matching(path: &str, method: Option<Method>) -> Match {
     Match {
         path: path.into(),
         method,
+        refinement: None,
     }
 }
 

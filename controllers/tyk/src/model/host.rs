@@ -43,6 +43,20 @@ pub(super) fn overlap(a: Option<&str>, b: Option<&str>) -> bool {
     }
 }
 
+/// The wildcards that cover a name, the nearest first.
+pub(super) fn covering_wildcards(name: &str) -> Vec<String> {
+    let bare = name.strip_prefix("*.").unwrap_or(name);
+    let dots = bare.match_indices('.').map(|(at, _)| at);
+    dots.filter_map(|at| Some(format!("*{}", bare.get(at..)?)))
+        .filter(|wild| wild != name && intersect(wild, name) == Some(name))
+        .collect()
+}
+
+/// Whether every request for `name` is also one for `host`; `None` is any host.
+pub(super) fn covers(host: Option<&str>, name: &str) -> bool {
+    host.is_none_or(|host| intersect(host, name) == Some(name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -19,6 +19,7 @@ use super::{
 pub(super) struct Left {
     objects: BTreeMap<(Kind, Key), Object>,
     bundles: Option<Event>,
+    settings: Settings,
 }
 
 impl Left {
@@ -45,7 +46,7 @@ impl Left {
             .chain(self.bundles.clone())
             .collect();
         r.shuffle(&mut events);
-        let mut model = Model::new(Settings::default());
+        let mut model = Model::new(self.settings.clone());
         if r.chance(50) {
             model.apply_all(events);
         } else {
@@ -57,11 +58,14 @@ impl Left {
     }
 }
 
-/// A world, some events, and the same from scratch.
+/// A world, some events, and the same from scratch. Every fifth world has all extensions.
 pub(super) fn sequence(seed: u64) {
     let mut r = Random::new(seed);
     let mut left = Left::default();
-    let mut model = Model::new(Settings::default());
+    if seed % 5 == 0 {
+        left.settings.extensions = crate::extension::Extensions::all();
+    }
+    let mut model = Model::new(left.settings.clone());
     let start: Vec<Event> = random::objects(&mut r)
         .into_iter()
         .map(|object| Event::Seen(Box::new(object)))
@@ -95,6 +99,11 @@ pub(super) fn sequence(seed: u64) {
     // nothing is left behind either
     assert_eq!(model.graph.len(), scratch.graph.len(), "seed {seed}: cells");
     assert_eq!(model.claims.len(), scratch.claims.len(), "seed {seed}: claims");
+    assert_eq!(
+        model.decisions.len(),
+        scratch.decisions.len(),
+        "seed {seed}: places"
+    );
     assert_eq!(model.counts, scratch.counts, "seed {seed}: counts");
     assert_eq!(model.missing(), scratch.missing(), "seed {seed}: missing");
 }

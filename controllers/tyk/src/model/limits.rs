@@ -17,10 +17,14 @@ const MAX_APIS: usize = 256;
 /// while they wait to be written, and Tyk parses all of them at each reload.
 const MAX_BYTES: usize = 2 * 1024 * 1024;
 
+/// The most listeners with a more specific hostname that one route may cover. Each one costs the route an API.
+const MAX_GUARDS: usize = 512;
+
 /// The size of a route over all its Gateways.
 #[derive(Debug, Default)]
 pub(super) struct RouteSize {
     apis: usize,
+    guards: usize,
     /// The estimated total of all documents.
     bytes: usize,
     /// The size and definition of the largest attached document.
@@ -36,15 +40,24 @@ impl RouteSize {
         resolved: &[Vec<Resolved>],
         base: Option<&Arc<BaseDocument>>,
     ) {
-        let attached = base.map_or(0, |base| base.document.bytes());
         for (path, group) in &rules.groups {
             let targets = group.backends.and_then(|rule| resolved.get(rule));
-            let document = attached
-                .saturating_add(group.bytes(path))
-                .saturating_add(targets.map_or(0, |targets| bytes_of_targets(path, group, targets)));
-            self.bytes = self.bytes.saturating_add(document.saturating_mul(hosts));
+            let targets = targets.map_or(0, |targets| bytes_of_targets(path, group, targets));
+            self.add_apis(hosts, group.bytes(path).saturating_add(targets), base);
         }
-        self.apis = self.apis.saturating_add(hosts.saturating_mul(rules.groups.len()));
+    }
+
+    pub(super) fn add_guards(&mut self, guards: usize) {
+        self.guards += guards;
+    }
+
+    /// Adds `copies` APIs that have `bytes` besides the attached document.
+    pub(super) fn add_apis(&mut self, copies: usize, bytes: usize, base: Option<&Arc<BaseDocument>>) {
+        let attached = base.map_or(0, |base| base.document.bytes());
+        self.bytes = self
+            .bytes
+            .saturating_add(attached.saturating_add(bytes).saturating_mul(copies));
+        self.apis = self.apis.saturating_add(copies);
         if let Some(base) = base
             && self.base.as_ref().is_none_or(|(bytes, _)| *bytes < attached)
         {
@@ -54,7 +67,18 @@ impl RouteSize {
 
     /// Explains which limit the route exceeds, if any.
     pub(super) fn excess(&self) -> Option<String> {
-        let Self { apis, bytes, base } = self;
+        let Self {
+            apis,
+            guards,
+            bytes,
+            base,
+        } = self;
+        if *guards > MAX_GUARDS {
+            return Some(format!(
+                "spec.hostnames: the route covers the hostnames of {guards} other listeners, and {MAX_GUARDS} are the most; \
+                 name its hosts"
+            ));
+        }
         if *apis > MAX_APIS {
             return Some(format!(
                 "spec: comes to {apis} APIs, one for each Gateway, hostname and path; {MAX_APIS} are the most: split the \

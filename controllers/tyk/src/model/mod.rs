@@ -4,24 +4,35 @@
 //! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `claims`, `finish`,
 //! and the verdict of each `definition`. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
+//!
+//! With extensions, `matching` plans the route from its `doors`, `actions` and `leaves`. After `finish`, `decisions` indexes the
+//! matches of all routes, and `fronts` adds the selectors.
 
+mod actions;
 mod backend;
 mod claims;
 mod class;
 mod connection;
+mod decisions;
 mod definition;
+mod doors;
+mod draft;
 mod facts;
 mod finish;
+mod fronts;
 mod gateway;
 mod grants;
 mod graph;
 mod host;
+mod leaves;
 mod limits;
 mod listener;
+mod matching;
 mod neighbours;
 mod parent;
 mod queries;
 mod recompute;
+mod redirect;
 mod route;
 mod rules;
 mod selector;

@@ -35,7 +35,7 @@ pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, Str
     }
     let mut found: BTreeMap<&Key, BTreeSet<(&str, &Key)>> = BTreeMap::new();
     for (name, owners) in &named {
-        let covering: Vec<&Vec<&GatewayFacts>> = covering_wildcards(name)
+        let covering: Vec<&Vec<&GatewayFacts>> = host::covering_wildcards(name)
             .iter()
             .filter_map(|wild| named.get(wild.as_str()))
             .collect();
@@ -66,15 +66,6 @@ pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, Str
             );
             (key.clone(), message)
         })
-        .collect()
-}
-
-/// The wildcards that cover a name, the nearest first.
-fn covering_wildcards(name: &str) -> Vec<String> {
-    let bare = name.strip_prefix("*.").unwrap_or(name);
-    let dots = bare.match_indices('.').map(|(at, _)| at);
-    dots.filter_map(|at| Some(format!("*{}", bare.get(at..)?)))
-        .filter(|wild| wild != name && host::intersect(wild, name) == Some(name))
         .collect()
 }
 

@@ -312,13 +312,13 @@ pub(super) fn rule_object(r: &mut Random, index: usize) -> Rule {
         1 => o.filters.rewrite = Some(PathRewrite::Full("/full".into())),
         2 => {
             o.backends.clear();
-            o.filters.redirect = Some(Redirect {
+            o.filters.redirect = Some(Box::new(Redirect {
                 scheme: r.some(50, &["https".to_owned()]),
-                hostname: "new.example.com".into(),
+                hostname: Some("new.example.com".into()),
                 port: r.some(30, &[8443]),
-                path: "/new".into(),
+                path: Some(PathRewrite::Full("/new".into())),
                 status: 302,
-            });
+            }));
         }
         3 => {
             o.filters.request_headers = HeaderEdit {

@@ -8,12 +8,14 @@ use std::{
 
 use super::{
     claims::Claims,
-    class, definition,
+    class,
+    decisions::Decisions,
+    definition,
+    draft::Draft,
     facts::{Answers, GatewayFacts},
-    finish, gateway,
+    finish, fronts, gateway,
     graph::{Cell, CellKind, Graph, TargetKind},
-    neighbours,
-    route::{self, Draft},
+    neighbours, route,
     store::{Store, regroup, set_entry},
     view::View,
 };
@@ -78,6 +80,7 @@ pub struct Model {
     pub(super) graph: Graph,
     pub(super) answers: Answers,
     pub(super) claims: Claims,
+    pub(super) decisions: Decisions,
     /// Gateways by the Tyk that they lead to.
     sites: BTreeMap<Arc<str>, BTreeSet<Key>>,
     /// Messages for Gateways that share hosts with other Gateways.
@@ -252,7 +255,8 @@ impl Model {
         }
     }
 
-    /// Drafts the dirty routes and settles the claims. Then finishes those routes, and the routes that won or lost a claim.
+    /// Drafts the dirty routes and settles the claims. Then finishes those routes, and the routes that won or lost a claim
+    /// or whose selectors list a changed match.
     fn recompute_routes(&mut self, pass: &mut Pass) {
         let mut drafts: BTreeMap<Key, Option<Draft>> = BTreeMap::new();
         for key in pass.take_dirty(CellKind::Route) {
@@ -265,8 +269,27 @@ impl Model {
         for key in self.claims.settle() {
             drafts.entry(key).or_insert_with_key(|key| self.draft(key));
         }
+        let mut finished = BTreeMap::new();
         for (key, draft) in drafts {
             let new = draft.map(|draft| finish::finish(draft, &self.claims));
+            let old = self
+                .answers
+                .routes
+                .get(&key)
+                .map_or(&[][..], |old| &old.contributions);
+            self.decisions
+                .replace(old, new.as_ref().map_or(&[], |(new, _)| &new.contributions));
+            finished.insert(key, new);
+        }
+        for key in self.decisions.settle() {
+            let finish = |key: &Key| Some(finish::finish(self.draft(key)?, &self.claims));
+            finished.entry(key).or_insert_with_key(finish);
+        }
+        for (key, new) in finished {
+            let new = new.map(|(mut answer, offers)| {
+                fronts::add_fronts(&mut answer.verdict, offers, &self.decisions);
+                answer
+            });
             let old = self.answers.routes.remove(&key);
             if old.as_ref().map(|old| &old.verdict) != new.as_ref().map(|new| &new.verdict) {
                 pass.changes.routes.insert(key.clone());

@@ -5,16 +5,18 @@ use std::{
     sync::Arc,
 };
 
-use reconcile_kit::Condition;
-
 use super::{
     backend::{self, Resolved},
-    claims::{ApiAddress, Claim, Claimant},
-    facts::{Attached, DocumentFault, GatewayFacts, ListenerFacts},
+    claims::{ApiAddress, Claim},
+    doors,
+    draft::{Base, Draft, DraftGateway, build_claimant, certificates},
+    facts::{Attached, DocumentFault, GatewayFacts},
     graph::TargetKind,
     host,
     limits::RouteSize,
+    matching::Matching,
     parent::{self, DraftParent, ParentRefusal},
+    redirect::Entrances,
     rules::{self, Rules},
     text,
     view::View,
@@ -22,56 +24,18 @@ use super::{
 };
 use crate::{
     annotation::RecordedIds,
+    extension::Extension,
     markers,
     objects::{HttpRoute, Key},
-    translate,
-    verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice, Target},
+    translate::identity_of,
+    verdict::{ApiPlan, Notice, Target},
 };
 
-/// The combined draft for all parents that name one Gateway.
-#[derive(Debug, Default)]
-pub(super) struct DraftGateway {
-    /// No rule is supported, or the attached definition cannot be used.
-    pub(super) refusal: Option<ParentRefusal>,
-    /// Sorted by host and path.
-    pub(super) plans: Vec<(ApiPlan, Claim)>,
-    /// The hosts and paths that get no plan because the connection is missing.
-    pub(super) unplanned: Vec<(Option<String>, String)>,
-    /// Paths that have no document, and why.
-    pub(super) failed: BTreeMap<String, String>,
-    /// Rules by path, for messages.
-    pub(super) rules: BTreeMap<String, Vec<usize>>,
-    /// Rules that are dropped: index and why.
-    pub(super) dropped: Vec<(usize, String)>,
-}
-
-/// A route before claims are decided.
-#[derive(Debug)]
-pub(super) struct Draft {
-    pub(super) route: Key,
-    pub(super) parents: Vec<DraftParent>,
-    pub(super) gateways: BTreeMap<Key, DraftGateway>,
-    pub(super) resolved: Condition,
-    pub(super) notices: Vec<Notice>,
-    pub(super) deleting: bool,
-    /// The APIs of a deleting route that may still be in Tyk; empty once our finalizer is removed. `None` if the route is not
-    /// being deleted, or if its annotation is missing.
-    pub(super) remembers: Option<RecordedIds>,
-}
-
-impl Draft {
-    pub(super) fn claims(&self) -> Vec<Claim> {
-        let plans = self.gateways.values().flat_map(|gateway| &gateway.plans);
-        plans
-            .filter(|(plan, _)| {
-                // An API that is gone from a Tyk blocks no other route there, even while the route waits for another Tyk.
-                self.remembers.as_ref().is_none_or(|memory| {
-                    memory.has_at_tyk(&plan.connection.digest(), &translate::identity(plan))
-                })
-            })
-            .map(|(_, claim)| claim.clone())
-            .collect()
-    }
+/// The rules of a route on one Gateway, before any plan is built.
+enum Arranged<'a> {
+    /// Without extensions.
+    ByPath(Rules<'a>),
+    ByMatch(Matching<'a>),
 }
 
 /// Drafts the answer for a route; `None` if no parent is ours.
@@ -98,48 +62,44 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     }
     let resolved = backend::resolve_all(view, route);
     let attachment = view.attached(TargetKind::Route, own);
-    // Group the rules by Gateway and check the route's size before any plan is built.
-    let mut size = RouteSize::default();
-    let mut wanted: Vec<(Key, &GatewayFacts, Rules<'_>, Base)> = Vec::new();
-    for (key, facts) in facts {
-        let of = || attached_parents(&parents, &key).map(|(_, parent)| parent);
-        if of().next().is_none() {
-            continue;
-        }
-        let listeners: BTreeSet<usize> = of().flat_map(|p| p.listeners.iter().copied()).collect();
-        // Whether a rule is served must not depend on which of its listeners happen to be valid.
-        let entrances: rules::Entrances = listeners
-            .iter()
-            .filter_map(|i| facts.listeners.get(*i))
-            .map(|l| (l.secure, l.port))
-            .collect();
-        let reach: BTreeSet<&Option<String>> = of().flat_map(|p| &p.reach).collect();
-        let back = |destination: rules::Destination<'_>| redirects_back(facts, &reach, destination);
-        let rules = rules::group(route, &entrances, &back);
-        let base = base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key)));
-        let document = base.as_ref().ok().and_then(Option::as_ref);
-        size.add_gateway(reach.len(), &rules, &resolved, document);
-        wanted.push((key, facts, rules, base));
-    }
-    let planner = RoutePlanner {
+    let mut planner = RoutePlanner {
         view,
         route,
         parents: &parents,
         resolved: &resolved,
-        size,
+        size: RouteSize::default(),
     };
+    // Arrange the rules by Gateway and check the route's size before any plan is built.
+    let mut wanted = Vec::new();
+    for (key, facts) in facts {
+        if attached_parents(&parents, &key).next().is_some() {
+            let base = base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key)));
+            wanted.push((key, facts, planner.arrange_rules(facts, &base), base));
+        }
+    }
     let mut gateways = BTreeMap::new();
     let mut notices = BTreeSet::new();
     for (key, facts, rules, base) in wanted {
-        let draft = planner.plan_gateway(facts, rules, base);
-        for (plan, _) in &draft.plans {
-            warn_of_reserved_path(&plan.path, &mut notices);
+        let draft = match (planner.unsupported(&rules), rules) {
+            (Some(why), _) => DraftGateway {
+                refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
+                ..DraftGateway::default()
+            },
+            (None, Arranged::ByPath(rules)) => planner.plan_gateway(facts, rules, base),
+            (None, Arranged::ByMatch(matching)) => matching.plan_gateway(base),
+        };
+        // Tyk answers none of its own paths on a port that it opens for a listener.
+        if facts.listeners.iter().any(|listener| listener.tyk_port.is_none()) {
+            for (plan, _) in &draft.plans {
+                warn_of_reserved_path(&plan.path, &mut notices);
+            }
         }
-        warn_of_overlapping_hosts(&draft.plans, &mut notices);
+        if !draft.is_ranked {
+            warn_of_overlapping_hosts(&draft.plans, &mut notices);
+        }
         gateways.insert(key, draft);
     }
     Some(Draft {
-        route: own.clone(),
         parents,
         gateways,
         resolved: backend::condition(&resolved),
@@ -179,7 +139,7 @@ fn redirects_back(
     reach: &BTreeSet<&Option<String>>,
     (secure, port, name): rules::Destination<'_>,
 ) -> bool {
-    let covers = |host: Option<&str>| host.is_none_or(|host| host::intersect(host, name) == Some(name));
+    let covers = |host: Option<&str>| host::covers(host, name);
     let mut listeners = gateway.listeners.iter();
     reach.iter().any(|host| covers(host.as_deref()))
         && listeners.any(|listener| {
@@ -188,9 +148,6 @@ fn redirects_back(
                 && covers(listener.hostname.as_deref())
         })
 }
-
-/// The attached document that the APIs of a Gateway are made from (`None` without one), or why it cannot be used.
-type Base = Result<Option<Arc<BaseDocument>>, ParentRefusal>;
 
 fn base(attached: Option<&Attached>) -> Base {
     let Some(attached) = attached else {
@@ -215,29 +172,49 @@ struct RoutePlanner<'a> {
     size: RouteSize,
 }
 
-impl RoutePlanner<'_> {
+impl<'a> RoutePlanner<'a> {
+    /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.
+    fn arrange_rules(&mut self, gateway: &'a GatewayFacts, base: &Base) -> Arranged<'a> {
+        let parents = || attached_parents(self.parents, &gateway.key);
+        let attached =
+            || parents().flat_map(|(at, parent)| parent.listeners.iter().map(move |index| (at, *index)));
+        if self.view.settings.extensions.has(Extension::Precedence) {
+            let doors = doors::find_doors(self.route, gateway, attached());
+            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved);
+            matching.add_size(&mut self.size, base);
+            return Arranged::ByMatch(matching);
+        }
+        // Whether a rule is served must not depend on which of its listeners happen to be valid.
+        let listeners = attached().filter_map(|(_, index)| gateway.listeners.get(index));
+        let entrances: Entrances = listeners.map(|l| (l.secure, l.port)).collect();
+        let reach: BTreeSet<&Option<String>> = parents().flat_map(|(_, parent)| &parent.reach).collect();
+        let back = |destination: rules::Destination<'_>| redirects_back(gateway, &reach, destination);
+        let rules = rules::group(self.route, &entrances, &back);
+        let document = base.as_ref().ok().and_then(Option::as_ref);
+        self.size
+            .add_gateway(reach.len(), &rules, self.resolved, document);
+        Arranged::ByPath(rules)
+    }
+
     /// Why nothing of the route can be served.
-    fn unsupported(&self, rules: &Rules<'_>) -> Option<String> {
+    fn unsupported(&self, rules: &Arranged<'_>) -> Option<String> {
         if !self.route.problems.is_empty() {
             return Some(text::list(self.route.problems.iter().map(ToString::to_string)));
         }
-        if rules.groups.is_empty() {
-            return Some(if rules.dropped.is_empty() {
-                "spec.rules: there is no rule".to_owned()
-            } else {
-                text::list(rules.dropped.iter().map(|(_, why)| why.clone()))
-            });
+        let (has_rules, dropped) = match rules {
+            Arranged::ByPath(rules) => (!rules.groups.is_empty(), &rules.dropped),
+            Arranged::ByMatch(matching) => (matching.has_rules(), &matching.dropped),
+        };
+        match (has_rules, dropped.is_empty()) {
+            (true, _) => self.size.excess(),
+            (false, true) => Some("spec.rules: there is no rule".to_owned()),
+            (false, false) => Some(text::list(dropped.iter().map(|(_, why)| why.clone()))),
         }
-        self.size.excess()
     }
 
     fn plan_gateway(&self, gateway: &GatewayFacts, rules: Rules<'_>, base: Base) -> DraftGateway {
         let route = self.route;
         let mut draft = DraftGateway::default();
-        if let Some(why) = self.unsupported(&rules) {
-            draft.refusal = Some(ParentRefusal::remove("UnsupportedValue", why));
-            return draft;
-        }
         let Rules { groups, dropped } = rules;
         draft.dropped = dropped;
         // Each host with the first parent that serves it: that is its place among the route's parents.
@@ -250,9 +227,12 @@ impl RoutePlanner<'_> {
             }
         }
         let (Ok(connection), Some(site)) = (&gateway.connection, &gateway.site) else {
+            let identify = |host: &Option<String>, path| {
+                identity_of(&route.meta.key, &gateway.key, host.as_deref(), path)
+            };
             draft.unplanned = hosts
                 .keys()
-                .flat_map(|host| groups.keys().map(|path| ((*host).clone(), (*path).to_owned())))
+                .flat_map(|host| groups.keys().map(|path| ((*host).clone(), identify(host, path))))
                 .collect();
             return draft;
         };
@@ -277,14 +257,15 @@ impl RoutePlanner<'_> {
                 prefix: group.prefix.clone(),
                 operations: group.operations.clone(),
                 base: base.clone(),
+                ranked: None,
             };
             if draft.refusal.is_none() {
-                self.check_translation(&plan, &mut draft);
+                draft.check_translation(&plan, path, self.view.settings);
             }
             for (host, index) in &hosts {
                 let claimant = claimants
                     .entry(*index)
-                    .or_insert_with(|| self.claimant(gateway, connection.mode, *index));
+                    .or_insert_with(|| build_claimant(route, gateway, connection.mode, *index));
                 let mut plan = plan.clone();
                 plan.host = (*host).clone();
                 plan.certificates = host
@@ -306,78 +287,13 @@ impl RoutePlanner<'_> {
             .sort_by(|(a, _), (b, _)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
     }
-
-    fn claimant(&self, gateway: &GatewayFacts, mode: Mode, index: usize) -> Arc<Claimant> {
-        let meta = &self.route.meta;
-        Arc::new(Claimant {
-            created: meta.created,
-            route: meta.key.clone(),
-            index,
-            gateway: gateway.key.clone(),
-            open_source: mode == Mode::OpenSource,
-            tags: Arc::clone(&gateway.tags),
-            deleting: meta.deleting,
-        })
-    }
-
-    /// Records in `draft` why a plan has no document. Needs no host, so it also works while no listener serves. Decoding
-    /// refuses the same values with a field path; this check makes sure that every accepted route has its documents.
-    fn check_translation(&self, plan: &ApiPlan, draft: &mut DraftGateway) {
-        let judged = translate::attach::conflict(plan).and_then(|conflict| match conflict {
-            None if !translate::is_surely_translatable(plan) => {
-                translate::translate(plan, self.view.settings).map(|_| None)
-            }
-            conflict => Ok(conflict),
-        });
-        match judged {
-            Ok(None) => {}
-            Ok(Some(why)) => {
-                draft.refusal = Some(ParentRefusal::keep("AttachmentConflict", text::cut(why, 4_000)))
-            }
-            Err(refusal) => {
-                draft.failed.insert(plan.path.clone(), refusal.to_string());
-            }
-        }
-    }
-}
-
-/// Certificates by host: those of every HTTPS listener that yields it, as far as they are for the host. Tyk would serve any
-/// other for the names in it alone.
-fn certificates<'a>(
-    route: &HttpRoute,
-    listeners: impl Iterator<Item = &'a ListenerFacts>,
-) -> BTreeMap<String, Vec<CertificateUse>> {
-    let mut found: BTreeMap<String, BTreeSet<&CertificateUse>> = BTreeMap::new();
-    for listener in listeners.filter(|l| !l.certificates.is_empty()) {
-        for host in listener.effective(&route.hostnames).into_iter().flatten() {
-            let fitting = listener
-                .certificates
-                .iter()
-                .filter(|used| used.certificate.is_for(&host));
-            let fitting: Vec<&CertificateUse> = fitting.collect();
-            found.entry(host).or_default().extend(fitting);
-        }
-    }
-    found
-        .into_iter()
-        .map(|(host, uses)| (host, uses.into_iter().cloned().collect()))
-        .collect()
 }
 
 fn targets(route: &HttpRoute, rule: Option<usize>, resolved: &[Vec<Resolved>]) -> Vec<Target> {
     let Some((rule, resolved)) = rule.and_then(|i| Some((route.rules.get(i)?, resolved.get(i)?))) else {
         return Vec::new();
     };
-    let backends: Vec<(u32, Vec<Option<String>>)> = rule
-        .backends
-        .iter()
-        .zip(resolved)
-        .map(|(backend, result)| {
-            let authorities = result.as_ref().map_or_else(|_| vec![None], Clone::clone);
-            (backend.weight, authorities)
-        })
-        .collect();
-    weights::targets(&backends)
+    weights::targets_of(rule.backends.iter().zip(resolved))
 }
 
 /// Paths that a Tyk Gateway answers itself, unless it has a control port of its own.

@@ -235,13 +235,13 @@ fn no_backends_is_an_api_without_targets() {
 fn redirecting(scheme: Option<&str>, port: Option<u16>) -> super::super::objects::HttpRoute {
     let mut object = route("r", &[]);
     object.rules = vec![rule("/old", vec![])];
-    object.rules[0].filters.redirect = Some(Redirect {
+    object.rules[0].filters.redirect = Some(Box::new(Redirect {
         scheme: scheme.map(Into::into),
-        hostname: "new.example.com".into(),
+        hostname: Some("new.example.com".into()),
         port,
-        path: "/new".into(),
+        path: Some(PathRewrite::Full("/new".into())),
         status: 302,
-    });
+    }));
     object
 }
 

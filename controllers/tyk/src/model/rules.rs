@@ -1,18 +1,17 @@
 //! Rules of one route, put together by path: one API holds one upstream and one operation per method. A rule that does
 //! not go with an earlier one of its path is dropped whole.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
+use super::redirect::{Entrances, Origin};
 use crate::{
+    extension::Extensions,
     objects::{
         HttpRoute,
         route::{BackendRef, Filters, HeaderEdit, Match, Method, PathRewrite, Redirect, Rule},
     },
     translate,
-    verdict::{OperationPlan, StaticRedirect},
+    verdict::{OperationPlan, StaticRedirect, Target},
 };
 
 /// The merged rules of one path.
@@ -73,6 +72,18 @@ impl Group<'_> {
     }
 }
 
+/// Estimates the bytes of a leaf's document, with the padding of its listen path and without an attached definition.
+pub(super) fn estimate_leaf(path: &str, operation: &OperationPlan, targets: &[Target]) -> usize {
+    const PADDING: usize = 1_500;
+    const TARGET: usize = 40;
+    let group = Group {
+        operations: Method::ALL.map(|method| (method, operation.clone())).into(),
+        ..Group::default()
+    };
+    let target = |target: &Target| target.authority.as_ref().map_or(0, String::len) + path.len() + TARGET;
+    group.bytes(path) + PADDING + targets.iter().map(target).sum::<usize>()
+}
+
 /// Estimates the bytes of header changes, which appear only once if all methods share them.
 fn edits<'a>(edits: impl Iterator<Item = &'a Arc<HeaderEdit>> + Clone) -> usize {
     let mut others = edits.clone();
@@ -89,6 +100,7 @@ fn bytes(edit: &HeaderEdit) -> usize {
     let set = edit
         .set
         .iter()
+        .chain(&edit.add)
         .map(|(name, value)| name.len() + value.len() + FRAME);
     let removed = edit.remove.iter().map(|name| name.len() + FRAME);
     set.chain(removed).sum()
@@ -102,9 +114,6 @@ pub(super) struct Rules<'a> {
     pub(super) dropped: Vec<(usize, String)>,
 }
 
-/// Scheme (is it HTTPS?) and port of the listeners that admit the route.
-pub(super) type Entrances = BTreeSet<(bool, u16)>;
-
 /// Where a redirect leads: is it HTTPS, the port, the host.
 pub(super) type Destination<'a> = (bool, u16, &'a str);
 
@@ -117,8 +126,9 @@ pub(super) fn group<'a>(
     let namespace = route.meta.key.namespace.as_str();
     let mut all = Rules::default();
     for (index, rule) in route.rules.iter().enumerate() {
-        if !rule.problems.is_empty() {
-            let why = super::text::list(rule.problems.iter().map(ToString::to_string));
+        let refusals = rule.list_refusals(Extensions::default());
+        if !refusals.is_empty() {
+            let why = super::text::list(refusals.iter().map(ToString::to_string));
             all.dropped.push((index, why));
             continue;
         }
@@ -143,20 +153,10 @@ fn admit(
         return Err("matches: none".to_owned());
     }
     let redirect = match &rule.filters.redirect {
-        Some(redirect) => Some(location(
-            redirect,
-            rule.filter_at.redirect,
-            entrances,
-            &|destination| {
-                // The longest listen path gets a request: a path of its own is in no other's way.
-                let path = redirect.path.trim_end_matches('/');
-                let own = |matched: &Match| matched.path.trim_end_matches('/') == path;
-                rule.matches.iter().any(own) && back(destination)
-            },
-        )?),
+        Some(redirect) => Some(locate(rule, redirect, entrances, back)?),
         None => None,
     };
-    for Match { path, method } in &rule.matches {
+    for Match { path, method, .. } in &rule.matches {
         let Some(group) = groups.get(path.as_str()) else {
             check_captures(&Group::default(), rule, path)?;
             continue;
@@ -257,7 +257,7 @@ fn add_rule<'a>(
     rule: &'a Rule,
     operation: &OperationPlan,
 ) {
-    for Match { path, method } in &rule.matches {
+    for Match { path, method, .. } in &rule.matches {
         let group = groups.entry(path).or_default();
         if group.rules.last() != Some(&index) {
             group.rules.push(index);
@@ -308,6 +308,7 @@ fn shares<'a>(
             name,
             port,
             weight,
+            ..
         } = backend;
         let key = (
             group.as_str(),
@@ -341,69 +342,30 @@ fn operation(filters: &Filters, redirect: Option<StaticRedirect>) -> OperationPl
     }
 }
 
-/// A redirect with scheme and port from the listeners where they are not written. `at`: its place among the filters.
-/// `back`: whether what leads there comes to the same rule again.
-fn location(
+/// Returns the fixed location of a redirect. `back`: whether a destination reaches the route's APIs again.
+fn locate(
+    rule: &Rule,
     redirect: &Redirect,
-    at: usize,
     entrances: &Entrances,
     back: &dyn Fn(Destination<'_>) -> bool,
 ) -> Result<StaticRedirect, String> {
-    let one = |values: BTreeSet<String>| match values.len() {
-        1 => values.into_iter().next(),
-        _ => None,
+    let at = rule.filter_at.redirect;
+    let (Some(hostname), Some(PathRewrite::Full(path))) = (&redirect.hostname, &redirect.path) else {
+        return Err(format!(
+            "filters[{at}].requestRedirect: needs the extension redirect-path"
+        ));
     };
-    let name = |secure: bool| if secure { "https" } else { "http" };
-    let scheme = match &redirect.scheme {
-        Some(scheme) => scheme.clone(),
-        None => one(entrances
-            .iter()
-            .map(|(secure, _)| name(*secure).to_owned())
-            .collect())
-        .ok_or_else(|| {
-            format!(
-                "filters[{at}].requestRedirect.scheme: must be set, because listeners of both schemes admit the route"
-            )
-        })?,
-    };
-    let well_known = if scheme == "https" { 443 } else { 80 };
-    let port = match (redirect.port, &redirect.scheme) {
-        (Some(port), _) => port,
-        (None, Some(_)) => well_known,
-        (None, None) => {
-            let ports: BTreeSet<u16> = entrances.iter().map(|(_, port)| *port).collect();
-            match ports.len() {
-                1 => ports.first().copied().unwrap_or(well_known),
-                _ => {
-                    return Err(format!(
-                        "filters[{at}].requestRedirect.port: must be set, because listeners of several ports admit the route"
-                    ));
-                }
-            }
-        }
-    };
-    let Redirect {
-        hostname,
-        path,
-        status,
-        ..
-    } = redirect;
-    let returns = back((scheme == "https", port, hostname.as_str()));
-    let port = if port == well_known {
-        String::new()
-    } else {
-        format!(":{port}")
-    };
-    let location = format!("{scheme}://{hostname}{port}{path}");
-    if returns {
+    let origin = Origin::of(redirect, at, entrances)?;
+    let location = origin.format_url(hostname, path);
+    // The longest listen path gets a request: a path of its own is in no other's way.
+    let is_own = |matched: &Match| matched.path.trim_end_matches('/') == path.trim_end_matches('/');
+    if rule.matches.iter().any(is_own) && back((origin.is_secure, origin.port, hostname)) {
         return Err(format!(
             "filters[{at}].requestRedirect: {location} comes back to this rule, since Tyk serves a hostname and path on every \
              port: an endless loop; redirect to another hostname or path, or leave the redirect from http to https to what \
              is in front of Tyk, such as the load balancer"
         ));
     }
-    Ok(StaticRedirect {
-        location,
-        status: *status,
-    })
+    let status = redirect.status;
+    Ok(StaticRedirect { location, status })
 }

@@ -111,7 +111,7 @@ fn the_estimate_of_a_document_is_near_its_size() {
         set: (0..count)
             .map(|n| (format!("X-{n}"), "v".repeat(value)))
             .collect(),
-        remove: Default::default(),
+        ..HeaderEdit::default()
     };
     let each = |path: &str| -> Vec<Rule> {
         let rule = |method| method_rule(path, method, vec![backend("web", 80)]);

@@ -6,7 +6,7 @@ use super::{
     super::objects::{
         Fingerprint, Gateway, Kind, Secret,
         core::Certificate,
-        route::{Match, Redirect, Rule},
+        route::{Match, PathRewrite, Redirect, Rule},
     },
     fixtures::*,
 };
@@ -207,17 +207,17 @@ fn redirecting(matched: &str, scheme: &str, host: &str, to: &str) -> Rule {
     let mut rule = Rule {
         matches: vec![Match {
             path: matched.into(),
-            method: None,
+            ..Match::default()
         }],
         ..Rule::default()
     };
-    rule.filters.redirect = Some(Redirect {
+    rule.filters.redirect = Some(Box::new(Redirect {
         scheme: Some(scheme.into()),
-        hostname: host.into(),
+        hostname: Some(host.into()),
         port: None,
-        path: to.into(),
+        path: Some(PathRewrite::Full(to.into())),
         status: 301,
-    });
+    }));
     rule
 }
 

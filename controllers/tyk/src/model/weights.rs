@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::verdict::Target;
+use super::backend::Resolved;
+use crate::{objects::route::BackendRef, verdict::Target};
 
 /// The highest sum of one API's shares, unless a share would become 0. Tyk expands the shares to a list.
 pub(super) const SUM: u128 = 1_000;
@@ -15,6 +16,19 @@ fn gcd(a: u128, b: u128) -> u128 {
 
 fn lcm(a: u128, b: u128) -> Option<u128> {
     (a / gcd(a, b)).checked_mul(b).filter(|l| *l <= DENOMINATOR)
+}
+
+/// Returns the targets for the backend references of a rule. An unresolved backend keeps its share.
+pub(super) fn targets_of<'a>(
+    backends: impl IntoIterator<Item = (&'a BackendRef, &'a Resolved)>,
+) -> Vec<Target> {
+    let weigh = |(backend, found): (&BackendRef, &Resolved)| {
+        (
+            backend.weight,
+            found.as_ref().map_or_else(|_| vec![None], Clone::clone),
+        )
+    };
+    targets(&backends.into_iter().map(weigh).collect::<Vec<_>>())
 }
 
 /// Targets of an API from its backends, each with its weight and the authorities that share it evenly (`None`: could

@@ -183,6 +183,11 @@ mod tests {
         let HttpRouteParentRefs { group: _, kind: _, name: _, namespace: _, port: _, section_name: _ } = Default::default();
         let HttpRouteRulesBackendRefs { filters: _, group: _, kind: _, name: _, namespace: _, port: _, weight: _ } = Default::default();
         let HttpRouteRulesMatches { headers: _, method: _, path: _, query_params: _ } = Default::default();
+        let HttpRouteRulesMatchesHeaders { name: _, r#type: _, value: _ } = Default::default();
+        let HttpRouteRulesMatchesQueryParams { name: _, r#type: _, value: _ } = Default::default();
+        let HttpRouteRulesTimeouts { backend_request: _, request: _ } = Default::default();
+        let HttpRouteRulesFiltersCors { allow_credentials: _, allow_headers: _, allow_methods: _, allow_origins: _, expose_headers: _, max_age: _ } = Default::default();
+        let HttpRouteRulesFiltersRequestHeaderModifierAdd { name: _, value: _ } = Default::default();
         let HttpRouteRulesMatchesPath { r#type: _, value: _ } = Default::default();
         let HttpRouteRulesFiltersRequestHeaderModifier { add: _, remove: _, set: _ } = Default::default();
         let HttpRouteRulesFiltersRequestHeaderModifierSet { name: _, value: _ } = Default::default();

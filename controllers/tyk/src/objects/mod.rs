@@ -15,6 +15,7 @@ mod field;
 pub mod gateway;
 pub mod grant;
 mod meta;
+mod pattern;
 mod problem;
 pub mod route;
 pub mod text;

@@ -1,13 +1,22 @@
 //! The compact form of an HTTPRoute. The submodules decode it: an unsupported field is a [`Problem`] of its rule, and never
 //! loses the route.
 
+mod cors;
 mod filters;
+mod matches;
+mod needs;
 mod rule;
 mod spec;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use super::{GATEWAY_GROUP, Key, Meta, Problem};
+use crate::extension::Extensions;
+
+pub use needs::Need;
 
 /// An HTTPRoute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,8 +74,19 @@ pub struct Rule {
     /// Backend references, each at its index in the spec, also when the rule has problems: they are resolved (and reported
     /// in ResolvedRefs) whether or not the rule is served. One that does not decode is without a name, and a problem.
     pub backends: Vec<BackendRef>,
-    /// Why the rule cannot be served; empty for a good rule. The whole rule is dropped for any of them.
+    /// The shorter of `timeouts.request` and `timeouts.backendRequest` in milliseconds; `None` without a limit.
+    pub timeout: Option<u32>,
+    /// The fields that need an extension.
+    pub needs: Vec<Need>,
+    /// Why the rule cannot be served with any extensions.
     pub problems: Vec<Problem>,
+}
+
+impl Rule {
+    /// Returns why the rule cannot be served with these extensions. The whole rule is dropped for any refusal.
+    pub fn list_refusals(&self, enabled: Extensions) -> Vec<Problem> {
+        needs::list_refusals(&self.needs, &self.problems, enabled)
+    }
 }
 
 /// Indices of filters in a rule's list, which is merged otherwise.
@@ -81,10 +101,37 @@ pub struct FilterIndices {
 /// One match.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Match {
-    /// Path prefix: starts with `/`, without trailing slashes unless it is `/`.
+    /// Path prefix: starts with `/`, without trailing slashes unless it is `/`. An exact path is as written. For a regular
+    /// expression, this is the literal folder that all its matches lie in.
     pub path: String,
     /// Method; `None` for every method that OpenAPI knows.
     pub method: Option<Method>,
+    /// The parts of the match that need an extension.
+    pub refinement: Option<Arc<Refinement>>,
+}
+
+/// The conditions of a match besides its path prefix and method.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Refinement {
+    /// The path is of type `Exact`.
+    pub is_exact: bool,
+    /// A regular expression for the whole decoded path.
+    pub regex: Option<String>,
+    /// Headers, sorted by their canonical names.
+    pub headers: Vec<ValueMatch>,
+    /// Query parameters, sorted by name.
+    pub query: Vec<ValueMatch>,
+}
+
+/// A condition on the first value of a header or query parameter.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ValueMatch {
+    /// The name of the header or parameter.
+    pub name: String,
+    /// The value, or a regular expression for the whole value.
+    pub value: String,
+    /// Whether `value` is a regular expression.
+    pub is_regex: bool,
 }
 
 /// The methods that an OpenAPI path item may hold.
@@ -137,14 +184,36 @@ pub struct Filters {
     pub response_headers: HeaderEdit,
     /// URLRewrite of the path
     pub rewrite: Option<PathRewrite>,
-    pub redirect: Option<Redirect>,
+    /// URLRewrite of the hostname
+    pub host: Option<Box<str>>,
+    pub redirect: Option<Box<Redirect>>,
+    pub cors: Option<Arc<Cors>>,
 }
 
-/// Changes to headers. A name occurs once: canonical spelling (`X-Request-Id`), and not in both fields (`set` wins).
+/// A CORS filter. Each list may hold `*`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Cors {
+    /// allowOrigins, as browsers send them; a host may begin with `*`.
+    pub origins: Vec<String>,
+    /// allowMethods
+    pub methods: Vec<String>,
+    /// allowHeaders
+    pub headers: Vec<String>,
+    /// exposeHeaders
+    pub exposed: Vec<String>,
+    /// allowCredentials
+    pub allows_credentials: bool,
+    /// maxAge in seconds; 5 when left out.
+    pub max_age: u32,
+}
+
+/// Changes to headers. Names have their canonical spelling (`X-Request-Id`). A name is not in both `set` and `remove`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct HeaderEdit {
     /// Name → value.
     pub set: BTreeMap<String, String>,
+    /// Name → a further value, added after `set` and `remove`.
+    pub add: BTreeMap<String, String>,
     /// Names.
     pub remove: BTreeSet<String>,
 }
@@ -152,7 +221,7 @@ pub struct HeaderEdit {
 impl HeaderEdit {
     /// Whether it changes nothing.
     pub fn is_empty(&self) -> bool {
-        self.set.is_empty() && self.remove.is_empty()
+        self.set.is_empty() && self.add.is_empty() && self.remove.is_empty()
     }
 }
 
@@ -165,17 +234,17 @@ pub enum PathRewrite {
     Full(String),
 }
 
-/// A redirect that is the same for every request, except for the listener's scheme and port.
+/// A RequestRedirect filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Redirect {
     /// scheme, if written: `http` or `https`.
     pub scheme: Option<String>,
-    /// hostname
-    pub hostname: String,
+    /// hostname; `None` keeps the request's.
+    pub hostname: Option<String>,
     /// port, if written.
     pub port: Option<u16>,
-    /// path.replaceFullPath
-    pub path: String,
+    /// path; `None` keeps the request's.
+    pub path: Option<PathRewrite>,
     /// statusCode; 302 when left out.
     pub status: u16,
 }
@@ -195,6 +264,8 @@ pub struct BackendRef {
     pub port: Option<u16>,
     /// weight; 1 when left out, at most 1 000 000.
     pub weight: u32,
+    /// The header modifiers of this backend alone.
+    pub filters: Option<Box<Filters>>,
 }
 
 impl BackendRef {

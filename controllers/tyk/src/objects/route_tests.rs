@@ -15,13 +15,15 @@ fn route(spec: Value) -> HttpRoute {
     .unwrap()
 }
 
-/// A route with this rule as its second one.
+/// A route with this rule as its second one. Its problems are those without extensions.
 fn rule(rule: Value) -> Rule {
     let mut route = route(json!({"rules": [{}, rule]}));
     assert_eq!(route.rules.len(), 2, "no rule is ever lost");
     assert_eq!(route.problems, [], "a rule's problem is not the route's");
     assert_eq!(route.rules[0].problems, [], "nor its neighbour's");
-    route.rules.remove(1)
+    let mut rule = route.rules.remove(1);
+    rule.problems = rule.list_refusals(Extensions::default());
+    rule
 }
 
 fn said(problems: &[Problem]) -> Vec<String> {
@@ -92,7 +94,7 @@ fn matches_path_without_type_is_path_prefix() {
             found.matches,
             [Match {
                 path: "/".into(),
-                method: None
+                ..Match::default()
             }]
         );
     }
@@ -211,6 +213,7 @@ fn backends_a_kubernetes_service_with_port_set_is_supported() {
         name: "web".into(),
         port: Some(8080),
         weight: 1,
+        filters: None,
     };
     assert_eq!(found.backends, [expected]);
 }
@@ -484,12 +487,12 @@ fn filters_request_redirect_is_supported_if_hostname_is_set_and_path_is_replace_
     let found = good(redirect(plain_redirect()));
     let expected = Redirect {
         scheme: None,
-        hostname: "new.example.com".into(),
+        hostname: Some("new.example.com".into()),
         port: None,
-        path: "/x".into(),
+        path: Some(PathRewrite::Full("/x".into())),
         status: 302,
     };
-    assert_eq!(found.filters.redirect, Some(expected));
+    assert_eq!(found.filters.redirect, Some(expected.into()));
     let mut body = plain_redirect();
     body["scheme"] = json!("https");
     body["port"] = json!(8443);
@@ -734,7 +737,7 @@ fn a_route_without_rules_has_one_for_everything() {
             found.rules[0].matches,
             [Match {
                 path: "/".into(),
-                method: None
+                ..Match::default()
             }]
         );
         assert_eq!(found.problems, []);

@@ -151,7 +151,7 @@ pub(super) fn check_path(text: &str, usage: PathUse) -> Result<(), String> {
 }
 
 /// A path without trailing slashes; `/` stays.
-pub(super) fn trim_path(path: &str) -> String {
+pub(crate) fn trim_path(path: &str) -> String {
     match path.trim_end_matches('/') {
         "" => "/".to_owned(),
         trimmed => trimmed.to_owned(),

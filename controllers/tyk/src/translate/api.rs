@@ -1,6 +1,6 @@
 //! The result of a translation: the API, its ids and well-known keys, or a refusal. No document is built here.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
 use crate::{
@@ -76,7 +76,11 @@ pub enum Refusal {
 ///
 /// The fields are hashed with their lengths in front, so that no two lists of fields read alike.
 pub fn identity(plan: &ApiPlan) -> String {
-    identity_of(&plan.route, &plan.gateway, plan.host.as_deref(), &plan.path)
+    let path = plan
+        .ranked
+        .as_ref()
+        .map_or(plan.path.as_str(), |ranked| &ranked.key);
+    identity_of(&plan.route, &plan.gateway, plan.host.as_deref(), path)
 }
 
 /// Computes [`identity`] without a plan, and so without a connection.
@@ -105,4 +109,18 @@ pub fn certificate_id(organisation: &str, certificate: &crate::objects::core::Ce
 /// JSON without white space and with sorted keys.
 pub(crate) fn canonical(value: &Value) -> Vec<u8> {
     document::canonical(value).into_bytes()
+}
+
+/// The object under a key, made when it is absent.
+pub(super) fn object<'a>(
+    map: &'a mut Map<String, Value>,
+    key: &str,
+) -> Result<&'a mut Map<String, Value>, Refusal> {
+    let value = map.entry(key).or_insert(Value::Null);
+    if value.is_null() {
+        *value = Value::Object(Map::new());
+    }
+    value
+        .as_object_mut()
+        .ok_or_else(|| Refusal::Base(format!("{key}: must be an object")))
 }

@@ -5,10 +5,11 @@ use serde_json::{Map, Value, json};
 use super::{
     api::{
         EVERY_PATH, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, certificate_id, identity,
+        object,
     },
-    base::{self, FORBIDDEN},
-    middleware::{self, Middleware, not_found_rule, transform},
-    upstream,
+    base,
+    middleware::{self, Middleware, override_forbidden, transform},
+    role, upstream,
 };
 use crate::{
     Settings,
@@ -38,9 +39,12 @@ pub fn translate(plan: &ApiPlan, _settings: &Settings) -> Result<OasApi, Refusal
         },
     };
     let own = middleware::middleware(plan, theirs.as_ref())?;
-    let document = Value::Object(join(theirs.unwrap_or_default(), plan, &id, &own)?);
+    let mut document = Value::Object(join(theirs.unwrap_or_default(), plan, &id, &own)?);
     if let Some((place, token)) = find_token(&document) {
         return Err(Refusal::Token { place, token });
+    }
+    if let (Some(ranked), Some(root)) = (&plan.ranked, document.as_object_mut()) {
+        role::apply_role(object(root, EXTENSION)?, plan, ranked, &id)?;
     }
     Ok(OasApi { id, document })
 }
@@ -146,40 +150,6 @@ fn merged(theirs: &Map<String, Value>, name: &str, edit: &HeaderEdit) -> Option<
         list.retain(|entry| !base::header(entry).is_some_and(|name| base::touches(edit, name)));
     }
     Some(transform(&add, &remove, edit))
-}
-
-/// Puts the rule for forbidden methods in front of the definition's own, since the first that fits counts.
-fn override_forbidden(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
-    let overrides = object(extension, "errorOverrides")?;
-    if overrides.get("enabled").and_then(Value::as_bool) != Some(true) {
-        // Overrides that the definition disabled stay disabled.
-        overrides.clear();
-    }
-    overrides.insert("enabled".to_owned(), Value::Bool(true));
-    let forbidden = object(overrides, "value")?
-        .entry("403")
-        .or_insert_with(|| Value::Array(Vec::new()));
-    if forbidden.is_null() {
-        *forbidden = Value::Array(Vec::new());
-    }
-    match forbidden {
-        Value::Array(rules) => {
-            rules.insert(0, not_found_rule());
-            Ok(())
-        }
-        _ => Err(Refusal::Base(format!("{FORBIDDEN}: must be a list"))),
-    }
-}
-
-/// The object under a key, made when it is absent.
-fn object<'a>(map: &'a mut Map<String, Value>, key: &str) -> Result<&'a mut Map<String, Value>, Refusal> {
-    let value = map.entry(key).or_insert(Value::Null);
-    if value.is_null() {
-        *value = Value::Object(Map::new());
-    }
-    value
-        .as_object_mut()
-        .ok_or_else(|| Refusal::Base(format!("{key}: must be an object")))
 }
 
 fn custom_domain(host: &str, organisation: &str, certificates: &[CertificateUse]) -> Value {

@@ -10,7 +10,7 @@ use crate::{
 pub fn is_surely_translatable(plan: &ApiPlan) -> bool {
     let plain = |operation: &OperationPlan| {
         let edits = [&operation.request_headers, &operation.response_headers];
-        let mut set = edits.iter().flat_map(|edit| edit.set.iter());
+        let mut set = edits.iter().flat_map(|edit| edit.set.iter().chain(&edit.add));
         operation.full_path.is_none()
             && operation
                 .redirect

@@ -6,8 +6,9 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    api::{REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
-    base, rewrite,
+    api::{REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, object},
+    base::{self, FORBIDDEN},
+    rewrite,
 };
 use crate::{
     objects::route::{HeaderEdit, Method},
@@ -95,7 +96,9 @@ pub(super) fn middleware(plan: &ApiPlan, theirs: Option<&Map<String, Value>>) ->
                 rewrite: rewrite::rewrite(plan, wanted)?,
                 mock: wanted.redirect.as_ref().map(|redirect| Mock {
                     status: redirect.status,
-                    headers: vec![("Location", redirect.location.clone())],
+                    headers: Vec::from_iter(
+                        (!redirect.location.is_empty()).then(|| ("Location", redirect.location.clone())),
+                    ),
                     body: "",
                 }),
             },
@@ -116,7 +119,7 @@ fn shared<'a>(mut edits: impl Iterator<Item = &'a HeaderEdit>) -> Option<&'a Hea
     edits.all(|edit| edit == first).then_some(first)
 }
 
-fn not_found() -> Operation {
+pub(super) fn not_found() -> Operation {
     Operation {
         mock: Some(Mock {
             status: 404,
@@ -131,7 +134,7 @@ fn not_found() -> Operation {
 const NOT_FOUND: &str = "Not Found";
 
 /// `errorOverrides` rule: the refusal of an allow list, and nothing else that is 403.
-pub(super) fn not_found_rule() -> Value {
+fn not_found_rule() -> Value {
     json!({
         "match": {"messagePattern": "^Requested endpoint is forbidden$"},
         "response": {
@@ -189,6 +192,12 @@ pub(super) fn transform(add: &[Value], remove: &[Value], edit: &HeaderEdit) -> V
                 .iter()
                 .map(|(name, value)| json!({"name": name, "value": value})),
         )
+        // With raw header names, Tyk keeps a name in lower case apart from the canonical one, and so sends both values.
+        .chain(
+            edit.add
+                .iter()
+                .map(|(name, value)| json!({"name": name.to_ascii_lowercase(), "value": value})),
+        )
         .collect();
     let remove: Vec<Value> = remove
         .iter()
@@ -204,4 +213,27 @@ pub(super) fn transform(add: &[Value], remove: &[Value], edit: &HeaderEdit) -> V
         entry.insert("remove".to_owned(), Value::Array(remove));
     }
     Value::Object(entry)
+}
+
+/// Puts the rule for forbidden methods in front of the definition's own, since the first that fits counts.
+pub(super) fn override_forbidden(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
+    let overrides = object(extension, "errorOverrides")?;
+    if overrides.get("enabled").and_then(Value::as_bool) != Some(true) {
+        // Overrides that the definition disabled stay disabled.
+        overrides.clear();
+    }
+    overrides.insert("enabled".to_owned(), Value::Bool(true));
+    let forbidden = object(overrides, "value")?
+        .entry("403")
+        .or_insert_with(|| Value::Array(Vec::new()));
+    if forbidden.is_null() {
+        *forbidden = Value::Array(Vec::new());
+    }
+    match forbidden {
+        Value::Array(rules) => {
+            rules.insert(0, not_found_rule());
+            Ok(())
+        }
+        _ => Err(Refusal::Base(format!("{FORBIDDEN}: must be a list"))),
+    }
 }

@@ -2,15 +2,18 @@
 //!
 //! `assemble` builds an `api` from its `upstream` and `middleware` (with `rewrite` and `token_free` for paths), on top of an
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
-//! `stamp` adds the owner.
+//! With extensions, `role` adapts the result, helped by `entrance` and `selector`. `stamp` adds the owner.
 
 mod api;
 mod assemble;
 pub mod attach;
 pub mod base;
 mod certain;
+mod entrance;
 mod middleware;
 mod rewrite;
+mod role;
+mod selector;
 mod spelling;
 pub mod stamp;
 mod token_free;

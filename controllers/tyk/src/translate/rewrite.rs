@@ -26,7 +26,7 @@ pub(super) struct Rewrite {
 }
 
 /// Scheme and host of a request line in absolute form.
-const ABSOLUTE: &str = "^(?:[a-z]+://[^/?#]*)?";
+pub(super) const ABSOLUTE: &str = "^(?:[a-z]+://[^/?#]*)?";
 
 /// Whether a method's path is replaced as a whole, so that the upstream URL must be without a path.
 fn whole(plan: &ApiPlan) -> bool {

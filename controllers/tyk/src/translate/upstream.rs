@@ -3,27 +3,47 @@
 use serde_json::{Map, Value, json};
 
 use super::rewrite;
-use crate::verdict::{ApiPlan, Target};
+use crate::{
+    ranked::Role,
+    verdict::{ApiPlan, Target},
+};
 
 /// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.
 pub const UNRESOLVED: &str = "http://unresolved.backend.invalid";
+
+/// The most entries in a list of targets that take turns.
+const MAX_TURNS: usize = 200;
 
 /// The part of `upstream` that the route sets.
 ///
 /// Several targets are sorted, the resolved ones first: their order means nothing, and equal meaning is equal bytes.
 /// `url` is filled with the first one also when load balancing makes Tyk ignore it.
 pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
-    let path = rewrite::upstream_path(plan);
+    let leaf = plan.ranked.as_ref().and_then(|ranked| match &ranked.role {
+        Role::Leaf(leaf) => Some(&**leaf),
+        _ => None,
+    });
+    let (keeps_path, is_h2c, interleaves) = leaf
+        .map(|leaf| (leaf.keeps_path, leaf.is_h2c, leaf.interleaves))
+        .unwrap_or_default();
+    let path = if keeps_path {
+        ""
+    } else {
+        rewrite::upstream_path(plan)
+    };
+    let scheme = if is_h2c { "h2c" } else { "http" };
+    let url = |target: &Target| match &target.authority {
+        Some(authority) => format!("{scheme}://{authority}{path}"),
+        None => UNRESOLVED.to_owned(),
+    };
     let mut targets: Vec<&Target> = plan.targets.iter().collect();
     targets.sort_by_key(|target| (target.authority.is_none(), *target));
     let mut upstream = Map::new();
-    let first = targets
-        .first()
-        .map_or_else(|| UNRESOLVED.to_owned(), |t| url(t, path));
+    let first = targets.first().map_or_else(|| UNRESOLVED.to_owned(), |t| url(t));
     if targets.len() > 1 && targets.iter().any(|t| t.authority.is_some()) {
-        let list: Vec<Value> = targets
-            .iter()
-            .map(|target| json!({"url": url(target, path), "weight": target.weight}))
+        let list: Vec<Value> = take_turns(&targets, if interleaves { MAX_TURNS } else { 0 })
+            .into_iter()
+            .map(|(target, weight)| json!({"url": url(target), "weight": weight}))
             .collect();
         upstream.insert(
             "loadBalancing".to_owned(),
@@ -35,9 +55,21 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     upstream
 }
 
-fn url(target: &Target, path: &str) -> String {
-    match &target.authority {
-        Some(authority) => format!("http://{authority}{path}"),
-        None => UNRESOLVED.to_owned(),
+/// Spreads each weight over as many rounds as fit in `entries`, but at least one. Tyk serves an entry's weight in a row.
+fn take_turns<'a>(targets: &[&'a Target], entries: usize) -> Vec<(&'a Target, u64)> {
+    let heaviest = targets
+        .iter()
+        .map(|target| u64::from(target.weight))
+        .max()
+        .unwrap_or(1);
+    let rounds = ((entries / targets.len()) as u64).min(heaviest).max(1);
+    let mut turns = Vec::new();
+    for round in 0..rounds {
+        for target in targets {
+            let weight = u64::from(target.weight);
+            let share = weight * (round + 1) / rounds - weight * round / rounds;
+            turns.extend((share > 0 || rounds == 1).then_some((*target, share)));
+        }
     }
+    turns
 }

@@ -67,6 +67,9 @@ pub struct Api {
     pub host: Option<String>,
     /// Path of the match.
     pub path: String,
+    /// With extensions: leaf, forwarder, selector, dispatcher or guard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<&'static str>,
     /// Methods that are served, in upper case.
     pub methods: Vec<String>,
     /// The Tyk OAS document.
@@ -312,6 +315,7 @@ impl Answer {
                     gateway: plan.gateway.to_string(),
                     host: plan.host.clone(),
                     path: plan.path.clone(),
+                    role: plan.ranked.as_ref().map(|ranked| ranked.role.name()),
                     methods: plan
                         .operations
                         .keys()

@@ -60,11 +60,15 @@ fn format_api(api: &Api) -> Vec<String> {
         api.gateway.clone(),
         api.host.clone().unwrap_or_else(|| "*".to_owned()),
         api.path.clone(),
-        match api.methods.len() {
-            8 => "all".to_owned(),
+        match (api.methods.len(), api.role) {
+            (8, _) | (_, Some("dispatcher" | "guard")) => "all".to_owned(),
             _ => api.methods.join(","),
         },
-        format_upstream(&api.document),
+        match api.role {
+            None | Some("leaf") => format_upstream(&api.document),
+            Some("guard") => "(404: another listener's host)".to_owned(),
+            Some(role) => format!("({role})"),
+        },
     ]
 }
 

@@ -1,19 +1,30 @@
 //! Decodes the filters of a rule, and refuses those that Tyk cannot apply or that are unsafe in a document.
 
-use gateway_api::httproutes::{
-    self as api, HttpRouteRulesFiltersRequestRedirectPathType as RedirectType,
-    HttpRouteRulesFiltersUrlRewritePathType as RewriteType,
+use gateway_api::httproutes as api;
+
+use super::{FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect, cors::read_cors, needs::Needs};
+use crate::{
+    extension::Extension,
+    objects::{
+        field::Field,
+        problem::Quoted,
+        text::{self, PathUse},
+    },
 };
 
-use super::{FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect};
-use crate::objects::{
-    field::Field,
-    problem::Quoted,
-    text::{self, PathUse},
-};
+/// A second line of one of these headers would change where a message ends or where it goes.
+const FRAMING: [&str; 7] = [
+    "Connection",
+    "Content-Length",
+    "Host",
+    "Te",
+    "Trailer",
+    "Transfer-Encoding",
+    "Upgrade",
+];
 
 /// Merges the filters of a rule.
-pub(super) fn read_filters(list: Field<'_>) -> (Filters, FilterIndices) {
+pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIndices) {
     let (mut filters, mut places) = (Filters::default(), FilterIndices::default());
     let mut seen = Vec::new();
     for (index, at) in list.items().enumerate() {
@@ -29,12 +40,23 @@ pub(super) fn read_filters(list: Field<'_>) -> (Filters, FilterIndices) {
         }
         seen.push(name);
         let settings = at.field(name);
+        if name == "cors" {
+            let why =
+                "CORS is not supported; remove the filter and set CORS in an attached TykOasApiDefinition";
+            needs.record(Extension::Cors, settings, why);
+        }
         match name {
             _ if !settings.is_set() => settings.refuse(format!("must be set for {type_}")),
-            "requestHeaderModifier" => filters.request_headers = read_headers(settings, true),
-            "responseHeaderModifier" => filters.response_headers = read_headers(settings, false),
-            "requestRedirect" => (filters.redirect, places.redirect) = (read_redirect(settings), index),
-            _ => (filters.rewrite, places.rewrite) = (read_rewrite(settings), index),
+            "requestHeaderModifier" => filters.request_headers = read_headers(settings, true, needs),
+            "responseHeaderModifier" => filters.response_headers = read_headers(settings, false, needs),
+            "requestRedirect" => {
+                (filters.redirect, places.redirect) = (read_redirect(settings, needs), index)
+            }
+            "cors" => filters.cors = Some(read_cors(settings).into()),
+            _ => {
+                (filters.host, filters.rewrite) = read_rewrite(settings, needs);
+                places.rewrite = index;
+            }
         }
     }
     if seen.contains(&"requestRedirect") && seen.contains(&"urlRewrite") {
@@ -57,8 +79,8 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
         "ResponseHeaderModifier" => Some("responseHeaderModifier"),
         "RequestRedirect" => Some("requestRedirect"),
         "URLRewrite" => Some("urlRewrite"),
+        "CORS" => Some("cors"),
         "RequestMirror" => refuse("requestMirror", ""),
-        "CORS" => refuse("cors", " and set CORS in an attached TykOasApiDefinition"),
         "ExternalAuth" => refuse(
             "externalAuth",
             " and set authentication in an attached TykOasApiDefinition",
@@ -70,22 +92,24 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
 }
 
 /// Reads a header modifier. Names become canonical; the first of two equal names counts, and `set` beats `remove`.
-fn read_headers(at: Field<'_>, is_request: bool) -> HeaderEdit {
+fn read_headers(at: Field<'_>, is_request: bool, needs: &Needs) -> HeaderEdit {
     // The crate's type for responses is a copy of this one.
     let modifier: api::HttpRouteRulesFiltersRequestHeaderModifier = at.decode_strict();
     if modifier.add.is_some_and(|list| !list.is_empty()) {
         let why = "adding headers is not supported, because Tyk holds one value for each name; use set";
-        at.forbid("add", why);
+        needs.record(Extension::HeaderAdd, at.field("add"), why);
     }
     let mut edit = HeaderEdit::default();
-    for (header, at) in modifier.set.into_iter().flatten().zip(at.field("set").items()) {
-        let name = at.require("name", header.name);
-        let name = name.and_then(|name| check_header_name(&name, is_request, at.field("name")));
-        let value = at.field("value");
-        if !value.is_set() {
-            value.refuse("must be set");
-        } else if let (Some(name), Some(_)) = (name, value.accept(text::check_safe(&header.value))) {
-            edit.set.entry(name).or_insert(header.value);
+    for (list, values) in [("set", &mut edit.set), ("add", &mut edit.add)] {
+        for at in at.field(list).items() {
+            match read_header(at, is_request) {
+                Some((name, _)) if list == "add" && FRAMING.contains(&name.as_str()) => {
+                    at.field("name")
+                        .refuse(format!("{name} cannot have a second value"));
+                }
+                Some((name, value)) => _ = values.entry(name).or_insert(value),
+                None => {}
+            }
         }
     }
     for (name, at) in modifier.remove.iter().flatten().zip(at.field("remove").items()) {
@@ -93,6 +117,15 @@ fn read_headers(at: Field<'_>, is_request: bool) -> HeaderEdit {
         edit.remove.extend(name);
     }
     edit
+}
+
+fn read_header(at: Field<'_>, is_request: bool) -> Option<(String, String)> {
+    let (name_at, value_at) = (at.field("name"), at.field("value"));
+    let name = at.require("name", name_at.text().unwrap_or_default().to_owned());
+    let name = name.and_then(|name| check_header_name(&name, is_request, name_at));
+    let value = value_at.text().or_else(|| value_at.fail("must be set"))?;
+    let value = value_at.accept(text::check_safe(value))?;
+    Some((name?, value.to_owned()))
 }
 
 fn check_header_name(written: &str, is_request: bool, at: Field<'_>) -> Option<String> {
@@ -105,56 +138,73 @@ fn check_header_name(written: &str, is_request: bool, at: Field<'_>) -> Option<S
     }
 }
 
-fn read_rewrite(at: Field<'_>) -> Option<PathRewrite> {
+/// Returns the new hostname and the change of the path.
+fn read_rewrite(at: Field<'_>, needs: &Needs) -> (Option<Box<str>>, Option<PathRewrite>) {
     let rewrite: api::HttpRouteRulesFiltersUrlRewrite = at.decode_strict();
-    at.forbid(
-        "hostname",
-        "rewriting the hostname is not supported; remove the field, the Host of the request is forwarded",
-    );
-    let (path, at) = (rewrite.path?, at.field("path"));
-    let type_ = at.field("type");
-    match path.r#type {
-        _ if type_.is_refused() => type_.refuse_value("use ReplacePrefixMatch or ReplaceFullPath"),
-        RewriteType::ReplaceFullPath => {
-            let value = check_full_path(path.replace_full_path, at)?;
-            if text::has_group(&value) {
-                let why = "must not hold $ followed by a digit, because Tyk reads it as a captured group";
-                return at.field("replaceFullPath").fail(why);
-            }
-            Some(PathRewrite::Full(value))
-        }
-        RewriteType::ReplacePrefixMatch => {
-            at.forbid("replaceFullPath", "must not be set for ReplacePrefixMatch");
-            let at = at.field("replacePrefixMatch");
-            let value = path.replace_prefix_match.or_else(|| at.fail("must be set"))?;
-            // An empty prefix means the root, as `/` does.
-            if !value.is_empty() {
-                at.accept(text::check_path(&value, PathUse::Url))?;
-            }
-            if value.to_ascii_lowercase().contains("%2f") {
-                return at.fail("must not hold %2F, which Tyk decodes; use ReplaceFullPath");
-            }
-            Some(PathRewrite::Prefix(text::trim_path(&value)))
-        }
-    }
-}
-
-/// Checks a path modifier of type ReplaceFullPath.
-fn check_full_path(value: Option<String>, at: Field<'_>) -> Option<String> {
-    at.forbid("replacePrefixMatch", "must not be set for ReplaceFullPath");
-    let value = at.require("replaceFullPath", value.unwrap_or_default())?;
-    at.field("replaceFullPath")
-        .accept(text::check_path(&value, PathUse::Url))?;
-    Some(value)
-}
-
-fn read_redirect(at: Field<'_>) -> Option<Redirect> {
-    let redirect: api::HttpRouteRulesFiltersRequestRedirect = at.decode_strict();
-    let hostname = at.field("hostname").accept(match redirect.hostname {
-        Some(name) => text::parse_hostname(&name, false),
-        None => Err("must be set: a redirect must be the same for every request"),
+    let host = rewrite.hostname.and_then(|name| {
+        let why =
+            "rewriting the hostname is not supported; remove the field, the Host of the request is forwarded";
+        needs.record(Extension::HostRewrite, at.field("hostname"), why);
+        at.field("hostname").accept(text::parse_hostname(&name, false))
     });
-    let path = reduce_redirect_path(redirect.path, at.field("path"));
+    let at = at.field("path");
+    let path = read_path_modifier(at).and_then(|path| match &path {
+        PathRewrite::Full(value) if text::has_group(value) => at
+            .field("replaceFullPath")
+            .fail("must not hold $ followed by a digit, because Tyk reads it as a captured group"),
+        PathRewrite::Prefix(value) if value.to_ascii_lowercase().contains("%2f") => at
+            .field("replacePrefixMatch")
+            .fail("must not hold %2F, which Tyk decodes; use ReplaceFullPath"),
+        _ => Some(path),
+    });
+    (host.map(Into::into), path)
+}
+
+/// Reads the `path` of a rewrite or a redirect, after the filter was decoded strictly.
+fn read_path_modifier(at: Field<'_>) -> Option<PathRewrite> {
+    let type_ = at.field("type");
+    if type_.is_refused() {
+        return type_.refuse_value("use ReplacePrefixMatch or ReplaceFullPath");
+    }
+    if type_.text()? == "ReplaceFullPath" {
+        at.forbid("replacePrefixMatch", "must not be set for ReplaceFullPath");
+        let value_at = at.field("replaceFullPath");
+        let value = at.require("replaceFullPath", value_at.text().unwrap_or_default().to_owned())?;
+        value_at.accept(text::check_path(&value, PathUse::Url))?;
+        return Some(PathRewrite::Full(value));
+    }
+    at.forbid("replaceFullPath", "must not be set for ReplacePrefixMatch");
+    let at = at.field("replacePrefixMatch");
+    let value = at.text().or_else(|| at.fail("must be set"))?;
+    // An empty prefix means the root, as `/` does.
+    if !value.is_empty() {
+        at.accept(text::check_path(value, PathUse::Url))?;
+    }
+    Some(PathRewrite::Prefix(text::trim_path(value)))
+}
+
+fn read_redirect(at: Field<'_>, needs: &Needs) -> Option<Box<Redirect>> {
+    let redirect: api::HttpRouteRulesFiltersRequestRedirect = at.decode_strict();
+    let (hostname_at, path_at) = (at.field("hostname"), at.field("path"));
+    let need = |at, why| needs.record(Extension::RedirectPath, at, why);
+    if redirect.hostname.is_none() {
+        need(
+            hostname_at,
+            "must be set: a redirect must be the same for every request",
+        );
+    }
+    if redirect.path.is_none() {
+        let why = "must be set with type ReplaceFullPath: a redirect must be the same for every request";
+        need(path_at, why);
+    } else if path_at.field("type").text() == Some("ReplacePrefixMatch") {
+        let why = "ReplacePrefixMatch is not supported in a redirect, which must be the same for every request; use \
+                   ReplaceFullPath";
+        need(path_at.field("type"), why);
+    }
+    let hostname = redirect
+        .hostname
+        .and_then(|name| hostname_at.accept(text::parse_hostname(&name, false)));
+    let path = read_path_modifier(path_at);
     let port = at.check_port(redirect.port);
     let status = match redirect.status_code.unwrap_or(302) {
         code @ (301..=303 | 307 | 308) => u16::try_from(code).ok(),
@@ -162,29 +212,11 @@ fn read_redirect(at: Field<'_>) -> Option<Redirect> {
             .field("statusCode")
             .overrule("must be one of 301, 302, 303, 307 and 308"),
     };
-    (!at.has_problems()).then_some(Redirect {
+    (!at.has_problems()).then_some(Box::new(Redirect {
         scheme: at.field("scheme").decode(),
-        hostname: hostname?,
+        hostname,
         port,
-        path: path?,
+        path,
         status: status?,
-    })
-}
-
-fn reduce_redirect_path(
-    path: Option<api::HttpRouteRulesFiltersRequestRedirectPath>,
-    at: Field<'_>,
-) -> Option<String> {
-    let Some(path) = path else {
-        return at
-            .fail("must be set with type ReplaceFullPath: a redirect must be the same for every request");
-    };
-    let type_ = at.field("type");
-    if type_.is_refused() || path.r#type != RedirectType::ReplaceFullPath {
-        return type_.overrule(format!(
-            "{} is not supported in a redirect, which must be the same for every request; use ReplaceFullPath",
-            Quoted(type_.text()?)
-        ));
-    }
-    check_full_path(path.replace_full_path, at)
+    }))
 }

@@ -1,12 +1,17 @@
 //! Decodes one rule of an HTTPRoute with its matches and backends. A problem here drops this rule only.
 
-use gateway_api::httproutes::{self as api, HttpRouteRulesMatchesPathType::PathPrefix};
+use gateway_api::httproutes as api;
 
-use super::{BackendRef, Match, Method, PathRewrite, Rule, filters::read_filters};
-use crate::objects::{
-    field::{Field, non_empty},
-    problem::Quoted,
-    text::{self, PathUse, is_label},
+use super::{
+    BackendRef, Filters, Match, PathRewrite, Rule, filters::read_filters, matches::read_match, needs::Needs,
+};
+use crate::{
+    extension::Extension,
+    objects::{
+        field::{Field, non_empty},
+        problem::Quoted,
+        text::{self, is_label},
+    },
 };
 
 /// Most entries of each list in a rule, as the CRD has them.
@@ -18,14 +23,21 @@ const MAX_BACKENDS: usize = 16;
 const MAX_WEIGHT: i32 = 1_000_000;
 
 pub(super) fn read_rule(at: Field<'_>) -> Rule {
-    let mut rule = Rule::default();
+    let (mut rule, needs) = (Rule::default(), Needs::default());
     ((), rule.problems) = at.collect(|at| {
         for (name, field) in at.entries() {
             match name {
                 "matches" | "filters" | "backendRefs" => {}
                 // The name has no effect; only its type is checked.
                 "name" => _ = field.text(),
-                "timeouts" => field.refuse("timeouts are not supported; remove the field"),
+                "timeouts" => {
+                    needs.record(
+                        Extension::Timeouts,
+                        field,
+                        "timeouts are not supported; remove the field",
+                    );
+                    rule.timeout = read_timeouts(field);
+                }
                 "retry" => field.refuse("retries are not supported; remove the field"),
                 "sessionPersistence" => {
                     field.refuse("session persistence is not supported; remove the field")
@@ -34,19 +46,23 @@ pub(super) fn read_rule(at: Field<'_>) -> Rule {
             }
         }
         let (matches, backends) = (at.field("matches"), at.field("backendRefs"));
-        rule.matches = matches.read_each(read_match);
+        rule.matches = matches.read_each(|at| read_match(at, &needs));
         if matches.items().len() == 0 {
             let path = "/".to_owned();
-            rule.matches = vec![Match { path, method: None }];
+            rule.matches = vec![Match {
+                path,
+                ..Match::default()
+            }];
         }
-        (rule.filters, rule.filter_at) = read_filters(at.field("filters"));
+        (rule.filters, rule.filter_at) = read_filters(at.field("filters"), &needs);
         // A reference that does not decode keeps its index.
-        rule.backends = backends.read_each(|at| Some(read_backend(at).unwrap_or_default()));
+        rule.backends = backends.read_each(|at| Some(read_backend(at, &needs).unwrap_or_default()));
         at.limit("matches", MAX_MATCHES);
         at.limit("filters", MAX_FILTERS);
         at.limit("backendRefs", MAX_BACKENDS);
         check_combination(&rule, matches, backends);
     });
+    rule.needs = needs.into_list();
     rule
 }
 
@@ -55,7 +71,23 @@ fn check_combination(rule: &Rule, matches: Field<'_>, backends: Field<'_>) {
     if rule.filters.redirect.is_some() && !rule.backends.is_empty() {
         backends.refuse("must be empty in a rule with a RequestRedirect filter");
     }
-    match &rule.filters.rewrite {
+    let refinements = || rule.matches.iter().filter_map(|one| one.refinement.as_deref());
+    let mut headers = refinements().flat_map(|refinement| &refinement.headers);
+    if rule.filters.cors.is_some()
+        && headers.any(|header| matches!(&*header.name, "Origin" | "Access-Control-Request-Method"))
+    {
+        matches.refuse("must not match Origin or Access-Control-Request-Method in a rule with a CORS filter");
+    }
+    let redirect = rule
+        .filters
+        .redirect
+        .as_ref()
+        .and_then(|redirect| redirect.path.as_ref());
+    let replaced_prefix = redirect.filter(|path| matches!(path, PathRewrite::Prefix(_)));
+    match rule.filters.rewrite.as_ref().or(replaced_prefix) {
+        Some(PathRewrite::Prefix(_)) if refinements().any(|one| one.is_exact || one.regex.is_some()) => {
+            matches.refuse("must hold a path of type PathPrefix in a rule with a ReplacePrefixMatch");
+        }
         Some(PathRewrite::Prefix(_)) if rule.matches.len() != 1 => matches.refuse(
             "must hold exactly one match in a rule with a ReplacePrefixMatch; write one rule for each prefix",
         ),
@@ -70,44 +102,57 @@ fn check_combination(rule: &Rule, matches: Field<'_>, backends: Field<'_>) {
     }
 }
 
-fn read_match(at: Field<'_>) -> Option<Match> {
-    let written: api::HttpRouteRulesMatches = at.decode_strict();
-    if written.headers.is_some_and(|list| !list.is_empty()) {
-        let why = "matching by header is not supported; match by path and method";
-        at.forbid("headers", why);
-    }
-    if written.query_params.is_some_and(|list| !list.is_empty()) {
-        let why = "matching by query parameter is not supported; match by path and method";
-        at.forbid("queryParams", why);
-    }
-    let path = reduce_path(written.path.unwrap_or_default(), at.field("path"));
-    let method = read_method(at.field("method"));
-    Some(Match { path: path?, method })
+/// Returns the shorter timeout in milliseconds. Tyk does not retry, so both limit the same single request.
+fn read_timeouts(at: Field<'_>) -> Option<u32> {
+    let written: api::HttpRouteRulesTimeouts = at.decode_strict();
+    let timeouts = [
+        ("request", written.request),
+        ("backendRequest", written.backend_request),
+    ];
+    let parsed = timeouts.map(|(name, text)| {
+        let why = "must be a duration of at most 1000h, such as 500ms, 30s or 1h30m";
+        at.field(name).accept(parse_duration(&text?).ok_or(why))
+    });
+    parsed.into_iter().flatten().filter(|timeout| *timeout > 0).min()
 }
 
-fn reduce_path(path: api::HttpRouteRulesMatchesPath, at: Field<'_>) -> Option<String> {
-    if at.field("type").is_refused() || !matches!(path.r#type, None | Some(PathPrefix)) {
-        return at.field("type").refuse_value("use PathPrefix");
+/// Parses a duration of Gateway API into milliseconds.
+fn parse_duration(text: &str) -> Option<u32> {
+    const UNITS: [(&str, u32); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+    let (mut rest, mut total) = (text, 0_u32);
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, factor) = UNITS.into_iter().find(|(unit, _)| tail.starts_with(unit))?;
+        total = total.checked_add(number.parse::<u32>().ok()?.checked_mul(factor)?)?;
+        rest = tail.strip_prefix(unit)?;
+        if rest.is_empty() {
+            return (total <= 3_600_000_000).then_some(total);
+        }
     }
-    let value = path.value.as_deref().unwrap_or("/");
-    at.field("value")
-        .accept(text::check_path(value, PathUse::Match))?;
-    Some(text::trim_path(value))
 }
 
-fn read_method(at: Field<'_>) -> Option<Method> {
-    let written = at.text()?;
-    let is_meant = |method: &Method| method.as_str().eq_ignore_ascii_case(written) && !at.is_refused();
-    let method = Method::ALL.into_iter().find(is_meant);
-    method.or_else(|| at.refuse_value("use one of DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT and TRACE"))
+fn read_backend_filters(at: Field<'_>, needs: &Needs) -> Box<Filters> {
+    let why = "filters on a backend reference are not supported; use the filters of the rule";
+    needs.record(Extension::BackendFilters, at, why);
+    for filter in at.items() {
+        let type_ = filter.field("type");
+        if !matches!(
+            type_.text(),
+            Some("RequestHeaderModifier" | "ResponseHeaderModifier")
+        ) {
+            filter.overrule::<()>(
+                "only header modifiers are supported on a backend; use the filters of the rule",
+            );
+        }
+    }
+    Box::new(read_filters(at, needs).0)
 }
 
-fn read_backend(at: Field<'_>) -> Option<BackendRef> {
+fn read_backend(at: Field<'_>, needs: &Needs) -> Option<BackendRef> {
     let written: api::HttpRouteRulesBackendRefs = at.decode_strict();
-    if written.filters.is_some_and(|list| !list.is_empty()) {
-        let why = "filters on a backend reference are not supported; use the filters of the rule";
-        at.forbid("filters", why);
-    }
+    at.limit("filters", MAX_FILTERS);
+    let filters = written.filters.filter(|list| !list.is_empty());
+    let filters = filters.map(|_| read_backend_filters(at.field("filters"), needs));
     let weight = written.weight.unwrap_or(1);
     let backend = BackendRef {
         weight: at
@@ -119,6 +164,7 @@ fn read_backend(at: Field<'_>) -> Option<BackendRef> {
         namespace: non_empty(written.namespace),
         name: at.require("name", written.name)?,
         port: at.check_port(written.port),
+        filters,
     };
     // The namespace becomes part of a hostname. So does the name, but a Service with an invalid name is never found.
     if let Some(namespace) = backend.namespace.as_deref().filter(|name| !is_label(name)) {

@@ -1,0 +1,138 @@
+//! The draft of a route before its claims are decided. Data, and the checks that both planners apply to it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use reconcile_kit::Condition;
+
+use super::{
+    claims::{Claim, Claimant},
+    facts::{GatewayFacts, ListenerFacts},
+    fronts::Offer,
+    parent::{DraftParent, ParentRefusal},
+    text,
+};
+use crate::{
+    Settings,
+    annotation::RecordedIds,
+    objects::{HttpRoute, Key},
+    translate,
+    verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice},
+};
+
+/// The combined draft for all parents that name one Gateway.
+#[derive(Debug, Default)]
+pub(super) struct DraftGateway {
+    /// No rule is supported, or the attached definition cannot be used.
+    pub(super) refusal: Option<ParentRefusal>,
+    /// Sorted by host and path.
+    pub(super) plans: Vec<(ApiPlan, Claim)>,
+    /// The hosts and ids of APIs that get no plan now, but stay while their host is kept.
+    pub(super) unplanned: Vec<(Option<String>, String)>,
+    /// The route's contributions to decision lists; empty without extensions.
+    pub(super) offers: Vec<Offer>,
+    /// Planned with extensions: a claim is a match, which may have several APIs.
+    pub(super) is_ranked: bool,
+    /// Why a claim has no document, by the claim's path.
+    pub(super) failed: BTreeMap<String, String>,
+    /// Rules by path, for messages.
+    pub(super) rules: BTreeMap<String, Vec<usize>>,
+    /// Rules that are dropped: index and why.
+    pub(super) dropped: Vec<(usize, String)>,
+}
+
+/// A route before claims are decided.
+#[derive(Debug)]
+pub(super) struct Draft {
+    pub(super) parents: Vec<DraftParent>,
+    pub(super) gateways: BTreeMap<Key, DraftGateway>,
+    pub(super) resolved: Condition,
+    pub(super) notices: Vec<Notice>,
+    pub(super) deleting: bool,
+    /// The APIs of a deleting route that may still be in Tyk; empty once our finalizer is removed. `None` if the route is not
+    /// being deleted, or if its annotation is missing.
+    pub(super) remembers: Option<RecordedIds>,
+}
+
+impl Draft {
+    pub(super) fn claims(&self) -> Vec<Claim> {
+        let plans = self.gateways.values().flat_map(|gateway| &gateway.plans);
+        plans
+            .filter(|(plan, _)| {
+                // An API that is gone from a Tyk blocks no other route there, even while the route waits for another Tyk.
+                self.remembers.as_ref().is_none_or(|memory| {
+                    memory.has_at_tyk(&plan.connection.digest(), &translate::identity(plan))
+                })
+            })
+            .map(|(_, claim)| claim.clone())
+            .collect()
+    }
+}
+
+/// The attached document that the APIs of a Gateway are made from (`None` without one), or why it cannot be used.
+pub(super) type Base = Result<Option<Arc<BaseDocument>>, ParentRefusal>;
+
+/// Certificates by host: those of every HTTPS listener that yields it, as far as they are for the host. Tyk would serve any
+/// other for the names in it alone.
+pub(super) fn certificates<'a>(
+    route: &HttpRoute,
+    listeners: impl Iterator<Item = &'a ListenerFacts>,
+) -> BTreeMap<String, Vec<CertificateUse>> {
+    let mut found: BTreeMap<String, BTreeSet<&CertificateUse>> = BTreeMap::new();
+    for listener in listeners.filter(|l| !l.certificates.is_empty()) {
+        for host in listener.effective(&route.hostnames).into_iter().flatten() {
+            let fitting = listener
+                .certificates
+                .iter()
+                .filter(|used| used.certificate.is_for(&host));
+            let fitting: Vec<&CertificateUse> = fitting.collect();
+            found.entry(host).or_default().extend(fitting);
+        }
+    }
+    found
+        .into_iter()
+        .map(|(host, uses)| (host, uses.into_iter().cloned().collect()))
+        .collect()
+}
+
+impl DraftGateway {
+    /// Records under `key` why a plan has no document. Needs no host, so it also works while no listener serves. Decoding
+    /// refuses the same values with a field path; this check makes sure that every accepted route has its documents.
+    pub(super) fn check_translation(&mut self, plan: &ApiPlan, key: &str, settings: &Settings) {
+        let judged = translate::attach::conflict(plan).and_then(|conflict| match conflict {
+            None if !translate::is_surely_translatable(plan) => {
+                translate::translate(plan, settings).map(|_| None)
+            }
+            conflict => Ok(conflict),
+        });
+        match judged {
+            Ok(None) => {}
+            Ok(Some(why)) => {
+                self.refusal = Some(ParentRefusal::keep("AttachmentConflict", text::cut(why, 4_000)))
+            }
+            Err(refusal) => {
+                self.failed.insert(key.to_owned(), refusal.to_string());
+            }
+        }
+    }
+}
+
+/// `index`: the position of the parent among the route's parents.
+pub(super) fn build_claimant(
+    route: &HttpRoute,
+    gateway: &GatewayFacts,
+    mode: Mode,
+    index: usize,
+) -> Arc<Claimant> {
+    Arc::new(Claimant {
+        created: route.meta.created,
+        route: route.meta.key.clone(),
+        index,
+        gateway: gateway.key.clone(),
+        open_source: mode == Mode::OpenSource,
+        tags: Arc::clone(&gateway.tags),
+        deleting: route.meta.deleting,
+    })
+}

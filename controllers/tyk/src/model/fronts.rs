@@ -1,0 +1,162 @@
+//! Completes the verdict of a route with the APIs in front of its leaves: selectors, dispatchers and guards.
+//!
+//! Each route with conditions at a place has its own copy of that place's selector. So every document has one owner, and no
+//! route's traffic waits for another route's reconcile. The copies are equal, and it does not matter which one Tyk picks.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use reconcile_kit::Condition;
+
+use super::{
+    claims::Claim,
+    decisions::{Contribution, Decisions, LIST_LIMIT, PLACE_LIMIT},
+    text,
+};
+use crate::{
+    objects::{Key, route::Method},
+    ranked::{Entrance, RankedApi, Role},
+    translate::identity,
+    verdict::{ApiPlan, Notice, OperationPlan, RouteVerdict},
+};
+
+/// A contribution that a route makes if it wins the claim.
+#[derive(Debug)]
+pub(super) struct Offer {
+    pub(super) contribution: Arc<Contribution>,
+    /// The route's host, which for a guard is the wider one that it protects against.
+    pub(super) host: Option<String>,
+    /// `None` for a guard.
+    pub(super) claim: Option<Claim>,
+    /// A guard, or the selector without its list. `None` for a match without conditions.
+    pub(super) front: Option<ApiPlan>,
+}
+
+/// Returns the keys of the selector and the dispatcher of a place.
+pub(super) fn name_fronts(place: &str) -> [String; 2] {
+    ["selector", "dispatcher"].map(|role| format!("{place} {role}"))
+}
+
+/// Returns a copy of a plan in another role, without the filters and backends of any rule.
+pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
+    // An API that only answers 404 needs one method, so that it gets an allow list.
+    let methods = match role {
+        Role::Dispatcher(_) | Role::Guard => &[Method::Get][..],
+        _ => &Method::ALL,
+    };
+    let is_public = matches!(entrance, Entrance::Public(_));
+    ApiPlan {
+        certificates: if is_public {
+            plan.certificates.clone()
+        } else {
+            Vec::new()
+        },
+        targets: Vec::new(),
+        prefix: None,
+        operations: methods
+            .iter()
+            .map(|method| (*method, OperationPlan::default()))
+            .collect(),
+        base: None,
+        ranked: Some(Box::new(RankedApi {
+            key: key.into(),
+            entrance,
+            role,
+        })),
+        ..plan.clone()
+    }
+}
+
+/// Adds the fronts of the offers that a route makes, once all contributions are settled.
+pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
+    let (mut seen, mut crowded) = (BTreeSet::new(), BTreeSet::new());
+    for Offer {
+        contribution, front, ..
+    } in offers
+    {
+        let Some(mut front) = front else { continue };
+        let label = format!("{}, path {}", text::host(front.host.as_deref()), front.path);
+        if !decisions.is_admitted(&contribution) {
+            crowded.insert((front.gateway, contribution.position.0, label));
+            continue;
+        }
+        if !seen.insert(identity(&front)) {
+            continue;
+        }
+        let Some(RankedApi {
+            key,
+            role: Role::Selector(..),
+            ..
+        }) = front.ranked.as_deref()
+        else {
+            verdict.apis.push(front);
+            continue;
+        };
+        let list = decisions.build_list(&contribution.place, &contribution.claimant);
+        if list.is_cut {
+            verdict.notices.push(warn_of_cut_list(&label));
+        }
+        let ids: BTreeSet<String> = list
+            .branches
+            .iter()
+            .map(|branch| branch.target.to_string())
+            .collect();
+        let ([selector_key, dispatcher_key], role) =
+            (name_fronts(key), Role::Dispatcher(ids.into_iter().collect()));
+        let dispatcher = derive_plan(&front, &dispatcher_key, Entrance::Internal, role);
+        if let Some(ranked) = &mut front.ranked {
+            ranked.key = selector_key.into();
+            ranked.role = Role::Selector(identity(&dispatcher), list.branches);
+        }
+        verdict.apis.extend([front, dispatcher]);
+    }
+    if !seen.is_empty() {
+        verdict
+            .apis
+            .sort_by(|a, b| (&a.gateway, &a.host, &a.path).cmp(&(&b.gateway, &b.host, &b.path)));
+    }
+    report_crowded(verdict, &crowded);
+}
+
+fn warn_of_cut_list(label: &str) -> Notice {
+    let message = format!(
+        "{label}: more than {} matches of shorter paths and wider hosts could serve the requests that miss this route's \
+         conditions, and some of these requests get 404; add a rule without conditions for this host and path",
+        LIST_LIMIT.branches
+    );
+    Notice::warning("TooManyMatches", message)
+}
+
+/// Reports the matches that did not fit at their place: (Gateway, rule, host and path).
+fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(Key, usize, String)>) {
+    for parent in &mut verdict.parents {
+        let own = crowded.iter().filter(|(gateway, ..)| *gateway == parent.gateway);
+        let message = text::list(own.map(|(_, rule, label)| {
+            format!(
+                "Dropped Rule {rule}: spec.rules[{rule}]: {label}: older matches with conditions use up the limit of {} \
+                 branches or {} KiB; take another host or path",
+                PLACE_LIMIT.branches,
+                PLACE_LIMIT.bytes >> 10
+            )
+        }));
+        let is_accepted = parent
+            .conditions
+            .first()
+            .is_some_and(|accepted| accepted.reason == "Accepted");
+        if message.is_empty() || !is_accepted {
+            continue;
+        }
+        match parent
+            .conditions
+            .iter_mut()
+            .find(|condition| condition.type_ == "PartiallyInvalid")
+        {
+            Some(condition) => condition.message = format!("{}; {message}", condition.message),
+            None => parent.conditions.push(Condition::new(
+                "PartiallyInvalid",
+                true,
+                "UnsupportedValue",
+                message,
+            )),
+        }
+    }
+}

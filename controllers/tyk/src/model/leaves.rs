@@ -1,0 +1,236 @@
+//! Plans the APIs of one match on one host: a leaf for each action, and the forwarder or second hop that a leaf needs. Used
+//! with extensions only. The plans depend on no other route.
+
+use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
+
+use sha2::{Digest as _, Sha256};
+
+use super::{actions::Action, fronts::derive_plan};
+use crate::{
+    objects::{
+        hex,
+        route::{Match, Method, PathRewrite, Refinement, Rule},
+    },
+    ranked::{Branch, Check, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, Role, TykPort},
+    translate::{identity, identity_of},
+    verdict::{ApiPlan, Target},
+};
+
+/// A match with the actions of its rule, on one port of Tyk.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a> {
+    pub(super) rule: &'a Rule,
+    pub(super) matched: &'a Match,
+    pub(super) actions: &'a [Action],
+    pub(super) port: Option<TykPort>,
+}
+
+/// Hashes texts so that no two lists read alike.
+fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
+    let mut digest = Sha256::new();
+    for text in texts {
+        digest.update((text.len() as u64).to_be_bytes());
+        digest.update(text);
+    }
+    hex(digest.finalize().iter().take(12))
+}
+
+impl Choice<'_> {
+    pub(super) fn kind(&self) -> PathKind {
+        match self.matched.refinement.as_ref().is_some_and(|one| one.is_exact) {
+            true => PathKind::Exact,
+            false => PathKind::Prefix,
+        }
+    }
+
+    /// Returns the key of the path and port. A plain prefix on the main port is its own key.
+    pub(super) fn name_place(&self) -> String {
+        let sign = if self.kind() == PathKind::Exact { "=" } else { "" };
+        name_on_port(&format!("{sign}{}", self.matched.path), self.port)
+    }
+
+    /// Returns the key of the match: two matches with equal keys take the same requests.
+    pub(super) fn name_match(&self) -> String {
+        let mut key = self.name_place();
+        if let Some(method) = self.matched.method {
+            let _ = write!(key, " {}", method.as_str());
+        }
+        if !self.list_checks().is_empty()
+            && let Some(Refinement {
+                regex,
+                headers,
+                query,
+                ..
+            }) = self.matched.refinement.as_deref()
+        {
+            let lists = [("header", headers), ("query", query)];
+            let values = lists.into_iter().flat_map(|(kind, list)| {
+                list.iter()
+                    .flat_map(move |one| [kind, &one.name, if one.is_regex { "~" } else { "=" }, &one.value])
+            });
+            let regex = regex.iter().flat_map(|regex| ["path", regex]);
+            let _ = write!(key, " {}", digest(regex.chain(values)));
+        }
+        key
+    }
+
+    fn list_checks(&self) -> Vec<Check> {
+        let Some(refinement) = &self.matched.refinement else {
+            return Vec::new();
+        };
+        let regex = refinement.regex.iter().cloned().map(Check::PathRegex);
+        let headers = refinement.headers.iter().cloned().map(Check::Header);
+        regex
+            .chain(headers)
+            .chain(refinement.query.iter().cloned().map(Check::Query))
+            .collect()
+    }
+
+    pub(super) fn specificity(&self) -> (bool, bool, usize, usize) {
+        let counts = |one: &Refinement| (one.regex.is_some(), one.headers.len(), one.query.len());
+        let (is_regex, headers, query) = self.matched.refinement.as_deref().map(counts).unwrap_or_default();
+        (is_regex, self.matched.method.is_some(), headers, query)
+    }
+
+    /// Lists each action that the match can select, with its key and its method.
+    fn list_actions(&self) -> impl Iterator<Item = (&Action, String, Option<Method>)> {
+        let (key, method) = (self.name_match(), self.matched.method);
+        self.actions.iter().filter_map(move |action| {
+            let method = match action.is_preflight {
+                true => Some(
+                    method
+                        .is_none_or(|only| only == Method::Options)
+                        .then_some(Method::Options)?,
+                ),
+                false => method,
+            };
+            Some((
+                action,
+                format!("{key} {}", action.label).trim_end().to_owned(),
+                method,
+            ))
+        })
+    }
+
+    /// Lists the keys of all APIs that the match may have in Tyk, with or without an attached definition.
+    pub(super) fn list_keys(&self) -> Vec<String> {
+        let keys = self
+            .list_actions()
+            .flat_map(|(_, key, _)| [format!("{key} forwarder"), format!("{key} hop"), key]);
+        keys.collect()
+    }
+
+    /// Lists the branches of the match. `target` gives the id for a key.
+    pub(super) fn list_branches(&self, target: impl Fn(&str) -> Arc<str>) -> Vec<Branch> {
+        let checks = self.list_checks();
+        let branch = |(action, key, method): (&Action, String, _)| Branch {
+            method,
+            checks: [&checks[..], &action.checks].concat(),
+            target: target(&key),
+        };
+        self.list_actions().map(branch).collect()
+    }
+
+    /// Plans the APIs. `frame` has the route, host, certificates and attached definition.
+    pub(super) fn plan_apis(
+        &self,
+        frame: &ApiPlan,
+        public: PublicEntrance,
+        hop_port: Option<u16>,
+    ) -> Vec<ApiPlan> {
+        let mut plans = Vec::new();
+        let has_checks = !self.list_checks().is_empty();
+        for (action, key, method) in self.list_actions() {
+            let (mut plan, mut leaf) = self.plan_leaf(frame, action, method);
+            if let (Some(host), Some(port), false) = (&self.rule.filters.host, hop_port, action.is_preflight)
+            {
+                plans.push(insert_hop(&mut plan, &mut leaf, &key, host, port));
+            }
+            let is_public = !has_checks && method.is_none() && action.checks.is_empty();
+            // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank.
+            let is_forwarded = is_public && !leaf.keeps_path;
+            let entrance = match is_public && !is_forwarded {
+                true => Entrance::Public(public),
+                false => Entrance::Internal,
+            };
+            if entrance == Entrance::Internal {
+                plan.certificates.clear();
+            }
+            // Tyk's keys name the id of the API that authenticates, so the leaf keeps its id behind a forwarder.
+            let (forwarder_key, role) = (format!("{key} forwarder"), Role::Leaf(Arc::new(leaf)));
+            plan.ranked = Some(Box::new(RankedApi {
+                key: key.into(),
+                entrance,
+                role,
+            }));
+            if is_forwarded {
+                let role = Role::Forwarder(identity(&plan));
+                let mut forwarder = derive_plan(frame, &forwarder_key, Entrance::Public(public), role);
+                forwarder.path.clone_from(&self.matched.path);
+                plans.push(forwarder);
+            }
+            plans.push(plan);
+        }
+        plans
+    }
+
+    fn plan_leaf(&self, frame: &ApiPlan, action: &Action, method: Option<Method>) -> (ApiPlan, Leaf) {
+        let (mut plan, mut leaf) = (frame.clone(), action.leaf.clone());
+        let methods = method.as_ref().map_or(&Method::ALL[..], std::slice::from_ref);
+        let operations: BTreeMap<_, _> = methods
+            .iter()
+            .map(|method| (*method, action.operation.clone()))
+            .collect();
+        plan.operations = operations;
+        plan.targets.clone_from(&action.targets);
+        let rewrite = self
+            .rule
+            .filters
+            .rewrite
+            .as_ref()
+            .filter(|_| !action.is_preflight);
+        if let Some(PathRewrite::Prefix(prefix)) = rewrite {
+            plan.prefix = Some(prefix.clone()).filter(|prefix| *prefix != self.matched.path);
+        }
+        if action.is_preflight {
+            plan.base = None;
+        }
+        leaf.keeps_path =
+            plan.base.is_none() && plan.prefix.is_none() && action.operation.full_path.is_none();
+        plan.path = match leaf.keeps_path {
+            true => self.matched.path.clone(),
+            false => crate::objects::text::trim_path(&self.matched.path),
+        };
+        (plan, leaf)
+    }
+}
+
+/// Appends the port to a key, unless it is Tyk's main port.
+pub(super) fn name_on_port(key: &str, port: Option<TykPort>) -> String {
+    port.map_or_else(|| key.to_owned(), |port| format!("{key} :{}", port.number))
+}
+
+/// Moves the targets of a leaf to a second API, and returns that API. Tyk sends a changed Host only to a forward proxy, so the
+/// gateway acts as its own proxy.
+fn insert_hop(plan: &mut ApiPlan, leaf: &mut Leaf, key: &str, host: &str, port: u16) -> ApiPlan {
+    let key = format!("{key} hop");
+    let behind = Leaf {
+        keeps_path: true,
+        is_h2c: std::mem::take(&mut leaf.is_h2c),
+        interleaves: leaf.interleaves,
+        ..Leaf::default()
+    };
+    // The hop skips authentication, so its path depends on the credential for Tyk and cannot be guessed.
+    let id = identity_of(&plan.route, &plan.gateway, plan.host.as_deref(), &key);
+    let path = format!("/rw-{}", digest([plan.connection.fingerprint.0.as_str(), &id]));
+    let authority = Some(format!("{host}{path}"));
+    let mut hop = derive_plan(
+        plan,
+        &key,
+        Entrance::Hop(port, path.into()),
+        Role::Leaf(Arc::new(behind)),
+    );
+    hop.targets = std::mem::replace(&mut plan.targets, vec![Target { authority, weight: 1 }]);
+    leaf.hop_port = Some(port);
+    hop
+}

@@ -1,0 +1,306 @@
+//! Plans the APIs of a route on one Gateway with extensions: every match of every rule on every host, each with a claim of its
+//! own. Without extensions, `rules` groups the rules by path instead.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{
+    actions::{Action, ActionPlanner},
+    backend::Resolved,
+    claims::{ApiAddress, Claim},
+    decisions::{Contribution, Load, PLACE_LIMIT, Place},
+    doors::{Door, Doors},
+    draft::{Base, DraftGateway, build_claimant, certificates},
+    facts::GatewayFacts,
+    fronts::{Offer, derive_plan, name_fronts},
+    leaves::{Choice, name_on_port},
+    limits::RouteSize,
+    rules, text,
+    view::View,
+};
+use crate::{
+    extension::Extension,
+    objects::HttpRoute,
+    ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
+    translate::identity_of,
+    verdict::{ApiPlan, Connection},
+};
+
+/// The rules of a route as they apply on one Gateway.
+pub(super) struct Matching<'a> {
+    view: &'a View<'a>,
+    route: &'a HttpRoute,
+    gateway: &'a GatewayFacts,
+    doors: Doors<'a>,
+    /// The actions of each served rule, by port.
+    actions: BTreeMap<usize, BTreeMap<Option<TykPort>, Vec<Action>>>,
+    /// The index of each dropped rule, and why.
+    pub(super) dropped: Vec<(usize, String)>,
+}
+
+impl<'a> Matching<'a> {
+    pub(super) fn new(
+        view: &'a View<'a>,
+        route: &'a HttpRoute,
+        gateway: &'a GatewayFacts,
+        doors: Doors<'a>,
+        resolved: &[Vec<Resolved>],
+    ) -> Self {
+        let (mut actions, mut dropped) = (BTreeMap::new(), Vec::new());
+        for (index, (rule, resolved)) in route.rules.iter().zip(resolved).enumerate() {
+            let refusals = rule.list_refusals(view.settings.extensions);
+            if !refusals.is_empty() {
+                dropped.push((index, text::list(refusals.iter().map(ToString::to_string))));
+                continue;
+            }
+            let by_port = doors.iter().map(|(port, door)| {
+                let port = *port;
+                let actions = ActionPlanner { view, route, gateway, port, door }.plan_actions(rule, resolved)?;
+                for (at, matched) in rule.matches.iter().enumerate() {
+                    let choice = Choice { rule, matched, actions: &actions, port };
+                    if !Load::default().try_add(&choice.list_branches(|_| Arc::default()), PLACE_LIMIT) {
+                        let limit = PLACE_LIMIT.bytes >> 10;
+                        return Err(format!("matches[{at}]: its conditions exceed {limit} KiB in Tyk; use fewer or shorter ones"));
+                    }
+                }
+                Ok((port, actions))
+            });
+            match by_port.collect() {
+                Ok(by_port) => _ = actions.insert(index, by_port),
+                Err(why) => dropped.push((index, format!("spec.rules[{index}].{why}"))),
+            }
+        }
+        Self {
+            view,
+            route,
+            gateway,
+            doors,
+            actions,
+            dropped,
+        }
+    }
+
+    pub(super) fn has_rules(&self) -> bool {
+        !self.actions.is_empty()
+    }
+
+    /// Lists the matches on one port with their positions. Of two equal matches, the first one counts.
+    fn list_choices(&self, port: Option<TykPort>) -> Vec<((usize, usize), Choice<'_>)> {
+        let (mut choices, mut seen) = (Vec::new(), BTreeSet::new());
+        for (index, by_port) in &self.actions {
+            let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
+                continue;
+            };
+            for (at, matched) in rule.matches.iter().enumerate() {
+                let choice = Choice {
+                    rule,
+                    matched,
+                    actions,
+                    port,
+                };
+                if seen.insert(choice.name_match()) {
+                    choices.push(((*index, at), choice));
+                }
+            }
+        }
+        choices
+    }
+
+    /// Adds the leaves and guards to the route's size, before any plan is built.
+    pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
+        for (port, door) in &self.doors {
+            size.add_guards(door.guards.len());
+            for (_, choice) in self.list_choices(*port) {
+                let copies = door.reach.len() * (1 + usize::from(choice.rule.filters.host.is_some()));
+                for action in choice.actions {
+                    let bytes =
+                        rules::estimate_leaf(&choice.matched.path, &action.operation, &action.targets);
+                    size.add_apis(copies, bytes, base.as_ref().ok().and_then(Option::as_ref));
+                }
+            }
+        }
+    }
+
+    pub(super) fn plan_gateway(&self, base: Base) -> DraftGateway {
+        let mut draft = DraftGateway {
+            dropped: self.dropped.clone(),
+            is_ranked: true,
+            ..DraftGateway::default()
+        };
+        let reachable = self
+            .gateway
+            .connection
+            .as_ref()
+            .ok()
+            .zip(self.gateway.site.as_ref());
+        if reachable.is_some() {
+            draft.refusal = base.as_ref().err().cloned();
+        }
+        for (port, door) in &self.doors {
+            if let Some((connection, site)) = reachable {
+                let site = port.map_or_else(
+                    || Arc::clone(site),
+                    |port| format!("{site}\n{}", port.number).into(),
+                );
+                let frame = ApiPlan {
+                    base: base.clone().unwrap_or_default(),
+                    ..self.build_frame(connection)
+                };
+                self.plan_door(&mut draft, (*port, door), &site, &frame);
+            }
+            if reachable.is_none() || draft.refusal.is_some() || !draft.failed.is_empty() {
+                self.list_unplanned(&mut draft, *port, door, reachable.is_none());
+            }
+        }
+        draft
+            .plans
+            .sort_by(|(a, _), (b, _)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
+        draft
+    }
+
+    /// Lists the APIs that may have been written earlier and must stay while the route cannot be planned in full.
+    fn list_unplanned(
+        &self,
+        draft: &mut DraftGateway,
+        port: Option<TykPort>,
+        door: &Door<'_>,
+        has_no_plans: bool,
+    ) {
+        for (_, choice) in self.list_choices(port) {
+            let (own, mut keys) = (choice.name_match(), choice.list_keys());
+            match has_no_plans {
+                true => keys.extend(name_fronts(&choice.name_place())),
+                // This API may be public, so it stays only if its claim is won.
+                false => keys.retain(|key| *key != own),
+            }
+            for host in door.hosts.keys() {
+                draft.unplanned.extend(
+                    keys.iter()
+                        .map(|key| (host.clone(), self.identify(host.as_deref(), key))),
+                );
+            }
+        }
+        if has_no_plans {
+            let guard = |(name, host): (&&str, &Option<String>)| {
+                (host.clone(), self.identify(Some(name), &name_guard(port)))
+            };
+            draft.unplanned.extend(door.guards.iter().map(guard));
+        }
+    }
+
+    fn identify(&self, host: Option<&str>, key: &str) -> String {
+        identity_of(&self.route.meta.key, &self.gateway.key, host, key)
+    }
+
+    fn build_frame(&self, connection: &Arc<Connection>) -> ApiPlan {
+        ApiPlan {
+            route: self.route.meta.key.clone(),
+            gateway: self.gateway.key.clone(),
+            connection: Arc::clone(connection),
+            host: None,
+            path: "/".to_owned(),
+            tags: self.gateway.tags.to_vec(),
+            certificates: Vec::new(),
+            targets: Vec::new(),
+            prefix: None,
+            operations: BTreeMap::new(),
+            base: None,
+            ranked: None,
+        }
+    }
+
+    fn build_entrance(&self, path: PathKind, port: Option<TykPort>) -> PublicEntrance {
+        let is_any_case = self.view.settings.extensions.has(Extension::HostCase);
+        PublicEntrance {
+            path,
+            port,
+            is_any_case,
+        }
+    }
+
+    fn plan_door(
+        &self,
+        draft: &mut DraftGateway,
+        (port, door): (Option<TykPort>, &Door<'_>),
+        site: &Arc<str>,
+        frame: &ApiPlan,
+    ) {
+        let certificates = certificates(self.route, door.listeners.iter().copied());
+        let choices = self.list_choices(port);
+        for (number, (host, parent)) in door.hosts.iter().enumerate() {
+            let claimant = build_claimant(self.route, self.gateway, frame.connection.mode, *parent);
+            let mut frame = ApiPlan {
+                host: host.clone(),
+                ..frame.clone()
+            };
+            frame.certificates = host
+                .as_ref()
+                .and_then(|host| certificates.get(host).cloned())
+                .unwrap_or_default();
+            for (position, choice) in &choices {
+                let (key, public) = (choice.name_match(), self.build_entrance(choice.kind(), port));
+                let place = ApiAddress {
+                    site: Arc::clone(site),
+                    host: host.as_deref().map(Into::into),
+                    path: key.as_str().into(),
+                };
+                let claim = Claim {
+                    place: Arc::new(place),
+                    claimant: Arc::clone(&claimant),
+                };
+                for plan in choice.plan_apis(&frame, public, self.gateway.abilities.hop_port) {
+                    if number == 0 && draft.refusal.is_none() {
+                        draft.check_translation(&plan, &key, self.view.settings);
+                    }
+                    draft.plans.push((plan, claim.clone()));
+                }
+                draft.rules.insert(key, vec![position.0]);
+                let contribution = Arc::new(Contribution {
+                    place: Place::new(site, host.as_deref(), &choice.matched.path, choice.kind()),
+                    claimant: Arc::clone(&claimant),
+                    position: *position,
+                    specificity: choice.specificity(),
+                    branches: choice.list_branches(|key| self.identify(host.as_deref(), key).into()),
+                });
+                let front = contribution.is_conditional().then(|| {
+                    let role = Role::Selector(String::new(), Vec::new());
+                    let selector = derive_plan(&frame, &choice.name_place(), Entrance::Public(public), role);
+                    ApiPlan {
+                        path: choice.matched.path.clone(),
+                        ..selector
+                    }
+                });
+                draft.offers.push(Offer {
+                    contribution,
+                    host: host.clone(),
+                    claim: Some(claim),
+                    front,
+                });
+            }
+            for (name, _) in door.guards.iter().filter(|(_, wider)| *wider == host) {
+                let entrance = Entrance::Public(self.build_entrance(PathKind::Rest, port));
+                let mut guard = derive_plan(&frame, &name_guard(port), entrance, Role::Guard);
+                (guard.host, guard.certificates) = (Some((*name).to_owned()), Vec::new());
+                let contribution = Arc::new(Contribution {
+                    place: Place::new(site, Some(name), "/", PathKind::Rest),
+                    claimant: Arc::clone(&claimant),
+                    position: (0, 0),
+                    specificity: Default::default(),
+                    branches: Vec::new(),
+                });
+                draft.offers.push(Offer {
+                    contribution,
+                    host: host.clone(),
+                    claim: None,
+                    front: Some(guard),
+                });
+            }
+        }
+    }
+}
+
+fn name_guard(port: Option<TykPort>) -> String {
+    name_on_port("guard", port)
+}

@@ -1,0 +1,177 @@
+//! Checks a user's regular expression. Tyk compiles it with Go's RE2, so only the syntax that RE2 and Rust share is accepted.
+
+use regex_syntax::ast::{
+    self, AssertionKind, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Flags, FlagsItemKind, GroupKind,
+    HexLiteralKind, Literal, LiteralKind, RepetitionKind, RepetitionRange, Visitor,
+};
+
+use super::text;
+
+/// The most that RE2 repeats, nested counts multiplied.
+const MAX_REPEATS: u32 = 1_000;
+
+/// Checks a pattern, and returns the literal text that each of its matches begins with. No error repeats the pattern.
+pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
+    text::check_safe(pattern)?;
+    let mut parser = ast::parse::ParserBuilder::new().nest_limit(32).build();
+    let tree = parser
+        .parse(pattern)
+        .map_err(|error| format!("is not a regular expression: {}", error.kind()))?;
+    ast::visit(&tree, SharedSyntax { repeats: vec![1] })
+        .map_err(|what| format!("must not hold {what}; use the syntax of RE2"))?;
+    let parts = match &tree {
+        Ast::Concat(concat) => concat.asts.as_slice(),
+        single => std::slice::from_ref(single),
+    };
+    let is_start = |part: &&Ast| matches!(part, Ast::Assertion(at) if at.kind == AssertionKind::StartLine);
+    let literals = parts.iter().skip_while(is_start).map_while(|part| match part {
+        Ast::Literal(literal) => Some(literal.c),
+        _ => None,
+    });
+    Ok(literals.collect())
+}
+
+/// Fails with the name of the first construct that RE2 refuses or reads differently.
+struct SharedSyntax {
+    /// The product of the counts of the enclosing repetitions.
+    repeats: Vec<u32>,
+}
+
+type Checked = Result<(), &'static str>;
+
+fn require(is_shared: bool, what: &'static str) -> Checked {
+    if is_shared { Ok(()) } else { Err(what) }
+}
+
+fn check_flags(flags: &Flags) -> Checked {
+    let is_shared = flags.items.iter().all(|item| {
+        matches!(
+            item.kind,
+            FlagsItemKind::Negation | FlagsItemKind::Flag(Flag::CaseInsensitive | Flag::DotMatchesNewLine)
+        )
+    });
+    require(is_shared, "flags other than i and s")
+}
+
+fn check_literal(literal: &Literal) -> Checked {
+    let is_shared = match &literal.kind {
+        LiteralKind::HexFixed(kind) | LiteralKind::HexBrace(kind) => *kind == HexLiteralKind::X,
+        _ => true,
+    };
+    require(is_shared, r"\u or \U")
+}
+
+impl Visitor for SharedSyntax {
+    type Output = ();
+    type Err = &'static str;
+
+    fn finish(self) -> Checked {
+        Ok(())
+    }
+
+    fn visit_pre(&mut self, part: &Ast) -> Checked {
+        match part {
+            Ast::Flags(set) => check_flags(&set.flags),
+            Ast::Literal(literal) => check_literal(literal),
+            Ast::ClassUnicode(_) => Err(r"\p or \P"),
+            Ast::Assertion(at) => {
+                use AssertionKind::{EndLine, EndText, NotWordBoundary, StartLine, StartText, WordBoundary};
+                let shared = [
+                    StartLine,
+                    EndLine,
+                    StartText,
+                    EndText,
+                    WordBoundary,
+                    NotWordBoundary,
+                ];
+                require(shared.contains(&at.kind), r"word boundaries other than \b and \B")
+            }
+            Ast::Group(group) => match &group.kind {
+                GroupKind::CaptureIndex(_) => Ok(()),
+                GroupKind::CaptureName { .. } => Err("named groups"),
+                GroupKind::NonCapturing(flags) => check_flags(flags),
+            },
+            Ast::Repetition(repetition) => {
+                use RepetitionRange::{AtLeast, Bounded, Exactly};
+                let count = match repetition.op.kind {
+                    RepetitionKind::Range(Exactly(count) | AtLeast(count) | Bounded(_, count)) => {
+                        count.max(1)
+                    }
+                    _ => 1,
+                };
+                let total = self
+                    .repeats
+                    .last()
+                    .map_or(count, |outer| outer.saturating_mul(count));
+                self.repeats.push(total);
+                require(total <= MAX_REPEATS, "more than 1000 repeats")?;
+                require(
+                    !matches!(*repetition.ast, Ast::Repetition(_)),
+                    "two repetitions in a row",
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn visit_post(&mut self, part: &Ast) -> Checked {
+        if matches!(part, Ast::Repetition(_)) {
+            self.repeats.pop();
+        }
+        Ok(())
+    }
+
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Checked {
+        match item {
+            ClassSetItem::Literal(literal) => check_literal(literal),
+            ClassSetItem::Range(range) => check_literal(&range.start).and(check_literal(&range.end)),
+            ClassSetItem::Unicode(_) => Err(r"\p or \P"),
+            ClassSetItem::Bracketed(_) => Err("a class inside a class"),
+            _ => Ok(()),
+        }
+    }
+
+    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Checked {
+        Err("&&, -- or ~~ in a class")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_literal_beginning_ends_at_the_first_choice() {
+        for (pattern, beginning) in [
+            (r"^/api/v[0-9]+/x", "/api/v"),
+            (r"/a\.b/c?", "/a.b/"),
+            ("/a|/b", ""),
+            ("(?i)/a", ""),
+            ("/", "/"),
+            ("", ""),
+        ] {
+            assert_eq!(check_pattern(pattern).unwrap(), beginning, "{pattern}");
+        }
+    }
+
+    #[test]
+    fn syntax_that_re2_lacks_is_refused_without_repeating_the_pattern() {
+        for pattern in [
+            "secret(",
+            "secret(?=a)",
+            "(?x)secret",
+            r"secret\u0041",
+            r"secret\pL",
+            r"secret\<",
+            "secret(?<n>a)",
+            "secret(a{40}){40}",
+            "secret**",
+            "secret[a&&b]",
+            "secret[a[b]]",
+            "secret$tyk_context.path",
+        ] {
+            let error = check_pattern(pattern).unwrap_err();
+            assert!(!error.contains("secret"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Writes the listen path, domain and port of an API with extensions.
+//!
+//! Tyk tries its APIs from the longest listen path to the shortest, and counts the names of template variables too. So the
+//! length of a variable's name encodes Gateway API's precedence. The length follows from the API's own host and path alone.
+
+use serde_json::{Map, Value, json};
+
+use super::api::ID;
+use crate::{
+    ranked::{Entrance, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi, Role, count_segments},
+    verdict::ApiPlan,
+};
+
+/// The length of the lowest rank: enough for the longest path, its template and an id.
+const FLOOR: usize = MAX_PATH + 40;
+/// The ranks of one path: prefix and exact, each with a selector above it.
+const PER_SEGMENT: usize = 4;
+/// The distance between a host and a host with one more label.
+const PER_LABEL: usize = PER_SEGMENT * (MAX_SEGMENTS + 1) + 1;
+
+/// Adjusts the `server` that the plan would have without extensions.
+pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, ranked: &RankedApi, id: &str) {
+    let mut set = |key: &str, value: Value| server.insert(key.to_owned(), value);
+    let verbatim = |path: String| json!({"value": path, "strip": false});
+    match ranked.entrance {
+        Entrance::Public(public) => {
+            let is_selector = matches!(ranked.role, Role::Selector(..));
+            let length = rank(plan.host.as_deref(), &plan.path, public.path, is_selector);
+            set(
+                "listenPath",
+                verbatim(pad_listen_path(&plan.path, public.path, id, length)),
+            );
+            if let Some(port) = public.port {
+                set("port", port.number.into());
+                set("protocol", if port.is_secure { "https" } else { "http" }.into());
+            }
+            set_any_case(server, plan, public);
+        }
+        Entrance::Internal => {
+            // Tyk renames internal APIs too if two have the same domain and listen path.
+            set(
+                "customDomain",
+                json!({"enabled": true, "name": format!("{id}.invalid")}),
+            );
+            if !matches!(&ranked.role, Role::Leaf(leaf) if !leaf.keeps_path) {
+                set("listenPath", verbatim("/".to_owned()));
+            }
+        }
+        Entrance::Hop(port, ref path) => {
+            set("listenPath", json!({"value": path, "strip": true}));
+            set("port", port.into());
+            set("protocol", "http".into());
+            server.remove("customDomain");
+        }
+    }
+}
+
+fn set_any_case(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicEntrance) {
+    let name = server
+        .get_mut("customDomain")
+        .and_then(|domain| domain.get_mut("name"));
+    if let (Some(name), Some(host), true) = (name, &plan.host, public.is_any_case) {
+        // A colon in the pattern would make Tyk compare the port too.
+        let pattern = host.replace('.', "[.]").replace('*', ".+");
+        *name = format!("{{h:(?i){pattern}[.]?}}").into();
+    }
+}
+
+/// Returns the length that a listen path must have. Two matches of one request differ in the number of labels or segments,
+/// so counting those is enough.
+fn rank(host: Option<&str>, path: &str, kind: PathKind, is_selector: bool) -> usize {
+    let labels = host.map_or(0, |host| host.split('.').filter(|label| *label != "*").count());
+    let of_path = match kind {
+        PathKind::Rest => 0,
+        PathKind::Prefix => PER_SEGMENT * count_segments(path) + 1,
+        PathKind::Exact => PER_SEGMENT * count_segments(path) + 3,
+    };
+    FLOOR + PER_LABEL * labels + of_path + usize::from(is_selector)
+}
+
+/// Builds a template of this length for Tyk. The id in the variable's name keeps Tyk from seeing a collision.
+fn pad_listen_path(path: &str, kind: PathKind, id: &str, length: usize) -> String {
+    // Tyk counts nothing for a piece between slashes that is one pair of braces, so no piece may look like that.
+    let (literal, pattern) = match (kind, path.strip_suffix('/')) {
+        (PathKind::Exact, Some("")) => ("/", "$|a^/"),
+        (PathKind::Exact, Some(folder)) => (folder, "/$"),
+        (PathKind::Exact, None) => (path, "$"),
+        (_, Some(_)) => ("/", "/|$|[^/]"),
+        (_, None) => (path, "/|$"),
+    };
+    let name = format!("p{}", id.trim_start_matches(ID));
+    let width = length.saturating_sub(literal.len() + pattern.len() + "{:}".len());
+    format!("{literal}{{{name:x<width$}:{pattern}}}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOME_ID: &str = "gwapi-0123456789abcdef0123";
+
+    #[test]
+    fn a_listen_path_has_its_rank_as_length_and_no_piece_that_tyk_skips() {
+        let longest = format!("/{}", "a".repeat(MAX_PATH - 1));
+        for path in ["/", "/a", "/a/b/", &longest] {
+            for kind in [PathKind::Rest, PathKind::Prefix, PathKind::Exact] {
+                let path = if kind == PathKind::Exact || path != "/a/b/" {
+                    path
+                } else {
+                    "/a/b"
+                };
+                let length = rank(None, path, kind, false);
+                let value = pad_listen_path(path, kind, SOME_ID, length);
+                assert_eq!(value.len(), length, "{value}");
+                let is_skipped = |piece: &str| piece.starts_with('{') && piece.ends_with('}');
+                assert!(!value.split('/').any(is_skipped), "{value}");
+            }
+        }
+    }
+
+    #[test]
+    fn ranks_follow_the_precedence_of_gateway_api() {
+        let deepest = "/a".repeat(MAX_SEGMENTS);
+        let mut ranks = Vec::new();
+        for host in [None, Some("*.c"), Some("*.b.c"), Some("a.b.c")] {
+            ranks.push(rank(host, "/", PathKind::Rest, false));
+            for path in ["/", "/long-segment", "/a/b", &deepest] {
+                for kind in [PathKind::Prefix, PathKind::Exact] {
+                    ranks.extend([false, true].map(|is_selector| rank(host, path, kind, is_selector)));
+                }
+            }
+        }
+        assert!(ranks.is_sorted_by(|a, b| a < b), "{ranks:?}");
+    }
+}

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     fmt, io,
     net::{Ipv4Addr, SocketAddr},
-    ops::Deref,
+    ops::{Deref, RangeInclusive},
     time::Duration,
 };
 
@@ -34,6 +34,8 @@ pub struct Switches {
     pub websockets: bool,
     /// `skip_url_cleaning`: `//` and dots are not answered with 301.
     pub skip_cleaning: bool,
+    /// `ignore_canonical_mime_header_key`: a header that is set in another spelling than `X-Name` adds a line.
+    pub raw_header_names: bool,
 }
 
 impl Switches {
@@ -45,6 +47,13 @@ impl Switches {
         suffix_matching: true,
         websockets: false,
         skip_cleaning: false,
+        raw_header_names: false,
+    };
+    /// [`Self::ON`] with raw header names and WebSockets. Ports are allowed by [`Double::ports`].
+    pub const EXTENDED: Self = Self {
+        websockets: true,
+        raw_header_names: true,
+        ..Self::ON
     };
     /// None of them, as the bare program has it.
     pub const OFF: Self = Self {
@@ -54,6 +63,7 @@ impl Switches {
         suffix_matching: false,
         websockets: false,
         skip_cleaning: false,
+        raw_header_names: false,
     };
 }
 
@@ -66,11 +76,13 @@ pub struct Double {
     pub(crate) switches: Switches,
     pub(crate) tick: Duration,
     pub(crate) load_cost: Duration,
+    pub(crate) write_cost: Duration,
     pub(crate) latency: Duration,
     pub(crate) duplicate_slugs: bool,
     pub(crate) listen: SocketAddr,
     pub(crate) data: Option<SocketAddr>,
     pub(crate) tls: Option<SocketAddr>,
+    pub(crate) ports: Vec<RangeInclusive<u16>>,
     pub(crate) log: bool,
     pub(crate) behind: Option<SocketAddr>,
     pub(crate) environment: BTreeMap<String, String>,
@@ -94,11 +106,13 @@ impl Double {
             switches: Switches::ON,
             tick: Duration::ZERO,
             load_cost: Duration::ZERO,
+            write_cost: Duration::ZERO,
             latency: Duration::ZERO,
             duplicate_slugs: true,
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             data: None,
             tls: None,
+            ports: Vec::new(),
             log: false,
             behind: None,
             environment: BTreeMap::new(),
@@ -145,6 +159,12 @@ impl Double {
         self
     }
 
+    /// Time that a POST or PUT of a document takes; a real gateway needs about 5 ms. Zero by default.
+    pub fn write_cost(mut self, per_document: Duration) -> Self {
+        self.write_cost = per_document;
+        self
+    }
+
     /// Time that each call of the REST API takes. Zero if not said.
     pub fn latency(mut self, latency: Duration) -> Self {
         self.latency = latency;
@@ -172,6 +192,12 @@ impl Double {
     /// The data plane over TLS, with the certificates of the store by server name.
     pub fn tls_listen(mut self, address: SocketAddr) -> Self {
         self.tls = Some(address);
+        self
+    }
+
+    /// Adds a range to `ports_whitelist`, for HTTP and HTTPS: an API may name these ports in `server.port`.
+    pub fn ports(mut self, range: RangeInclusive<u16>) -> Self {
+        self.ports.push(range);
         self
     }
 

@@ -1,7 +1,7 @@
 //! The stand-in as a program, for the image that the cluster scenarios run: `tyk-double [--NAME VALUE]…`, each also as an
 //! environment variable `TYK_DOUBLE_NAME`.
 
-use std::{io::Write as _, net::SocketAddr, process::ExitCode, time::Duration};
+use std::{io::Write as _, net::SocketAddr, ops::RangeInclusive, process::ExitCode, time::Duration};
 
 use routewright_tyk_double::{Double, Fault, Running, Switches};
 use tokio::{
@@ -19,10 +19,13 @@ tyk-double: a stand-in for Tyk, for tests
   --secret TEXT              what callers must send (secret)
   --org ID                   organisation of the Dashboard's user (org1)
   --switches on|off          custom domains, strict routes, prefix and suffix matching (on)
-  --websockets on|off        upgrades reach the backend (on)
+  --websockets [on|off]      upgrades reach the backend (on)
+  --raw-header-names [on|off]  header names are set as spelled (off)
+  --ports FROM-TO[,FROM-TO]  ports that an API may name, for HTTP and HTTPS (none)
   --duplicate-slugs on|off   the Dashboard takes a listen path twice (on)
   --tick MS                  distance of reloads (1000)
   --load-cost US             microseconds that a load takes per API (0)
+  --write-cost US            microseconds that writing a document takes (0)
   --latency MS               time that each call takes (0)
 ";
 
@@ -55,11 +58,25 @@ fn number(name: &str, otherwise: u64, words: &[String]) -> Result<u64, String> {
     }
 }
 
-fn on(name: &str, words: &[String]) -> Result<bool, String> {
+/// Reads a switch. The flag without a value means on.
+fn on(name: &str, otherwise: bool, words: &[String]) -> Result<bool, String> {
+    if words.last().is_some_and(|last| *last == format!("--{name}")) {
+        return Ok(true);
+    }
     match value(name, words).as_deref() {
-        None | Some("on" | "true") => Ok(true),
+        None => Ok(otherwise),
+        Some(text) if text.starts_with("--") => Ok(true),
+        Some("on" | "true") => Ok(true),
         Some("off" | "false") => Ok(false),
         Some(text) => Err(format!("--{name} {text}: on or off is needed")),
+    }
+}
+
+fn port_range(text: &str) -> Result<RangeInclusive<u16>, String> {
+    let (from, to) = text.split_once('-').unwrap_or((text, text));
+    match (from.parse(), to.parse()) {
+        (Ok(from), Ok(to)) if from <= to => Ok(from..=to),
+        _ => Err(format!("--ports {text}: a range such as 9000-9099 is needed")),
     }
 }
 
@@ -83,19 +100,24 @@ fn double(words: &[String]) -> Result<Double, String> {
         .secret(value("secret", words).unwrap_or_else(|| "secret".to_owned()))
         .org(value("org", words).unwrap_or_else(|| "org1".to_owned()))
         .listen(address("listen", words)?.unwrap_or(SocketAddr::from(([0, 0, 0, 0], 8080))))
-        .duplicate_slugs(on("duplicate-slugs", words)?)
+        .duplicate_slugs(on("duplicate-slugs", true, words)?)
         .reload_tick(Duration::from_millis(number("tick", 1000, words)?))
         .load_cost(Duration::from_micros(number("load-cost", 0, words)?))
+        .write_cost(Duration::from_micros(number("write-cost", 0, words)?))
         .latency(Duration::from_millis(number("latency", 0, words)?))
         .switches(Switches {
-            websockets: on("websockets", words)?,
-            ..if on("switches", words)? {
+            websockets: on("websockets", true, words)?,
+            raw_header_names: on("raw-header-names", false, words)?,
+            ..if on("switches", true, words)? {
                 Switches::ON
             } else {
                 Switches::OFF
             }
         })
         .log(true);
+    for range in value("ports", words).iter().flat_map(|list| list.split(',')) {
+        double = double.ports(port_range(range)?);
+    }
     if let Some(address) = address("data", words)? {
         double = double.data_listen(address);
     }

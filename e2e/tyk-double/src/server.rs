@@ -383,6 +383,11 @@ async fn worked(
     {
         return Err(Cut);
     }
+    let writes = matches!(request.method.as_str(), "POST" | "PUT")
+        && request.segments.first().is_some_and(|first| first == "apis");
+    if writes && !shared.settings.write_cost.is_zero() {
+        tokio::time::sleep(shared.settings.write_cost).await;
+    }
     let reply = match shared.settings.mode {
         _ if let Some(tyk) = behind => listener::answer(&shared, tyk, &request, &path).await?,
         Mode::Dashboard => dashboard::answer(&shared, &request),

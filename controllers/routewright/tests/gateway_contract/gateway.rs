@@ -58,10 +58,14 @@ impl Gateway {
             .enable_all()
             .build()
             .unwrap();
-        let settings = double::Double::gateway().secret(SECRET).switches(match switches {
-            Switches::On => double::Switches::ON,
-            Switches::Off => double::Switches::OFF,
-        });
+        let settings = double::Double::gateway().secret(SECRET);
+        let settings = match switches {
+            Switches::On => settings.switches(double::Switches::ON),
+            Switches::Off => settings.switches(double::Switches::OFF),
+            Switches::Extended => settings
+                .switches(double::Switches::EXTENDED)
+                .ports(tyk_gateway::PORTS),
+        };
         let settings = settings.environment("TYK_SECRET_OF_THE_TEST", "the-secret-itself");
         let running = runtime.block_on(settings.start()).unwrap();
         Self {

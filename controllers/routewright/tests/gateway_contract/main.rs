@@ -2,7 +2,8 @@
 //! writes, loads it and asks; the REST half (`rest`) asks the API that the clients use. The control half (`control`) runs
 //! the clients and the actors against the stand-in.
 //!
-//! Against the stand-in always, with the gateway's settings on and off: `double::on::…`, `double::off::…`. Against a Tyk
+//! Against the stand-in always, with the gateway's settings on and off: `double::on::…`, `double::off::…`, and with
+//! the settings that the extensions need: `double::extended::…`. Against a Tyk
 //! Gateway when one is given, `tyk::on::…`, `tyk::off::…`: `TYK_GATEWAY_BIN` (the program) with `TYK_GATEWAY_TEMPLATES`
 //! (its folder `templates`) and `redis-server` in PATH, which are started on loopback and stopped again; or
 //! `TYK_GATEWAY_URL` (http, it must reach this machine's loopback) with `TYK_GATEWAY_SECRET`. Without either those count
@@ -141,6 +142,11 @@ fn switched_on() -> Vec<(&'static str, Story)> {
     ]
 }
 
+/// Stories that run with raw header names, WebSockets and allowed ports.
+fn extended() -> Vec<(&'static str, Story)> {
+    stories![hosts::an_exact_host]
+}
+
 /// Stories of one gateway with one set of settings.
 struct Round {
     given: Result<Given, String>,
@@ -151,17 +157,22 @@ struct Round {
 fn rounds(filter: Option<&str>) -> Vec<Round> {
     let mut rounds = Vec::new();
     for place in ["double", "tyk"] {
-        for (mode, switches) in [("on", Switches::On), ("off", Switches::Off)] {
-            let mut stories = everywhere();
-            if switches == Switches::On {
-                stories.extend(switched_on());
-            }
+        for (mode, switches) in [
+            ("on", Switches::On),
+            ("off", Switches::Off),
+            ("extended", Switches::Extended),
+        ] {
+            let stories = match switches {
+                Switches::On => [everywhere(), switched_on()].concat(),
+                Switches::Off => everywhere(),
+                Switches::Extended => extended(),
+            };
             let given = match place {
                 "double" => Ok(Given::Double),
                 _ => tyk_gateway::Given::from_environment().map(Given::Tyk),
             };
             let given = match (given, switches) {
-                (Ok(Given::Tyk(tyk_gateway::Given::Url { .. })), Switches::Off) => {
+                (Ok(Given::Tyk(tyk_gateway::Given::Url { .. })), Switches::Off | Switches::Extended) => {
                     Err("the gateway at TYK_GATEWAY_URL is asked once, with the settings it has".to_owned())
                 }
                 (given, _) => given,

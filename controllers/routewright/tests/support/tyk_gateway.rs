@@ -14,6 +14,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _},
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::atomic::{AtomicUsize, Ordering},
@@ -106,6 +107,23 @@ pub enum Switches {
     On,
     /// All off.
     Off,
+    /// All on, and what the extensions need: raw header names, WebSockets, and [`PORTS`] for HTTP and HTTPS.
+    Extended,
+}
+
+/// Ports that APIs may name under [`Switches::Extended`]. The kernel gives outgoing connections higher ones.
+pub const PORTS: RangeInclusive<u16> = 20_000..=29_999;
+
+/// Returns a port of [`PORTS`] that is free now and that this process has not got before.
+pub fn allowed_port() -> u16 {
+    static NEXT: AtomicUsize = AtomicUsize::new(0);
+    // Test programs that run at the same time start at different places.
+    let first = std::process::id() as usize * 97;
+    (0..PORTS.len())
+        .map(|_| (first + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len())
+        .map(|offset| PORTS.start() + u16::try_from(offset).unwrap())
+        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .expect("no allowed port is free")
 }
 
 /// A Tyk Gateway that answers.
@@ -156,8 +174,9 @@ impl TykGateway {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let on = switches == Switches::On;
-        let config = json!({
+        let on = switches != Switches::Off;
+        let extended = switches == Switches::Extended;
+        let mut config = json!({
             "listen_address": "127.0.0.1",
             "listen_port": gateway_port,
             "secret": secret,
@@ -170,12 +189,18 @@ impl TykGateway {
             "policies": {"policy_source": "file", "policy_path": folder.join("policies.json")},
             "security": {"private_certificate_encoding_secret": "encoding-of-the-test"},
             "enable_custom_domains": on,
+            "ignore_canonical_mime_header_key": extended,
             "http_server_options": {
+                "enable_websockets": extended,
                 "enable_strict_routes": on,
                 "enable_path_prefix_matching": on,
                 "enable_path_suffix_matching": on,
             },
         });
+        if extended {
+            let allowed = json!({"ranges": [{"from": PORTS.start(), "to": PORTS.end()}]});
+            config["ports_whitelist"] = json!({"http": allowed, "https": allowed});
+        }
         fs::write(folder.join("policies.json"), "{}").unwrap();
         let file = folder.join("tyk.json");
         fs::write(&file, config.to_string()).unwrap();

@@ -1,50 +1,46 @@
 //! What a document does with a request: its operations, in the order in which Tyk looks at them.
 
 use std::{
-    collections::HashMap,
     sync::{
-        Mutex, OnceLock, PoisonError,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use regex::Regex;
 use serde_json::Value;
 
 use crate::{
-    document::{METHODS, flag, text},
-    fake::Switches,
-    state::File,
+    document::{Definition, METHODS, duration, flag, list, text},
+    headers::Changes,
+    pattern::cached,
+    rewrite::Rewrite,
+    switches::Switches,
+    url::Url,
+    versions::Versions,
 };
 
-/// Header changes: names to remove, then one value per name.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Headers {
-    pub(crate) remove: Vec<String>,
-    pub(crate) set: Vec<(String, String)>,
+fn changes(value: Option<&Value>) -> Option<Changes> {
+    let value = value.filter(|value| flag(value, "/enabled"))?;
+    Some(Changes {
+        remove: list(value, "/remove")
+            .filter_map(Value::as_str)
+            .map(str::to_owned)
+            .collect(),
+        set: pairs(value.get("add")),
+    })
 }
 
-impl Headers {
-    fn of(value: Option<&Value>) -> Option<Self> {
-        let value = value.filter(|value| flag(value, "/enabled"))?;
-        let list = |name: &str| value.get(name).and_then(Value::as_array).into_iter().flatten();
-        Some(Self {
-            remove: list("remove")
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect(),
-            set: list("add")
-                .map(|one| (text(one, "/name").to_owned(), text(one, "/value").to_owned()))
-                .collect(),
-        })
-    }
-}
-
-/// A rewrite of the URL.
-#[derive(Clone, Debug)]
-pub(crate) struct Rewrite {
-    pub(crate) pattern: Regex,
-    pub(crate) to: String,
+/// Reads `enforceTimeout`: a duration, else whole seconds. Zero means no limit.
+fn timeout(value: Option<&Value>) -> Option<Duration> {
+    let value = value.filter(|value| flag(value, "/enabled"))?;
+    let seconds = value
+        .get("value")
+        .and_then(Value::as_u64)
+        .map(Duration::from_secs);
+    let limits = duration(text(value, "/duration")).into_iter();
+    limits.chain(seconds).find(|limit| !limit.is_zero())
 }
 
 /// An answer without backend.
@@ -64,16 +60,17 @@ pub(crate) struct Validation {
 }
 
 /// One operation.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Operation {
     pub(crate) method: String,
-    pattern: Regex,
+    pattern: Arc<Regex>,
     pub(crate) allow: bool,
     pub(crate) block: bool,
     pub(crate) ignore: bool,
-    pub(crate) request: Option<Headers>,
-    pub(crate) response: Option<Headers>,
+    pub(crate) request: Option<Changes>,
+    pub(crate) response: Option<Changes>,
     pub(crate) rewrite: Option<Rewrite>,
+    pub(crate) timeout: Option<Duration>,
     pub(crate) to_method: Option<String>,
     pub(crate) mock: Option<Mock>,
     pub(crate) validation: Option<Validation>,
@@ -83,7 +80,7 @@ pub(crate) struct Operation {
 #[derive(Clone, Debug)]
 pub(crate) struct Override {
     pub(crate) of: u16,
-    pub(crate) message: Regex,
+    pub(crate) message: Arc<Regex>,
     pub(crate) status: u16,
     pub(crate) body: String,
     pub(crate) headers: Vec<(String, String)>,
@@ -96,37 +93,30 @@ pub(crate) struct Program {
     pub(crate) operations: Vec<Operation>,
     /// Some operation is allowed, hence no other is.
     pub(crate) listed: bool,
-    pub(crate) request: Option<Headers>,
-    pub(crate) response: Option<Headers>,
+    pub(crate) request: Option<Changes>,
+    pub(crate) response: Option<Changes>,
     pub(crate) overrides: Vec<Override>,
     /// Name of the header that holds the token, if one is asked for.
     pub(crate) token: Option<String>,
     pub(crate) strip: bool,
     pub(crate) keep_host: bool,
+    pub(crate) context_variables: bool,
+    /// Some operation rewrites URLs.
+    pub(crate) rewrites: bool,
+    pub(crate) versions: Option<Versions>,
+    /// Id of the API that `upstream.url` names with `tyk://`.
+    pub(crate) inner: Option<String>,
+    /// Host and port of the forward proxy.
+    pub(crate) proxy: Option<String>,
+    pub(crate) timeout: Option<Duration>,
+    http2: OnceLock<bool>,
     /// URLs, each as often as it weighs.
-    targets: Vec<String>,
+    targets: Vec<Url>,
     turn: AtomicUsize,
 }
 
-/// Patterns are few and documents many.
-fn cached(pattern: &str) -> Option<Regex> {
-    static CACHE: OnceLock<Mutex<HashMap<String, Regex>>> = OnceLock::new();
-    let mut cache = CACHE
-        .get_or_init(Default::default)
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    if let Some(found) = cache.get(pattern) {
-        return Some(found.clone());
-    }
-    let made = Regex::new(pattern).ok()?;
-    if cache.len() < 10_000 {
-        cache.insert(pattern.to_owned(), made.clone());
-    }
-    Some(made)
-}
-
 /// A key of `paths` as a regular expression.
-pub(crate) fn key_pattern(key: &str, switches: Switches) -> Option<Regex> {
+pub(crate) fn key_pattern(key: &str, switches: Switches) -> Option<Arc<Regex>> {
     let mut pattern = String::new();
     let mut rest = key;
     // `{name}` is one segment.
@@ -161,7 +151,7 @@ fn status(value: Option<&Value>, otherwise: u16) -> u16 {
 }
 
 impl Operation {
-    fn of(method: &str, pattern: Regex, operation: &Value, middleware: &Value) -> Self {
+    fn of(method: &str, pattern: Arc<Regex>, operation: &Value, middleware: &Value) -> Self {
         let on = |name: &str| flag(middleware, &format!("/{name}/enabled"));
         let enabled = |name: &str| middleware.get(name).filter(|value| flag(value, "/enabled"));
         Self {
@@ -170,14 +160,10 @@ impl Operation {
             allow: on("allow"),
             block: on("block"),
             ignore: on("ignoreAuthentication"),
-            request: Headers::of(middleware.get("transformRequestHeaders")),
-            response: Headers::of(middleware.get("transformResponseHeaders")),
-            rewrite: enabled("urlRewrite").and_then(|value| {
-                Some(Rewrite {
-                    pattern: cached(text(value, "/pattern"))?,
-                    to: text(value, "/rewriteTo").to_owned(),
-                })
-            }),
+            request: changes(middleware.get("transformRequestHeaders")),
+            response: changes(middleware.get("transformResponseHeaders")),
+            rewrite: enabled("urlRewrite").and_then(Rewrite::of),
+            timeout: timeout(middleware.get("enforceTimeout")),
             to_method: enabled("transformRequestMethod").map(|value| text(value, "/toMethod").to_owned()),
             mock: enabled("mockResponse").map(|value| Mock {
                 status: status(value.get("code"), 200),
@@ -201,9 +187,8 @@ impl Operation {
 }
 
 impl Program {
-    pub(crate) fn of(file: &File, switches: Switches) -> Self {
-        let extension = &file.definition.extension;
-        let document = &file.document;
+    pub(crate) fn of(document: &Value, definition: &Definition, switches: Switches) -> Self {
+        let extension = &definition.extension;
         let mut keys: Vec<(&String, &Value)> = document
             .get("paths")
             .and_then(Value::as_object)
@@ -235,47 +220,60 @@ impl Program {
                 }
             }
         }
-        let url = text(extension, "/upstream/url").to_owned();
-        let targets = if flag(extension, "/upstream/loadBalancing/enabled") {
-            let list = extension
-                .pointer("/upstream/loadBalancing/targets")
-                .and_then(Value::as_array);
-            list.into_iter()
-                .flatten()
-                .flat_map(|one| {
-                    let weight = one.get("weight").and_then(Value::as_u64).unwrap_or(0);
-                    std::iter::repeat_n(
-                        text(one, "/url").to_owned(),
-                        usize::try_from(weight.min(10_000)).unwrap_or(0),
-                    )
-                })
-                .collect()
-        } else {
-            vec![url]
-        };
+        let upstream = Url::parse(text(extension, "/upstream/url"));
+        let proxy = Url::parse(text(extension, "/upstream/proxy/url"))
+            .filter(|_| flag(extension, "/upstream/proxy/enabled"));
         let authenticated = flag(extension, "/server/authentication/enabled");
         Self {
-            id: file.definition.id.clone(),
+            id: definition.id.clone(),
             listed: operations.iter().any(|operation| operation.allow),
+            rewrites: operations.iter().any(|operation| operation.rewrite.is_some()),
             operations,
-            request: Headers::of(extension.pointer("/middleware/global/transformRequestHeaders")),
-            response: Headers::of(extension.pointer("/middleware/global/transformResponseHeaders")),
+            request: changes(extension.pointer("/middleware/global/transformRequestHeaders")),
+            response: changes(extension.pointer("/middleware/global/transformResponseHeaders")),
             overrides: overrides(extension),
             token: authenticated.then(|| token_header(document, extension)),
             strip: flag(extension, "/server/listenPath/strip"),
             keep_host: flag(extension, "/upstream/preserveHostHeader/enabled"),
-            targets,
+            context_variables: flag(extension, "/middleware/global/contextVariables/enabled"),
+            versions: Versions::of(extension),
+            inner: upstream
+                .as_ref()
+                .filter(|url| url.scheme == "tyk")
+                .map(|url| url.authority.clone()),
+            proxy: proxy
+                .map(|url| url.authority)
+                .filter(|authority| !authority.is_empty()),
+            timeout: timeout(extension.pointer("/upstream/enforceTimeout")),
+            http2: OnceLock::new(),
+            targets: balanced_targets(extension).unwrap_or_else(|| upstream.into_iter().collect()),
             turn: AtomicUsize::new(0),
         }
     }
 
     /// The next backend.
-    pub(crate) fn target(&self) -> Option<&str> {
+    pub(crate) fn target(&self) -> Option<&Url> {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        self.targets
-            .get(turn.checked_rem(self.targets.len())?)
-            .map(String::as_str)
+        self.targets.get(turn.checked_rem(self.targets.len())?)
     }
+
+    /// Whether requests go out by HTTP/2. The scheme of the first request decides for all later ones.
+    pub(crate) fn uses_http2(&self, scheme: &str) -> bool {
+        *self.http2.get_or_init(|| scheme == "h2c")
+    }
+}
+
+/// Returns the targets in their running order, if load balancing is on. Tyk turns `h2c://` into `http://` here.
+fn balanced_targets(extension: &Value) -> Option<Vec<Url>> {
+    let balancing = extension
+        .pointer("/upstream/loadBalancing")
+        .filter(|value| flag(value, "/enabled"))?;
+    let repeat = |target: &Value| {
+        let url = Url::parse(&text(target, "/url").replacen("h2c://", "http://", 1))?;
+        let weight = target.get("weight")?.as_u64()?.min(10_000);
+        Some(std::iter::repeat_n(url, usize::try_from(weight).ok()?))
+    };
+    Some(list(balancing, "/targets").filter_map(repeat).flatten().collect())
 }
 
 fn overrides(extension: &Value) -> Vec<Override> {

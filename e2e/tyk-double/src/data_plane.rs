@@ -1,192 +1,139 @@
-//! Which API gets a request: hosts before no host, the longest listen path first. Looked up by text where it is text, so
-//! that thousands of APIs cost no more than a few.
+//! Which API gets a request: by port, then hosts before no host, then the longest listen path. The literal start of a
+//! listen path is looked up by text, so that thousands of APIs cost no more than a few. No request is changed here.
 
-use std::{collections::HashMap, sync::Arc};
-
-use regex::Regex;
-
-use crate::{
-    compiled_api::Program,
-    document::{Definition, templates},
-    fake::Switches,
-    state::{Api, State},
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
 };
 
-/// An API at its place.
-pub(crate) struct Place {
-    pub(crate) program: Arc<Program>,
-    pub(crate) path: String,
-    /// The listen path if it is more than text, anchored at the start.
-    pub(crate) template: Option<Regex>,
+use crate::{
+    pattern::{HostPattern, without_port},
+    state::{Api, State},
+    switches::Switches,
+};
+
+/// A way to an API: its listen path, or `/<id>/`.
+struct Entrance {
+    api: Arc<Api>,
+    by_id: bool,
     /// Place in Tyk's order.
     rank: usize,
 }
 
-/// APIs with the same host.
-#[derive(Default)]
-struct Group {
-    literals: HashMap<String, usize>,
-    templates: Vec<usize>,
-}
+/// Entrances of one host, by the text with which their paths start.
+type Group = HashMap<String, Vec<Entrance>>;
 
-/// All of them. Immutable: a load makes a new one.
+/// The public APIs of one port.
 #[derive(Default)]
-pub(crate) struct Plane {
-    places: Vec<Place>,
+struct Router {
     hosts: HashMap<String, Group>,
-    patterns: Vec<(Regex, bool, Group)>,
+    patterns: HashMap<String, (HostPattern, Group)>,
     anywhere: Group,
 }
 
-/// What became of the search.
-pub(crate) enum Found<'a> {
-    /// This API; the request came by `/<id>/`.
-    Api(&'a Place),
-    /// Nothing is there.
-    Nothing,
-}
-
-/// Segments that are a template as a whole count for nothing.
-fn length(path: &str) -> usize {
-    if !path.contains('{') {
-        return path.len();
-    }
-    let segments = path
-        .split('/')
-        .filter(|segment| !(segment.len() > 2 && segment.starts_with('{') && segment.ends_with('}')));
-    path.matches('/').count() + segments.map(str::len).sum::<usize>()
-}
-
-/// A text with templates as a regular expression; `plain` stands for one without a pattern of its own.
-fn template(text: &str, plain: &str) -> Option<Regex> {
-    let names = templates(text).ok()?;
-    let mut pattern = String::from("^");
-    let mut rest = text;
-    for name in &names {
-        let (before, after) = rest.split_once('{')?;
-        pattern.push_str(&regex::escape(before));
-        let inner = name.split_once(':').map_or(plain, |(_, inner)| inner);
-        pattern.push_str(&format!("(?:{inner})"));
-        rest = after.get(name.len() + 1..)?;
-    }
-    pattern.push_str(&regex::escape(rest));
-    Regex::new(&pattern).ok()
-}
-
-fn served(definition: &Definition) -> bool {
-    !definition.internal && !definition.path.contains(' ')
+/// All loaded APIs. Immutable: a load makes a new one.
+#[derive(Default)]
+pub(crate) struct Plane {
+    /// By port; `None` is the gateway's own.
+    routers: HashMap<Option<u16>, Router>,
+    /// The protocol of each further port: that of its first API, which may be an internal one.
+    pub(crate) ports: BTreeMap<u16, String>,
+    by_id: HashMap<String, Arc<Api>>,
 }
 
 impl Plane {
-    pub(crate) fn of(state: &State, switches: Switches) -> Self {
-        let domain = |api: &Api| switches.custom_domains && !api.file.definition.domain.is_empty();
-        let mut apis: Vec<&Arc<Api>> = state
-            .loaded
-            .values()
-            .filter(|api| served(&api.file.definition))
-            .collect();
-        apis.sort_by_key(|api| (!domain(api), std::cmp::Reverse(length(&api.path))));
+    pub(crate) fn of(state: &State, switches: Switches, own_port: u16) -> Self {
+        let has_domain = |api: &Api| switches.custom_domains && !api.file.definition.domain.is_empty();
+        let mut apis: Vec<&Arc<Api>> = state.loaded.values().collect();
+        apis.sort_by_key(|api| (!has_domain(api), Reverse(api.listen.length)));
         let mut plane = Self::default();
-        let mut pattern_of: HashMap<String, usize> = HashMap::new();
         for (rank, api) in apis.into_iter().enumerate() {
-            let name = &api.file.definition.domain;
-            let group = if !domain(api) {
-                &mut plane.anywhere
-            } else if name.contains('{') {
-                let at = match pattern_of.get(name) {
-                    Some(at) => *at,
-                    None => {
-                        let Some(regex) = template(name, "[^.]+")
-                            .and_then(|regex| Regex::new(&format!("{}$", regex.as_str())).ok())
-                        else {
-                            continue;
-                        };
-                        plane.patterns.push((regex, name.contains(':'), Group::default()));
-                        pattern_of.insert(name.clone(), plane.patterns.len() - 1);
-                        plane.patterns.len() - 1
-                    }
-                };
-                match plane.patterns.get_mut(at) {
-                    Some((_, _, group)) => group,
-                    None => continue,
-                }
-            } else {
-                plane.hosts.entry(name.clone()).or_default()
+            let definition = &api.file.definition;
+            if definition.path.contains(' ') {
+                continue;
+            }
+            plane.by_id.insert(definition.id.clone(), Arc::clone(api));
+            let port = definition.port.filter(|port| *port != own_port);
+            let protocol = match port {
+                Some(port) => plane
+                    .ports
+                    .entry(port)
+                    .or_insert_with(|| definition.protocol.clone()),
+                None => "http",
             };
-            let at = plane.places.len();
-            let regex = if api.path.contains('{') {
-                let Some(regex) = template(&api.path, "[^/]+") else {
-                    continue;
-                };
-                group.templates.push(at);
-                Some(regex)
+            if definition.internal || definition.protocol != protocol {
+                continue;
+            }
+            let domain = if has_domain(api) {
+                definition.domain.as_str()
             } else {
-                group.literals.entry(api.path.clone()).or_insert(at);
-                None
+                ""
             };
-            let by_id = format!("/{}/", api.file.definition.id);
-            group.literals.entry(by_id).or_insert(at);
-            plane.places.push(Place {
-                program: api.program(switches),
-                path: api.path.clone(),
-                template: regex,
-                rank,
-            });
+            let group = plane.routers.entry(port).or_default().group(domain);
+            let prefixes = [
+                (format!("/{}/", definition.id), true),
+                (api.listen.literal_prefix().to_owned(), false),
+            ];
+            for (prefix, by_id) in prefixes {
+                let api = Arc::clone(api);
+                group
+                    .entry(prefix)
+                    .or_default()
+                    .push(Entrance { api, by_id, rank });
+            }
         }
         plane
     }
 
-    /// The API for a host (as sent) and a decoded path.
-    pub(crate) fn find(&self, host: &str, path: &str, switches: Switches) -> Found<'_> {
-        let name = match host.rsplit_once(':') {
-            Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-            _ => host,
+    /// Returns an API for `tyk://` or a version, whether it is internal or not and whichever its port is.
+    pub(crate) fn by_id(&self, id: &str) -> Option<&Arc<Api>> {
+        self.by_id.get(id)
+    }
+
+    /// Returns the API for a host (as sent) and a decoded path.
+    pub(crate) fn find(
+        &self,
+        port: Option<u16>,
+        host: &str,
+        path: &str,
+        switches: Switches,
+    ) -> Option<&Arc<Api>> {
+        let router = self.routers.get(&port)?;
+        let patterns = router
+            .patterns
+            .values()
+            .filter(|(pattern, _)| pattern.is_match(host));
+        let groups = patterns
+            .map(|(_, group)| group)
+            .chain(router.hosts.get(without_port(host)))
+            .chain([&router.anywhere]);
+        let prefixes = || {
+            path.char_indices()
+                .filter_map(|(at, c)| path.get(..at + c.len_utf8()))
         };
-        let mut best: Option<&Place> = None;
-        let mut look = |group: &Group| {
-            let ends = path.char_indices().map(|(at, c)| at + c.len_utf8());
-            let literals = ends.filter_map(|end| group.literals.get(path.get(..end)?));
-            let templates = group.templates.iter().filter(|at| {
-                let place = self.places.get(**at);
-                place
-                    .and_then(|place| place.template.as_ref())
-                    .is_some_and(|regex| regex.is_match(path))
-            });
-            for at in literals.chain(templates) {
-                let place = self.places.get(*at);
-                if let Some(place) = place.filter(|place| best.is_none_or(|best| place.rank < best.rank)) {
-                    best = Some(place);
-                }
-            }
-        };
-        if let Some(group) = self.hosts.get(name) {
-            look(group);
-        }
-        for (regex, _, group) in &self.patterns {
-            if regex.is_match(name) {
-                look(group);
-            }
-        }
-        look(&self.anywhere);
-        let Some(place) = best else { return Found::Nothing };
+        let Entrance { api, by_id, .. } = groups
+            .flat_map(|group| prefixes().filter_map(|prefix| group.get(prefix)).flatten())
+            .filter(|entrance| entrance.by_id || entrance.api.listen.rest(path).is_some())
+            .min_by_key(|entrance| (entrance.rank, !entrance.by_id))?;
         // A longer word is not below the path, and the router tries no other API.
-        let exempt = place.template.is_some() || place.path.ends_with('/');
-        let below = |rest: &str| rest.is_empty() || rest.starts_with('/');
-        let strictly = path.strip_prefix(place.path.as_str()).is_none_or(below);
-        if switches.strict_routes && !exempt && !strictly {
-            return Found::Nothing;
-        }
-        Found::Api(place)
+        let exempt = *by_id || api.listen.is_template() || api.listen.text.ends_with('/');
+        let is_below = |rest: &str| rest.is_empty() || rest.starts_with('/');
+        (exempt || !switches.strict_routes || api.listen.rest(path).is_some_and(is_below)).then_some(api)
     }
 }
 
-impl Place {
-    /// Bytes of a decoded path that the listen path takes.
-    pub(crate) fn taken(&self, path: &str) -> usize {
-        match &self.template {
-            Some(regex) => regex.find(path).map_or(0, |found| found.end()),
-            None if path.starts_with(&self.path) => self.path.len(),
-            None => 0,
+impl Router {
+    fn group(&mut self, domain: &str) -> &mut Group {
+        if domain.is_empty() {
+            &mut self.anywhere
+        } else if domain.contains(['{', ':']) {
+            let entry = self.patterns.entry(domain.to_owned());
+            &mut entry
+                .or_insert_with(|| (HostPattern::new(domain), Group::new()))
+                .1
+        } else {
+            self.hosts.entry(domain.to_owned()).or_default()
         }
     }
 }

@@ -1,17 +1,21 @@
 //! Documents as they come in: what Tyk refuses with 400, with its messages, and what it reads out of the others.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use regex::Regex;
 use serde_json::{Map, Value, json};
 
-use crate::schema;
+use crate::{
+    pattern::{cached, variables},
+    schema,
+};
 
 pub(crate) const EXTENSION: &str = "x-tyk-api-gateway";
 /// Methods that a path item may hold.
 pub(crate) const METHODS: [&str; 8] = [
     "get", "put", "post", "delete", "options", "head", "patch", "trace",
 ];
+/// The form of a timeout, as Tyk's refusal quotes it.
+const DURATION: &str = r"^(\d+(?:\.\d+)?m)?(\d+(?:\.\d+)?s)?(\d+(?:\.\d+)?ms)?$";
 const NO_EXTENSION: &str = "the payload should contain x-tyk-api-gateway";
 
 /// What decides where an API is found.
@@ -23,6 +27,10 @@ pub(crate) struct Definition {
     pub(crate) domain: String,
     /// Not reachable from outside.
     pub(crate) internal: bool,
+    /// Port that it names, if it names one.
+    pub(crate) port: Option<u16>,
+    /// `http` if it names none.
+    pub(crate) protocol: String,
     /// `x-tyk-api-gateway` as Tyk holds it.
     pub(crate) extension: Value,
 }
@@ -36,6 +44,25 @@ pub(crate) fn flag(value: &Value, pointer: &str) -> bool {
         .pointer(pointer)
         .and_then(Value::as_bool)
         .unwrap_or_default()
+}
+
+pub(crate) fn list<'a>(value: &'a Value, pointer: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    value
+        .pointer(pointer)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+}
+
+/// Reads a timeout such as `1m30s` or `500ms`. Tyk takes no other units; an empty text is zero.
+pub(crate) fn duration(text: &str) -> Option<Duration> {
+    let captures = cached(DURATION)?.captures(text)?;
+    let seconds = |(group, unit, factor): (usize, &str, f64)| {
+        let number = captures.get(group)?.as_str().strip_suffix(unit)?;
+        Some(number.parse::<f64>().ok()? * factor)
+    };
+    let units = [(1, "m", 60.0), (2, "s", 1.0), (3, "ms", 0.001)];
+    Duration::try_from_secs_f64(units.into_iter().filter_map(seconds).sum::<f64>().abs()).ok()
 }
 
 /// The id that a document names, if these bytes are one.
@@ -58,6 +85,14 @@ impl Definition {
                 String::new()
             },
             internal: flag(&extension, "/info/state/internal"),
+            port: extension
+                .pointer("/server/port")
+                .and_then(|port| port.as_u64()?.try_into().ok()),
+            protocol: extension
+                .pointer("/server/protocol")
+                .and_then(Value::as_str)
+                .unwrap_or("http")
+                .to_owned(),
             extension,
         }
     }
@@ -284,33 +319,6 @@ fn balanced(extension: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// What stands between braces, each without its name.
-pub(crate) fn templates(text: &str) -> Result<Vec<String>, &'static str> {
-    let (mut found, mut depth, mut start) = (Vec::new(), 0usize, 0usize);
-    for (at, c) in text.char_indices() {
-        match c {
-            '{' => {
-                if depth == 0 {
-                    start = at + 1;
-                }
-                depth += 1;
-            }
-            '}' if depth == 0 => return Err("unexpected closing curly brace"),
-            '}' => {
-                depth -= 1;
-                if depth == 0 {
-                    found.push(text.get(start..at).unwrap_or_default().to_owned());
-                }
-            }
-            _ => {}
-        }
-    }
-    if depth > 0 {
-        return Err("open");
-    }
-    Ok(found)
-}
-
 /// Tyk writes a server URL for each API, and refuses what cannot be one.
 fn servers(definition: &Definition, listen: &str) -> Result<(), String> {
     let host = if definition.domain.is_empty() {
@@ -320,7 +328,7 @@ fn servers(definition: &Definition, listen: &str) -> Result<(), String> {
     };
     let url = format!("http://{host}{}", definition.path);
     let failed = |why: &str| Err(format!("failed to add Tyk servers: {why}"));
-    let found = match templates(&url) {
+    let found = match variables(&url) {
         Ok(found) => found,
         Err("open") => {
             return failed(&format!(
@@ -330,17 +338,31 @@ fn servers(definition: &Definition, listen: &str) -> Result<(), String> {
         }
         Err(why) => return failed(why),
     };
-    for template in found {
-        let pattern = template.split_once(':').map_or(".*", |(_, pattern)| pattern);
+    let mut names = Vec::new();
+    for variable in found {
+        let (name, pattern) = variable.split_once(':').unwrap_or((variable, ".*"));
+        if name.is_empty() {
+            return failed("empty variable name");
+        }
+        let is_word = name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        if !is_word || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
+            return failed("invalid variable name");
+        }
+        if names.contains(&name) {
+            return failed("variable collision");
+        }
+        names.push(name);
         if pattern.contains(['{', '}']) {
             return failed("unexpected closing curly brace");
         }
-        match Regex::new(pattern) {
-            Err(_) => return failed("failed to compile pattern"),
-            Ok(regex) if regex.captures_len() > 1 => {
+        match cached(pattern) {
+            None => return failed("failed to compile pattern"),
+            Some(regex) if regex.captures_len() > 1 => {
                 return failed("using capture group is not allowed in server patterns");
             }
-            Ok(_) => {}
+            Some(_) => {}
         }
     }
     Ok(())

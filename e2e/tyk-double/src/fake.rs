@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{handle::Handle, server};
+use crate::{handle::Handle, server, switches::Switches};
 
 /// Which of the two REST APIs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,54 +17,6 @@ pub enum Mode {
     Gateway,
     /// Tyk Dashboard: a database, and no reloads.
     Dashboard,
-}
-
-/// Settings of the gateway that change how requests are matched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Switches {
-    /// `enable_custom_domains`: without it hosts are not looked at.
-    pub custom_domains: bool,
-    /// `enable_strict_routes`: `/a` does not match `/ab`.
-    pub strict_routes: bool,
-    /// `enable_path_prefix_matching`: patterns of operations are anchored at the start.
-    pub prefix_matching: bool,
-    /// `enable_path_suffix_matching`: and at the end.
-    pub suffix_matching: bool,
-    /// `enable_websockets`: without it an upgrade is dropped.
-    pub websockets: bool,
-    /// `skip_url_cleaning`: `//` and dots are not answered with 301.
-    pub skip_cleaning: bool,
-    /// `ignore_canonical_mime_header_key`: a header that is set in another spelling than `X-Name` adds a line.
-    pub raw_header_names: bool,
-}
-
-impl Switches {
-    /// Custom domains, strict routes, prefix and suffix matching, as Tyk's charts have it.
-    pub const ON: Self = Self {
-        custom_domains: true,
-        strict_routes: true,
-        prefix_matching: true,
-        suffix_matching: true,
-        websockets: false,
-        skip_cleaning: false,
-        raw_header_names: false,
-    };
-    /// [`Self::ON`] with raw header names and WebSockets. Ports are allowed by [`Double::ports`].
-    pub const EXTENDED: Self = Self {
-        websockets: true,
-        raw_header_names: true,
-        ..Self::ON
-    };
-    /// None of them, as the bare program has it.
-    pub const OFF: Self = Self {
-        custom_domains: false,
-        strict_routes: false,
-        prefix_matching: false,
-        suffix_matching: false,
-        websockets: false,
-        skip_cleaning: false,
-        raw_header_names: false,
-    };
 }
 
 /// A stand-in that is not started yet.

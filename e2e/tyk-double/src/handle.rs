@@ -21,7 +21,8 @@ use crate::{
     fake::{Double, Mode},
     fault::Fault,
     pauses::{Pause, Side, Steps},
-    server,
+    ports::Ports,
+    reply, server,
     state::{Api, File, State},
     tls::Served,
 };
@@ -117,6 +118,8 @@ pub(crate) struct Shared {
     pub(crate) address: SocketAddr,
     pub(crate) data: SocketAddr,
     pub(crate) tls: Option<SocketAddr>,
+    /// Listeners for the ports that APIs name; `None` in a stand-in without sockets.
+    pub(crate) ports: Option<Ports>,
     /// Host and port as they stand in server URLs.
     pub(crate) listen: String,
     pub(crate) state: Mutex<State>,
@@ -161,8 +164,22 @@ impl Shared {
 
     /// Makes the data plane serve what is loaded.
     pub(crate) fn serve(&self, state: &State) {
-        *locked(&self.plane) = Arc::new(Plane::of(state, self.settings.switches));
-        self.served.replace(&state.certificates);
+        let plane = Arc::new(Plane::of(state, self.settings.switches, self.data.port()));
+        *locked(&self.plane) = Arc::clone(&plane);
+        self.served.replace(Served::of_store(&state.certificates));
+        let Some(ports) = &self.ports else { return };
+        let mut wanted = BTreeMap::new();
+        for (&port, protocol) in &plane.ports {
+            let allowed = self.settings.ports.iter().any(|range| range.contains(&port));
+            match protocol.as_str() {
+                "http" if allowed => drop(wanted.insert(port, None)),
+                "https" if allowed => drop(wanted.insert(port, Some(Served::of_port(state, port)))),
+                _ => self.log(|| format!("port {port} is not allowed for {protocol}: see --ports")),
+            }
+        }
+        for (port, error) in ports.update(wanted) {
+            self.log(|| format!("port {port} does not open: {error}"));
+        }
     }
 
     pub(crate) fn plane(&self) -> Arc<Plane> {
@@ -197,7 +214,7 @@ impl Handle {
     /// stops and the journal apply.
     pub async fn ask(&self, request: http::Request<bytes::Bytes>) -> Option<http::Response<bytes::Bytes>> {
         let answer = server::control(Arc::clone(&self.shared), request).await;
-        answer.ok().map(server::whole)
+        answer.ok().map(reply::whole)
     }
 
     // --- where ------------------------------------------------------------------------------------------------------
@@ -382,7 +399,11 @@ impl Handle {
 
     /// Where a loaded API listens.
     pub fn listen_path(&self, id: &str) -> Option<String> {
-        self.shared.state().loaded.get(id).map(|api| api.path.clone())
+        self.shared
+            .state()
+            .loaded
+            .get(id)
+            .map(|api| api.listen.text.clone())
     }
 
     /// Of the Dashboard: the owners that an API was given, as they were sent.
@@ -434,6 +455,9 @@ impl Handle {
 
     pub(crate) fn stop(&self) {
         self.shared.over.send_replace(true);
+        if let Some(ports) = &self.shared.ports {
+            ports.update(BTreeMap::new());
+        }
     }
 
     /// Counts and ids, for the control port of the program.

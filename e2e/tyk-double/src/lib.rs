@@ -14,6 +14,7 @@
 //! ```
 
 mod certificate;
+mod chain;
 mod compiled_api;
 mod dashboard;
 mod data_plane;
@@ -22,20 +23,29 @@ mod fake;
 mod fault;
 mod gateway;
 mod handle;
+mod headers;
 mod listener;
 mod multipart;
 mod normalise;
+mod pattern;
 mod pauses;
+mod ports;
 mod proxy;
 mod reply;
+mod rewrite;
 mod schema;
 mod server;
 mod state;
+mod switches;
 mod tls;
+mod upstream;
 mod url;
+mod variables;
+mod versions;
 
 pub use certificate::Stored;
-pub use fake::{Double, Mode, Running, Switches};
+pub use fake::{Double, Mode, Running};
 pub use fault::Fault;
 pub use handle::{Asked, Counts, Handle};
 pub use pauses::{Pause, Side};
+pub use switches::Switches;

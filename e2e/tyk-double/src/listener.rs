@@ -8,9 +8,9 @@ use http_body_util::BodyExt as _;
 use crate::{
     gateway,
     handle::Shared,
-    proxy,
-    reply::{Body, Reply},
-    server::{Cut, full},
+    reply::{Body, Reply, full},
+    server::Cut,
+    upstream,
 };
 
 /// Headers that mean something to the REST API.
@@ -34,7 +34,9 @@ pub(crate) async fn answer(
             onward.headers_mut().insert(name, value.clone());
         }
     }
-    let answer = proxy::sent(&target.to_string(), onward).await.map_err(|_| Cut)?;
+    let answer = upstream::send_http1(&target.to_string(), onward)
+        .await
+        .map_err(|_| Cut)?;
     let status = answer.status().as_u16();
     let kind = answer.headers().get(header::CONTENT_TYPE);
     let json = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/json"));

@@ -2,7 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::document::{Definition, EXTENSION, METHODS, flag, text};
+use crate::{
+    document::{Definition, EXTENSION, METHODS, flag, text},
+    url,
+};
 
 /// Middleware that Tyk keeps in lists of its own; an operation with one comes back a second time if the key of its path is
 /// a regular expression.
@@ -50,7 +53,7 @@ pub(crate) fn shown(document: &Value, definition: &Definition, path: &str, liste
 }
 
 fn tyk_servers(definition: &Definition, path: &str, listen: &str) -> Vec<Value> {
-    let cleaned = cleaned(path);
+    let cleaned = url::shortest(path);
     let tail = if cleaned == "/" { "" } else { cleaned.as_str() };
     if definition.domain.is_empty() {
         vec![
@@ -60,21 +63,6 @@ fn tyk_servers(definition: &Definition, path: &str, listen: &str) -> Vec<Value> 
     } else {
         vec![json!({"url": format!("http://{}{tail}", definition.domain)})]
     }
-}
-
-/// A path without `//`, `.`, `..` and slashes at its end.
-pub(crate) fn cleaned(path: &str) -> String {
-    let mut kept: Vec<&str> = Vec::new();
-    for segment in path.split('/') {
-        match segment {
-            "" | "." => {}
-            ".." => {
-                kept.pop();
-            }
-            other => kept.push(other),
-        }
-    }
-    format!("/{}", kept.join("/"))
 }
 
 /// Header lists by name, equal targets as one.

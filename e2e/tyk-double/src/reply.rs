@@ -1,6 +1,39 @@
-//! Answers of the REST APIs.
+//! Answers of the REST APIs, and bodies of HTTP messages.
 
+use std::{convert::Infallible, io};
+
+use bytes::Bytes;
+use http::{Response, header::CONTENT_TYPE};
+use http_body_util::{BodyExt as _, Full, combinators::BoxBody};
 use serde_json::{Value, json};
+
+/// A body of either side.
+pub(crate) type AnyBody = BoxBody<Bytes, io::Error>;
+
+pub(crate) fn full(bytes: impl Into<Bytes>) -> AnyBody {
+    Full::new(bytes.into())
+        .map_err(|never: Infallible| match never {})
+        .boxed()
+}
+
+pub(crate) fn respond(reply: Reply) -> Response<AnyBody> {
+    whole(reply).map(full)
+}
+
+/// The answer as HTTP, its body in one piece.
+pub(crate) fn whole(reply: Reply) -> Response<Bytes> {
+    let (kind, text) = match reply.body {
+        Body::Json(value) => ("application/json", format!("{value}\n")),
+        Body::Raw(text) => ("application/json", text),
+        Body::Text(text) => ("text/plain; charset=utf-8", text),
+    };
+    let built = Response::builder()
+        .status(reply.status)
+        .header(CONTENT_TYPE, kind)
+        .body(Bytes::from(text));
+    // Fails only for an invalid status code.
+    built.unwrap_or_else(|_| Response::new(Bytes::new()))
+}
 
 /// Status and body.
 #[derive(Clone, Debug)]

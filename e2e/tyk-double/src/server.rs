@@ -1,21 +1,31 @@
 //! Listeners, connections, and the way of a request: faults, crash points, REST API or data plane.
 
 use std::{
-    convert::Infallible,
     future::pending,
     io,
     net::SocketAddr,
+    pin::pin,
     sync::{Arc, atomic::Ordering},
 };
 
 use bytes::Bytes;
-use http::{Request, Response, header::CONTENT_TYPE};
-use http_body_util::{BodyExt as _, Full, combinators::BoxBody};
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
-use tokio::{net::TcpListener, sync::watch};
+use http::{Request, Response};
+use http_body_util::BodyExt as _;
+use hyper::{
+    body::Incoming,
+    server::conn::{http1, http2},
+    service::service_fn,
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpListener, TcpStream},
+    sync::{mpsc, watch},
+};
+use tokio_rustls::TlsAcceptor;
 
 use crate::{
+    chain::Surroundings,
     dashboard, document,
     fake::{Double, Mode, Running},
     fault::{self, Wrong},
@@ -23,13 +33,12 @@ use crate::{
     handle::{Handle, Shared, locked},
     listener,
     pauses::Side,
-    proxy,
-    reply::{Body, Reply},
+    ports::{Port, Ports},
+    proxy::{self, Origin},
+    reply::{AnyBody, Reply, respond},
     tls,
+    url::decoded,
 };
-
-/// A body of either side.
-pub(crate) type AnyBody = BoxBody<Bytes, io::Error>;
 
 /// The connection is to be cut.
 #[derive(Debug)]
@@ -43,24 +52,20 @@ impl std::fmt::Display for Cut {
 
 impl std::error::Error for Cut {}
 
-pub(crate) fn full(bytes: impl Into<Bytes>) -> AnyBody {
-    Full::new(bytes.into())
-        .map_err(|never: Infallible| match never {})
-        .boxed()
-}
-
 /// Which half of the stand-in a listener has.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Halves {
     Both,
     DataOnly,
     ControlOnly,
+    /// A port that APIs name: no REST API and no health checks.
+    Port(u16),
 }
 
 /// A stand-in without listeners: it is asked by [`Handle::ask`] alone. Its host is the one of `settings.listen`.
 pub(crate) fn start_unbound(settings: Double) -> Running {
     let (address, data) = (settings.listen, settings.data.unwrap_or(settings.listen));
-    let shared = Arc::new(shared(settings, address, data, None));
+    let shared = Arc::new(shared(settings, address, data, None, None));
     let mut tasks = Vec::new();
     if !shared.settings.tick.is_zero() {
         tasks.push(tokio::spawn(tick(Arc::clone(&shared))));
@@ -71,13 +76,20 @@ pub(crate) fn start_unbound(settings: Double) -> Running {
     }
 }
 
-fn shared(settings: Double, address: SocketAddr, data: SocketAddr, tls: Option<SocketAddr>) -> Shared {
+fn shared(
+    settings: Double,
+    address: SocketAddr,
+    data: SocketAddr,
+    tls: Option<SocketAddr>,
+    ports: Option<Ports>,
+) -> Shared {
     Shared {
         listen: address.to_string(),
         settings,
         address,
         data,
         tls,
+        ports,
         state: Default::default(),
         plane: Default::default(),
         served: Default::default(),
@@ -113,8 +125,9 @@ pub(crate) async fn start(settings: Double) -> io::Result<Running> {
         Some(listener) => Some(listener.local_addr()?),
         None => None,
     };
-    let shared = Arc::new(shared(settings, address, data_address, tls_address));
-    let mut tasks = Vec::new();
+    let (ports, opened) = Ports::new(data_address.ip());
+    let shared = Arc::new(shared(settings, address, data_address, tls_address, Some(ports)));
+    let mut tasks = vec![tokio::spawn(serve_ports(opened, Arc::clone(&shared)))];
     let halves = if data.is_some() {
         Halves::ControlOnly
     } else {
@@ -162,42 +175,119 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>, halves: Halves) {
         };
         let _ = stream.set_nodelay(true);
         shared.counters.connections.fetch_add(1, Ordering::SeqCst);
-        let shared = Arc::clone(&shared);
-        tokio::spawn(async move {
-            serve(TokioIo::new(stream), shared, halves, peer).await;
-        });
+        tokio::spawn(Connection::new(&shared, halves, peer).serve_plain(stream));
     }
 }
 
-async fn accept_tls(listener: TcpListener, acceptor: tokio_rustls::TlsAcceptor, shared: Arc<Shared>) {
+async fn accept_tls(listener: TcpListener, acceptor: TlsAcceptor, shared: Arc<Shared>) {
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
             continue;
         };
-        let (shared, acceptor) = (Arc::clone(&shared), acceptor.clone());
-        tokio::spawn(async move {
-            if let Ok(stream) = acceptor.accept(stream).await {
-                serve(TokioIo::new(stream), shared, Halves::DataOnly, peer).await;
-            }
-        });
+        let connection = Connection::new(&shared, Halves::DataOnly, peer);
+        tokio::spawn(connection.serve_tls(stream, acceptor.clone()));
     }
 }
 
-/// One connection, until it ends or the stand-in does.
-async fn serve<I>(io: I, shared: Arc<Shared>, halves: Halves, peer: SocketAddr)
-where
-    I: hyper::rt::Read + hyper::rt::Write + Unpin + Send + 'static,
-{
-    let mut over = shared.over.subscribe();
-    let service = service_fn(move |request| one(Arc::clone(&shared), halves, peer, request));
-    let connection = http1::Builder::new()
-        .serve_connection(io, service)
-        .with_upgrades();
-    tokio::select! {
-        // A cut connection is one that the test asked for, or the peer's matter.
-        _ = connection => {}
-        _ = over.wait_for(|over| *over) => {}
+/// Serves each port that a load opens.
+async fn serve_ports(mut opened: mpsc::UnboundedReceiver<Arc<Port>>, shared: Arc<Shared>) {
+    while let Some(port) = opened.recv().await {
+        tokio::spawn(accept_on_port(port, Arc::clone(&shared)));
+    }
+}
+
+async fn accept_on_port(port: Arc<Port>, shared: Arc<Shared>) -> io::Result<()> {
+    let acceptor = port.certificates.clone().map(tls::acceptor).transpose()?;
+    while let Some(accepted) = port.accept().await {
+        let Ok((stream, peer)) = accepted else {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            continue;
+        };
+        let _ = stream.set_nodelay(true);
+        let connection = Connection {
+            closing: port.closed.subscribe(),
+            ..Connection::new(&shared, Halves::Port(port.number), peer)
+        };
+        match &acceptor {
+            Some(acceptor) => tokio::spawn(connection.serve_tls(stream, acceptor.clone())),
+            None => tokio::spawn(connection.serve_plain(stream)),
+        };
+    }
+    Ok(())
+}
+
+/// One connection of a client.
+struct Connection {
+    shared: Arc<Shared>,
+    halves: Halves,
+    peer: SocketAddr,
+    /// True when its listener has closed: the request in flight is the last one.
+    closing: watch::Receiver<bool>,
+}
+
+impl Connection {
+    fn new(shared: &Arc<Shared>, halves: Halves, peer: SocketAddr) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            halves,
+            peer,
+            closing: shared.over.subscribe(),
+        }
+    }
+
+    /// Serves HTTP/1.1, or HTTP/2 if the client starts with its preface.
+    async fn serve_plain(mut self, stream: TcpStream) {
+        let mut start = [0; 4];
+        tokio::select! {
+            biased;
+            _ = stream.peek(&mut start) => {}
+            _ = self.closing.wait_for(|closing| *closing) => return,
+        }
+        self.serve(stream, start == *b"PRI ").await;
+    }
+
+    async fn serve_tls(self, stream: TcpStream, acceptor: TlsAcceptor) {
+        if let Ok(stream) = acceptor.accept(stream).await {
+            self.serve(stream, false).await;
+        }
+    }
+
+    /// Serves requests until the connection ends or the stand-in does. An error is the peer's matter or an injected fault.
+    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, is_http2: bool) {
+        let Self {
+            shared,
+            halves,
+            peer,
+            mut closing,
+        } = self;
+        let mut over = shared.over.subscribe();
+        let service = service_fn(move |request| one(Arc::clone(&shared), halves, peer, request));
+        let io = TokioIo::new(stream);
+        let served = async {
+            if is_http2 {
+                let _ = http2::Builder::new(TokioExecutor::new())
+                    .serve_connection(io, service)
+                    .await;
+                return;
+            }
+            let mut connection = pin!(
+                http1::Builder::new()
+                    .serve_connection(io, service)
+                    .with_upgrades()
+            );
+            tokio::select! {
+                _ = connection.as_mut() => return,
+                _ = closing.wait_for(|closing| *closing) => {}
+            }
+            connection.as_mut().graceful_shutdown();
+            let _ = connection.await;
+        };
+        tokio::select! {
+            biased;
+            _ = over.wait_for(|over| *over) => {}
+            () = served => {}
+        }
     }
 }
 
@@ -211,39 +301,15 @@ fn segments(path: &str) -> Vec<String> {
     segments
 }
 
-/// Percent-decoded; what is no encoding stays.
-pub(crate) fn decoded(text: &str) -> String {
-    String::from_utf8_lossy(&decoded_bytes(text)).into_owned()
-}
-
-pub(crate) fn decoded_bytes(text: &str) -> Vec<u8> {
-    let mut found = Vec::with_capacity(text.len());
-    let bytes = text.as_bytes();
-    let mut at = 0;
-    while let Some(&byte) = bytes.get(at) {
-        let pair = text
-            .get(at + 1..at + 3)
-            .filter(|pair| byte == b'%' && pair.bytes().all(|c| c.is_ascii_hexdigit()));
-        match pair.and_then(|pair| u8::from_str_radix(pair, 16).ok()) {
-            Some(value) => {
-                found.push(value);
-                at += 3;
-            }
-            None => {
-                found.push(byte);
-                at += 1;
-            }
-        }
-    }
-    found
-}
-
 async fn one(
     shared: Arc<Shared>,
     halves: Halves,
     peer: SocketAddr,
     request: Request<Incoming>,
 ) -> Result<Response<AnyBody>, Cut> {
+    if let Halves::Port(port) = halves {
+        return Ok(data_request(&shared, peer, Some(port), request).await);
+    }
     let path = request.uri().path().to_owned();
     let first = path.split('/').nth(1).unwrap_or_default();
     let health = matches!(path.as_str(), "/hello" | "/ready");
@@ -260,7 +326,33 @@ async fn one(
     if halves == Halves::ControlOnly {
         return Ok(respond(Reply::text(404, "Not Found")));
     }
-    Ok(proxy::answer(shared, peer, request).await)
+    Ok(data_request(&shared, peer, None, request).await)
+}
+
+async fn data_request(
+    shared: &Shared,
+    peer: SocketAddr,
+    port: Option<u16>,
+    request: Request<Incoming>,
+) -> Response<AnyBody> {
+    let opens = |token: &str, api: &str| {
+        let state = shared.state();
+        state
+            .keys
+            .get(token)
+            .is_some_and(|apis| apis.iter().any(|id| id == api))
+    };
+    let around = Surroundings {
+        plane: &shared.plane(),
+        switches: shared.settings.switches,
+        environment: &shared.settings.environment,
+        opens: &opens,
+    };
+    let origin = Origin {
+        peer: peer.ip(),
+        port,
+    };
+    proxy::answer(&around, origin, request, shared.over.subscribe()).await
 }
 
 async fn control_request(shared: Arc<Shared>, request: Request<Incoming>) -> Result<Response<AnyBody>, Cut> {
@@ -413,23 +505,4 @@ async fn worked(
         Some(Wrong::StatusAfter(status, message)) => Ok(error(status, message)),
         _ => Ok(reply),
     }
-}
-
-pub(crate) fn respond(reply: Reply) -> Response<AnyBody> {
-    whole(reply).map(full)
-}
-
-/// The answer as HTTP, its body in one piece.
-pub(crate) fn whole(reply: Reply) -> Response<Bytes> {
-    let (kind, text) = match reply.body {
-        Body::Json(value) => ("application/json", format!("{value}\n")),
-        Body::Raw(text) => ("application/json", text),
-        Body::Text(text) => ("text/plain; charset=utf-8", text),
-    };
-    let built = Response::builder()
-        .status(reply.status)
-        .header(CONTENT_TYPE, kind)
-        .body(Bytes::from(text));
-    // Fails only for an invalid status code.
-    built.unwrap_or_else(|_| Response::new(Bytes::new()))
 }

@@ -9,7 +9,10 @@ use std::{
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use crate::{certificate::Store, compiled_api::Program, document::Definition, fake::Switches, normalise};
+use crate::{
+    certificate::Store, compiled_api::Program, document::Definition, normalise, pattern::ListenPath,
+    switches::Switches,
+};
 
 /// A document as it was written.
 pub(crate) struct File {
@@ -37,7 +40,7 @@ impl File {
 pub(crate) struct Api {
     pub(crate) file: Arc<File>,
     /// Where it listens; not what was written if another API was there.
-    pub(crate) path: String,
+    pub(crate) listen: ListenPath,
     shown: OnceLock<Value>,
     program: OnceLock<Arc<Program>>,
 }
@@ -46,24 +49,28 @@ impl Api {
     pub(crate) fn new(file: Arc<File>, path: String) -> Arc<Self> {
         Arc::new(Self {
             file,
-            path,
+            listen: ListenPath::new(path),
             shown: OnceLock::new(),
             program: OnceLock::new(),
         })
     }
 
     /// What it does; the turn of its backends lives as long as the document is unchanged.
-    pub(crate) fn program(&self, switches: Switches) -> Arc<Program> {
-        Arc::clone(
-            self.program
-                .get_or_init(|| Arc::new(Program::of(&self.file, switches))),
-        )
+    pub(crate) fn program(&self, switches: Switches) -> &Arc<Program> {
+        let compile = || Arc::new(Program::of(&self.file.document, &self.file.definition, switches));
+        self.program.get_or_init(compile)
     }
 
     /// As GET shows it.
     pub(crate) fn shown(&self, listen: &str) -> &Value {
-        self.shown
-            .get_or_init(|| normalise::shown(&self.file.document, &self.file.definition, &self.path, listen))
+        self.shown.get_or_init(|| {
+            normalise::shown(
+                &self.file.document,
+                &self.file.definition,
+                &self.listen.text,
+                listen,
+            )
+        })
     }
 }
 
@@ -99,7 +106,7 @@ impl State {
                 continue;
             }
             let path = match self.unchanged(id, file) {
-                Some(api) => api.path.clone(),
+                Some(api) => api.listen.text.clone(),
                 None => file.definition.path.clone(),
             };
             *places.entry((file.definition.domain.clone(), path)).or_default() += 1;
@@ -119,7 +126,7 @@ impl State {
                     .is_some_and(|number| *number > 1)
             };
             let mut path = file.definition.path.clone();
-            let kept = self.loaded.get(id).is_some_and(|api| api.path == path);
+            let kept = self.loaded.get(id).is_some_and(|api| api.listen.text == path);
             if taken(&path) && !kept {
                 path = format!("{path}-{id}");
                 while taken(&path) {
@@ -158,7 +165,7 @@ mod tests {
         state
             .loaded
             .get(id)
-            .map(|api| api.path.clone())
+            .map(|api| api.listen.text.clone())
             .unwrap_or_default()
     }
 

@@ -14,12 +14,21 @@ use rustls::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::certificate::Store;
+use crate::{
+    certificate::{Entry, Store},
+    document::list,
+    state::State,
+};
 
-/// The certificates as they were at the last load, by name.
+/// The certificates of a listener as they were at the last load.
 #[derive(Default)]
-pub(crate) struct Served {
-    by_name: RwLock<HashMap<String, Arc<CertifiedKey>>>,
+pub(crate) struct Served(RwLock<Choice>);
+
+#[derive(Default)]
+struct Choice {
+    by_name: HashMap<String, Arc<CertifiedKey>>,
+    /// For a client that asks for another name or for none.
+    fallback: Option<Arc<CertifiedKey>>,
 }
 
 impl fmt::Debug for Served {
@@ -28,29 +37,54 @@ impl fmt::Debug for Served {
     }
 }
 
-impl Served {
-    pub(crate) fn replace(&self, store: &Store) {
-        let mut names = HashMap::new();
-        for entry in store.entries.values() {
-            let Some(certified) = &entry.served else { continue };
-            let own = [entry.stored.subject.clone()];
-            for name in entry.stored.names.iter().chain(&own) {
-                names.insert(name.to_lowercase(), Arc::clone(certified));
-            }
+/// Of two certificates for one name the later one wins.
+fn by_name<'a>(entries: impl Iterator<Item = &'a Entry>) -> HashMap<String, Arc<CertifiedKey>> {
+    let mut names = HashMap::new();
+    for entry in entries {
+        let Some(certified) = &entry.served else { continue };
+        for name in entry.stored.names.iter().chain([&entry.stored.subject]) {
+            names.insert(name.to_lowercase(), Arc::clone(certified));
         }
-        *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = names;
+    }
+    names
+}
+
+impl Served {
+    /// Serves the whole store, without a fallback.
+    pub(crate) fn of_store(store: &Store) -> Self {
+        Self(RwLock::new(Choice {
+            by_name: by_name(store.entries.values()),
+            fallback: None,
+        }))
+    }
+
+    /// Serves the certificates that the APIs of a port name.
+    pub(crate) fn of_port(state: &State, port: u16) -> Self {
+        let definitions = state.loaded.values().map(|api| &api.file.definition);
+        let entries: Vec<&Entry> = definitions
+            .filter(|definition| definition.port == Some(port))
+            .flat_map(|definition| list(&definition.extension, "/server/customDomain/certificates"))
+            .filter_map(|id| state.certificates.entries.get(id.as_str()?))
+            .collect();
+        Self(RwLock::new(Choice {
+            fallback: entries.iter().find_map(|entry| entry.served.clone()),
+            by_name: by_name(entries.into_iter().rev()),
+        }))
+    }
+
+    pub(crate) fn replace(&self, new: Self) {
+        let new = new.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = new;
     }
 }
 
 impl ResolvesServerCert for Served {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let name = hello.server_name()?.to_lowercase();
-        let names = self.by_name.read().unwrap_or_else(PoisonError::into_inner);
-        let wildcard = || Some(format!("*.{}", name.split_once('.')?.1));
-        names
-            .get(&name)
-            .or_else(|| names.get(&wildcard()?))
-            .map(Arc::clone)
+        let name = hello.server_name().unwrap_or_default().to_lowercase();
+        let choice = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let wildcard = || choice.by_name.get(&format!("*.{}", name.split_once('.')?.1));
+        let found = choice.by_name.get(&name).or_else(wildcard);
+        found.or(choice.fallback.as_ref()).cloned()
     }
 }
 

@@ -1,13 +1,150 @@
-//! Paths as Go's standard library and Tyk treat them: decoded for comparing, kept as sent where nothing forces otherwise.
+//! URLs as Go's standard library and Tyk treat them: decoded for comparing, kept as sent where nothing forces otherwise.
 
-use crate::server::decoded;
+use std::fmt;
+
+/// A URL on its way through the gateway.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Url {
+    /// Empty in a relative URL, like the authority.
+    pub(crate) scheme: String,
+    pub(crate) authority: String,
+    /// Decoded.
+    pub(crate) path: String,
+    /// The path as it was written, if encoding `path` gives another text. It counts only while it decodes to `path`.
+    written: Option<String>,
+    pub(crate) query: Option<String>,
+}
+
+impl Url {
+    /// Reads an absolute or relative URL. Returns `None` if its path has a broken escape.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let text = text.split_once('#').map_or(text, |(text, _)| text);
+        let (text, query) = match text.split_once('?') {
+            Some((text, query)) => (text, Some(query.to_owned())),
+            None => (text, None),
+        };
+        let (scheme, authority, written) = match text.split_once("://") {
+            Some((scheme, rest)) if !scheme.contains('/') => {
+                let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+                (scheme, authority, path)
+            }
+            _ => ("", "", text),
+        };
+        if has_broken_escape(written) {
+            return None;
+        }
+        let path = decoded(written);
+        Some(Self {
+            scheme: scheme.to_owned(),
+            authority: authority.to_owned(),
+            written: (encoded(&path) != written).then(|| written.to_owned()),
+            path,
+            query,
+        })
+    }
+
+    /// Applies one edit to the decoded path and to the written one.
+    pub(crate) fn edit_path(&mut self, edit: impl Fn(&str) -> String) {
+        self.path = edit(&self.path);
+        self.written = self.written.as_deref().map(edit);
+    }
+
+    /// Puts the path of a backend's URL in front, and its query too.
+    pub(crate) fn move_below(&mut self, backend: &Self) {
+        self.scheme.clone_from(&backend.scheme);
+        self.authority.clone_from(&backend.authority);
+        self.edit_path(|path| joined(&backend.path, path));
+        if let Some(first) = backend.query.as_ref().filter(|query| !query.is_empty()) {
+            self.query = Some(match self.query.as_deref() {
+                None | Some("") => first.clone(),
+                Some(own) => format!("{first}&{own}"),
+            });
+        }
+    }
+
+    /// Returns path and query for the request line to a backend. A path without escapes is encoded anew.
+    pub(crate) fn request_target(mut self) -> String {
+        self.written.take_if(|written| *written == self.path);
+        self.scheme.clear();
+        if self.path.is_empty() {
+            self.path.push('/');
+        }
+        self.to_string()
+    }
+
+    /// Removes parameters. Go then writes the other ones anew, sorted by name.
+    pub(crate) fn remove_parameters(&mut self, names: &[&str]) {
+        let mut kept = self.parameters();
+        kept.retain(|(name, _)| !names.contains(&name.as_str()));
+        kept.sort_by(|(a, _), (b, _)| a.cmp(b));
+        let query = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(kept)
+            .finish();
+        self.query = Some(query).filter(|query| !query.is_empty());
+    }
+
+    /// Returns the decoded pairs of the query.
+    pub(crate) fn parameters(&self) -> Vec<(String, String)> {
+        form(self.query.as_deref().unwrap_or_default())
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.scheme.is_empty() {
+            write!(f, "{}://{}", self.scheme, self.authority)?;
+        }
+        let legal = |byte: u8| is_plain(byte) || b"!'()*[]%".contains(&byte);
+        match &self.written {
+            Some(written) if written.bytes().all(legal) && decoded(written) == self.path => {
+                f.write_str(written)?
+            }
+            _ => f.write_str(&encoded(&self.path))?,
+        }
+        self.query.iter().try_for_each(|query| write!(f, "?{query}"))
+    }
+}
+
+/// Decodes a query or a form. Go drops each pair that has a semicolon or a broken escape.
+pub(crate) fn form(text: &str) -> Vec<(String, String)> {
+    text.split('&')
+        .filter(|pair| !pair.contains(';') && !has_broken_escape(pair))
+        .flat_map(|pair| form_urlencoded::parse(pair.as_bytes()).into_owned())
+        .collect()
+}
+
+/// Whether a percent sign starts no escape.
+fn has_broken_escape(text: &str) -> bool {
+    text.split('%').skip(1).any(|rest| escaped_byte(rest).is_none())
+}
+
+fn escaped_byte(behind_percent: &str) -> Option<u8> {
+    let digits = behind_percent.get(..2)?;
+    let hexadecimal = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    u8::from_str_radix(digits, 16).ok().filter(|_| hexadecimal)
+}
+
+/// Decodes percent escapes; a broken one stays.
+pub(crate) fn decoded(text: &str) -> String {
+    let mut pieces = text.split('%');
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        let byte = escaped_byte(piece);
+        bytes.push(byte.unwrap_or(b'%'));
+        bytes.extend(piece.bytes().skip(if byte.is_some() { 2 } else { 0 }));
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte)
+}
 
 /// A path percent-encoded as Go writes it.
 pub(crate) fn encoded(path: &str) -> String {
     use std::fmt::Write as _;
     path.bytes().fold(String::new(), |mut text, byte| {
-        let plain = byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte);
-        if plain {
+        if is_plain(byte) {
             text.push(char::from(byte));
         } else {
             let _ = write!(text, "%{byte:02X}");
@@ -16,44 +153,28 @@ pub(crate) fn encoded(path: &str) -> String {
     })
 }
 
-/// Returns the rest of a raw path after the first `bytes` decoded bytes. The result is empty or starts with a slash.
-pub(crate) fn behind(raw: &str, bytes: usize) -> String {
-    let (mut at, mut seen) = (0, 0);
-    let text = raw.as_bytes();
-    while seen < bytes && at < text.len() {
-        let escape = text.get(at) == Some(&b'%')
-            && raw
-                .get(at + 1..at + 3)
-                .is_some_and(|pair| pair.bytes().all(|c| c.is_ascii_hexdigit()));
-        at += if escape { 3 } else { 1 };
-        seen += 1;
-    }
-    let rest = raw.get(at..).unwrap_or_default();
-    if rest.is_empty() || rest.starts_with('/') {
-        return rest.to_owned();
-    }
-    let plain = decoded(rest);
-    if plain.starts_with('/') {
-        encoded(&plain)
-    } else {
-        format!("/{rest}")
+/// Joins the path of a backend and that of a request by one slash.
+fn joined(backend: &str, request: &str) -> String {
+    let base = backend.trim_end_matches('/');
+    match request.trim_start_matches('/') {
+        "" => base.to_owned(),
+        tail => format!("{base}/{tail}"),
     }
 }
 
-/// Path of a target and what is left of the request's.
-pub(crate) fn joined(target: &str, rest: &str) -> String {
-    let target = if target.contains('%') {
-        encoded(&decoded(target))
-    } else {
-        target.to_owned()
-    };
-    let base = target.trim_end_matches('/');
-    let tail = rest.strip_prefix('/').unwrap_or(rest);
-    match (base.is_empty(), tail.is_empty()) {
-        (true, _) => format!("/{tail}"),
-        (false, true) => target,
-        (false, false) => format!("{base}/{tail}"),
+/// A path without `//`, `.`, `..` and slashes at its end.
+pub(crate) fn shortest(path: &str) -> String {
+    let mut kept: Vec<&str> = Vec::new();
+    for segment in path.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => {
+                kept.pop();
+            }
+            other => kept.push(other),
+        }
     }
+    format!("/{}", kept.join("/"))
 }
 
 /// The path without `//` and dots, if that is another one. A slash at the end stays.
@@ -61,34 +182,30 @@ pub(crate) fn cleaned(path: &str) -> Option<String> {
     if !path.contains("//") && !path.contains("/.") {
         return None;
     }
-    let mut clean = crate::normalise::cleaned(path);
+    let mut clean = shortest(path);
     if path.ends_with('/') && clean != "/" {
         clean.push('/');
     }
     (clean != path).then_some(clean)
 }
 
-/// Scheme, authority, path of an absolute URL.
-pub(crate) fn split(url: &str) -> Option<(&str, &str, &str)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let (authority, path) = rest.split_at(end);
-    let path = path.split(['?', '#']).next().unwrap_or_default();
-    (!authority.is_empty()).then_some((scheme, authority, path))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pattern::ListenPath;
 
     #[test]
     fn what_strip_leaves() {
-        assert_eq!(behind("/orders/a%2Fb", 7), "/a%2Fb");
-        assert_eq!(behind("/orders%2Fa", 7), "/a");
-        assert_eq!(behind("/or%64ers/x", 7), "/x");
-        assert_eq!(behind("/orders-archive", 7), "/-archive");
-        assert_eq!(behind("/a%2Fb", 1), "/a%2Fb");
-        assert_eq!(behind("/orders", 7), "");
+        for (listen, sent, rest) in [
+            ("/orders", "/orders/a%2Fb", "/a%2Fb"),
+            ("/orders", "/orders%2Fa", "/a"),
+            ("/orders", "/or%64ers/x", "/x"),
+            ("/", "/a%2Fb", "/a%2Fb"),
+        ] {
+            let mut url = Url::parse(sent).unwrap();
+            url.edit_path(|path| ListenPath::new(listen.to_owned()).strip(path));
+            assert_eq!(url.request_target(), rest);
+        }
     }
 
     #[test]
@@ -101,7 +218,9 @@ mod tests {
             ("", "", "/"),
             ("/a%2Fb", "/x", "/a/b/x"),
         ] {
-            assert_eq!(joined(target, rest), whole);
+            let mut url = Url::parse(rest).unwrap();
+            url.move_below(&Url::parse(&format!("http://backend{target}")).unwrap());
+            assert_eq!(url.request_target(), whole);
         }
     }
 

@@ -25,6 +25,8 @@ tyk:
   definitions: ""
   # GatewayClasses with another `spec.controllerName` are left alone.
   controllerName: routewright.dev/tyk
+  # Features of Gateway API on Tyk that are off by default: `[all]`, or names such as `[exact-path, data-planes]`.
+  extensions: []
   # Name of this cluster in the owner of every API in Tyk. The uid of the namespace kube-system when empty. Do not change it
   # later: the operator ignores APIs written under another name.
   clusterId: ""

@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,81 @@ pub struct OperatorContextSpec {
     /// The gateways that serve, and where they are reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_plane: Option<DataPlane>,
+    /// Settings of the Tyk gateways that extensions need and that Tyk does not report. Ignored in the context of a Gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewaySettings>,
+    /// Ports or a connection for selected Gateways; the first entry that selects a Gateway applies. Needs the extension
+    /// `data-planes`. Counts only in the context of a GatewayClass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    pub data_planes: Option<Vec<DataPlaneEntry>>,
+}
+
+/// Settings of the Tyk gateways behind a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewaySettings {
+    /// The gateways set `ignore_canonical_mime_header_key`. The extension `header-add` needs this setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raw_header_names: Option<bool>,
+    /// The gateways set `http_server_options.enable_websockets`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub websockets: Option<bool>,
+    /// A port that `ports_whitelist` allows for `http` and that no Service exposes. The extension `host-rewrite` sends
+    /// requests through this port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub hop_port: Option<i32>,
+    /// The gateways' `listen_port` and `control_api_port`, which Routewright never gives to an API. 8080 and 9696 when left
+    /// out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), inner(range(min = 1, max = 65535)))]
+    pub reserved_ports: Option<Vec<i32>>,
+}
+
+/// The data plane of the Gateways that match all of `gateways`, `selector` and `namespaceSelector`. An entry without
+/// these fields selects every Gateway.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DataPlaneEntry {
+    /// Gateways as `namespace/name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    pub gateways: Option<Vec<String>>,
+    /// Selects Gateways by their labels. The author of a Gateway chooses these labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub selector: Option<LabelSelector>,
+    /// Selects Gateways by the labels of their namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace_selector: Option<LabelSelector>,
+    /// The Service that leads to this data plane; its address becomes the Gateway's. `dataPlane.serviceRef` when left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service_ref: Option<TykReference>,
+    /// The listener ports that the Gateways may use, each with a port that Tyk opens. Tyk's main port serves every listener
+    /// when left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub ports: Option<Vec<DataPlanePort>>,
+    /// Name of an OperatorContext in this namespace that leads to another Tyk. Its connection, `dataPlane` and `gateway`
+    /// replace those of this context.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub context_name: Option<String>,
+}
+
+/// A listener port, and the port of Tyk that serves it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DataPlanePort {
+    /// The port of the listener and of the Service.
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: i32,
+    /// The protocol that listeners on this port must have.
+    #[schemars(extend("enum" = ["HTTP", "HTTPS"]))]
+    pub protocol: String,
+    /// The port that Tyk opens: the Service's `targetPort`. `ports_whitelist` of the gateways must allow it.
+    #[schemars(range(min = 1, max = 65535))]
+    pub target_port: i32,
 }
 
 /// Connection to Tyk.

@@ -68,6 +68,169 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              dataPlanes:
+                description: >-
+                  Ports or a connection for selected Gateways; the first entry that selects a
+                  Gateway applies. Needs the extension `data-planes`. Counts only in the context of a
+                  GatewayClass.
+                items:
+                  description: >-
+                    The data plane of the Gateways that match all of `gateways`, `selector` and
+                    `namespaceSelector`. An entry without these fields selects every Gateway.
+                  properties:
+                    contextName:
+                      description: >-
+                        Name of an OperatorContext in this namespace that leads to another Tyk. Its
+                        connection, `dataPlane` and `gateway` replace those of this context.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    gateways:
+                      description: Gateways as `namespace/name`.
+                      items:
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      type: array
+                    namespaceSelector:
+                      description: Selects Gateways by the labels of their namespace.
+                      properties:
+                        matchExpressions:
+                          description: >-
+                            matchExpressions is a list of label selector requirements. The requirements are
+                            ANDed.
+                          items:
+                            description: >-
+                              A label selector requirement is a selector that contains values, a key, and an
+                              operator that relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector applies to.
+                                type: string
+                              operator:
+                                description: >-
+                                  operator represents a key's relationship to a set of values. Valid operators
+                                  are In, NotIn, Exists and DoesNotExist.
+                                type: string
+                              values:
+                                description: >-
+                                  values is an array of string values. If the operator is In or NotIn, the values
+                                  array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                  array must be empty. This array is replaced during a strategic merge patch.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: >-
+                            matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                            matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                            "key", the operator is "In", and the values array contains only "value". The
+                            requirements are ANDed.
+                          type: object
+                      type: object
+                    ports:
+                      description: >-
+                        The listener ports that the Gateways may use, each with a port that Tyk opens.
+                        Tyk's main port serves every listener when left out.
+                      items:
+                        description: A listener port, and the port of Tyk that serves it.
+                        properties:
+                          port:
+                            description: The port of the listener and of the Service.
+                            format: int32
+                            maximum: 65535
+                            minimum: 1
+                            type: integer
+                          protocol:
+                            description: The protocol that listeners on this port must have.
+                            enum:
+                            - HTTP
+                            - HTTPS
+                            type: string
+                          targetPort:
+                            description: "The port that Tyk opens: the Service's `targetPort`. `ports_whitelist` of the gateways must allow it."
+                            format: int32
+                            maximum: 65535
+                            minimum: 1
+                            type: integer
+                        required:
+                        - port
+                        - protocol
+                        - targetPort
+                        type: object
+                      maxItems: 64
+                      minItems: 1
+                      type: array
+                    selector:
+                      description: Selects Gateways by their labels. The author of a Gateway chooses these labels.
+                      properties:
+                        matchExpressions:
+                          description: >-
+                            matchExpressions is a list of label selector requirements. The requirements are
+                            ANDed.
+                          items:
+                            description: >-
+                              A label selector requirement is a selector that contains values, a key, and an
+                              operator that relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector applies to.
+                                type: string
+                              operator:
+                                description: >-
+                                  operator represents a key's relationship to a set of values. Valid operators
+                                  are In, NotIn, Exists and DoesNotExist.
+                                type: string
+                              values:
+                                description: >-
+                                  values is an array of string values. If the operator is In or NotIn, the values
+                                  array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                  array must be empty. This array is replaced during a strategic merge patch.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: >-
+                            matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                            matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                            "key", the operator is "In", and the values array contains only "value". The
+                            requirements are ANDed.
+                          type: object
+                      type: object
+                    serviceRef:
+                      description: >-
+                        The Service that leads to this data plane; its address becomes the Gateway's.
+                        `dataPlane.serviceRef` when left out.
+                      properties:
+                        name:
+                          description: Name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace; the one of the referring object when left out.
+                          maxLength: 63
+                          type: string
+                      required:
+                      - name
+                      type: object
+                  type: object
+                maxItems: 256
+                type: array
               env:
                 description: Connection to Tyk, written out. Counts only in the context of a GatewayClass.
                 properties:
@@ -107,6 +270,39 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              gateway:
+                description: >-
+                  Settings of the Tyk gateways that extensions need and that Tyk does not report.
+                  Ignored in the context of a Gateway.
+                properties:
+                  hopPort:
+                    description: >-
+                      A port that `ports_whitelist` allows for `http` and that no Service exposes.
+                      The extension `host-rewrite` sends requests through this port.
+                    format: int32
+                    maximum: 65535
+                    minimum: 1
+                    type: integer
+                  rawHeaderNames:
+                    description: >-
+                      The gateways set `ignore_canonical_mime_header_key`. The extension `header-add`
+                      needs this setting.
+                    type: boolean
+                  reservedPorts:
+                    description: >-
+                      The gateways' `listen_port` and `control_api_port`, which Routewright never
+                      gives to an API. 8080 and 9696 when left out.
+                    items:
+                      format: int32
+                      maximum: 65535
+                      minimum: 1
+                      type: integer
+                    maxItems: 16
+                    type: array
+                  websockets:
+                    description: The gateways set `http_server_options.enable_websockets`.
+                    type: boolean
+                type: object
               secretRef:
                 description: "Secret with the connection: keys `TYK_MODE`, `TYK_URL`, `TYK_AUTH`, `TYK_ORG`, `TYK_TLS_INSECURE_SKIP_VERIFY`, `TYK_USER_OWNERS` and `TYK_USER_GROUP_OWNERS` (the last two separated by commas). Its values beat those of env. Counts only in the context of a GatewayClass."
                 properties:

@@ -24,6 +24,9 @@
 - {name: ENABLE_TYK_DEFINITIONS, value: {{ .Values.tyk.definitions | quote }}}
 {{- end }}
 - {name: TYK_CONTROLLER_NAME, value: {{ .Values.tyk.controllerName | quote }}}
+{{- if .Values.tyk.extensions }}
+- {name: TYK_EXTENSIONS, value: {{ join "," .Values.tyk.extensions | quote }}}
+{{- end }}
 {{- if .Values.tyk.clusterId }}
 - {name: TYK_CLUSTER_ID, value: {{ .Values.tyk.clusterId | quote }}}
 {{- end }}

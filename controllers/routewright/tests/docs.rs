@@ -122,7 +122,8 @@ fn tyk_model() -> String {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             let helper = name.ends_with("_tests.rs") || matches!(name.as_str(), "fixtures.rs" | "random.rs");
-            if name.ends_with(".rs") && !helper {
+            // The words of features.rs are names of Gateway API's features.
+            if name.ends_with(".rs") && !helper && name != "features.rs" {
                 let source = fs::read_to_string(&path).unwrap();
                 text.push_str(source.split("#[cfg(test)]\nmod tests {").next().unwrap());
             }
@@ -134,7 +135,7 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 28] = [
+    const OTHER: [&str; 27] = [
         "API",
         "ClusterIP",
         "DoesNotExist",
@@ -144,7 +145,6 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "Gateway",
         "HTTP",
         "HTTPRoute",
-        "HTTPRouteNamedRouteRule",
         "HTTPS",
         "Hostname",
         "IPAddress",

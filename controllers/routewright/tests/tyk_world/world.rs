@@ -30,6 +30,13 @@ pub(crate) fn on() -> Options {
     }
 }
 
+/// Gateway API on Tyk is on, with these extensions.
+pub(crate) fn with_extensions(names: &str) -> Options {
+    let mut options = on();
+    options.tyk.settings.extensions = names.parse().unwrap();
+    options
+}
+
 /// The CRD object of a kind of Gateway API, of this bundle.
 pub(crate) fn bundle_crd(kind: &str, version: &str) -> Value {
     let (kind, plural, served, scope) = *BUNDLE.iter().find(|(name, ..)| *name == kind).unwrap();

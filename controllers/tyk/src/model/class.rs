@@ -6,26 +6,21 @@ use reconcile_kit::Condition;
 
 use super::{
     connection,
-    facts::{ClassAnswer, ClassFacts, Plane, Unusable},
+    data_planes::{self, PortPlan},
+    facts::{Abilities, ClassAnswer, ClassFacts, Plane, PlaneEntry, Unusable},
+    features,
     store::is_context_ref,
     text,
     view::View,
 };
 use crate::{
+    extension::Extension,
     objects::{GatewayClass, Key, Kind, OperatorContext, Problem, TYK_GROUP, class::ParametersRef},
     verdict::ClassVerdict,
 };
 
 /// Minors of Gateway API that are known; any patch of them is accepted.
 const MINORS: std::ops::RangeInclusive<u32> = 2..=7;
-
-/// The supported features of the conformance suite, sorted.
-const FEATURES: [&str; 4] = [
-    "Gateway",
-    "HTTPRoute",
-    "HTTPRouteNamedRouteRule",
-    "ReferenceGrant",
-];
 
 /// The context that a reference names, or why it cannot be read. `namespace` is where it must be looked for.
 pub(super) fn find_context<'a>(
@@ -39,11 +34,14 @@ pub(super) fn find_context<'a>(
             "{field}: must refer to group {TYK_GROUP}, kind OperatorContext"
         ));
     }
-    let key = Key::new(namespace, &parameters.name);
+    find_by_key(view, field, &Key::new(namespace, &parameters.name))
+}
+
+fn find_by_key<'a>(view: &View<'a>, field: &str, key: &Key) -> Result<&'a OperatorContext, String> {
     let context = view
-        .context(&key)
+        .context(key)
         .ok_or_else(|| format!("{field}: OperatorContext {key} does not exist"))?;
-    check_problems(field, &key, &context.problems)?;
+    check_problems(field, key, &context.problems)?;
     Ok(context)
 }
 
@@ -64,38 +62,126 @@ pub(super) fn evaluate(
     bundles: Option<&BTreeMap<String, Option<String>>>,
     in_use: bool,
 ) -> ClassAnswer {
-    let find_secret = |key: &Key| view.secret(key).ok_or_else(|| view.absence(Kind::Secret, key));
-    let (connection, plane) = match class_context(view, class) {
-        Err(why) => (Err(Unusable::Unreadable(why)), None),
-        Ok(context) => (
-            connection::resolve(context, find_secret).map_err(Unusable::Environment),
-            Plane::of(context),
-        ),
-    };
-    let accepted = match &connection {
-        Ok(_) => Condition::new(
-            "Accepted",
-            true,
-            "Accepted",
-            format!("managed by {}", view.settings.controller_name),
-        ),
+    let (context, mut faults) = (class_context(view, class), Vec::new());
+    let mut facts = resolve_context(view, class, context.clone(), &mut faults);
+    if let Ok(context) = &context {
+        facts.context = Some(context.key.clone());
+        if view.settings.extensions.has(Extension::DataPlanes) {
+            facts.entries = resolve_entries(view, class, context, &facts, &mut faults);
+        } else {
+            facts.ignores_entries = !context.entries.is_empty() || !context.entry_problems.is_empty();
+        }
+    }
+    let accepted = match &facts.connection {
+        Ok(_) => {
+            // A fault of one data plane must not stop the Gateways of the others.
+            let managed = format!("managed by {}", view.settings.controller_name);
+            let message = text::list(std::iter::once(managed).chain(faults));
+            Condition::new("Accepted", true, "Accepted", message)
+        }
         Err(Unusable::Unreadable(why) | Unusable::Environment(why)) => {
             Condition::new("Accepted", false, "InvalidParameters", why.clone())
         }
     };
+    let websockets = context.is_ok_and(|context| context.gateway.websockets);
     let verdict = ClassVerdict {
         conditions: std::iter::once(accepted)
             .chain(bundles.map(supported_version))
             .collect(),
-        supported_features: FEATURES.to_vec(),
+        supported_features: features::list_supported(view.settings.extensions, facts.abilities, websockets),
         in_use,
     };
-    let facts = ClassFacts {
+    ClassAnswer { verdict, facts }
+}
+
+/// Returns the facts that one context gives to the Gateways of a class, without the entries of `spec.dataPlanes`.
+fn resolve_context(
+    view: &View<'_>,
+    class: &GatewayClass,
+    context: Result<&OperatorContext, String>,
+    faults: &mut Vec<String>,
+) -> ClassFacts {
+    let find_secret = |key: &Key| view.secret(key).ok_or_else(|| view.absence(Kind::Secret, key));
+    let (connection, plane, abilities) = match context {
+        Err(why) => (Err(Unusable::Unreadable(why)), None, Abilities::default()),
+        Ok(context) => {
+            let connection = connection::resolve(context, find_secret).map_err(Unusable::Environment);
+            let abilities =
+                data_planes::read_abilities(view.settings, context, connection.as_ref().ok(), faults);
+            (connection, Plane::of(context), abilities)
+        }
+    };
+    ClassFacts {
         connection: connection.map(Arc::new),
         plane,
         namespaces: class.gateway_namespaces.clone(),
-    };
-    ClassAnswer { verdict, facts }
+        abilities,
+        entries: Vec::new(),
+        context: None,
+        ignores_entries: false,
+    }
+}
+
+/// Resolves `spec.dataPlanes` of a class's context, and adds the contexts and ports that cannot be used to `faults`.
+fn resolve_entries(
+    view: &View<'_>,
+    class: &GatewayClass,
+    context: &OperatorContext,
+    defaults: &ClassFacts,
+    faults: &mut Vec<String>,
+) -> Vec<PlaneEntry> {
+    let namespace = &context.key.namespace;
+    let mut plan = PortPlan::default();
+    plan.add_context(context, defaults);
+    let mut resolved = Vec::new();
+    for (index, entry) in context.entries.iter().enumerate() {
+        let origin = format!("OperatorContext {}: spec.dataPlanes[{index}]", context.key);
+        let Some(key) = entry.context_name.as_ref().map(|name| Key::new(namespace, name)) else {
+            resolved.push((entry, origin, context.key.clone(), defaults.clone()));
+            continue;
+        };
+        let field = format!("{origin}.contextName");
+        let named = find_by_key(view, &field, &key).and_then(|named| check_connection(view, &field, named));
+        let mut facts = resolve_context(view, class, named.clone(), faults);
+        facts.context.clone_from(&defaults.context);
+        if let Err(Unusable::Unreadable(why) | Unusable::Environment(why)) = &facts.connection {
+            faults.push(why.clone());
+        }
+        named.iter().for_each(|named| plan.add_context(named, &facts));
+        resolved.push((entry, origin, key, facts));
+    }
+    let mut entries = Vec::new();
+    for (index, (entry, origin, key, facts)) in resolved.into_iter().enumerate() {
+        let mut ports = Vec::new();
+        for (at, mapping) in entry.ports.iter().enumerate() {
+            let fault = plan.assign(index, *mapping, (&key, &facts));
+            let fault = fault.map(|why| format!("{origin}.ports[{at}].targetPort: {why}"));
+            faults.extend(fault.clone());
+            ports.push((*mapping, fault));
+        }
+        let service = entry.service_ref.as_ref();
+        entries.push(PlaneEntry {
+            origin,
+            selection: entry.selection.clone(),
+            class: facts,
+            service: service.map(|(name, written)| Key::new(written.as_ref().unwrap_or(namespace), name)),
+            ports,
+        });
+    }
+    entries
+}
+
+/// Checks the fields that count only in a context whose connection is used, which a Gateway's own context never is.
+fn check_connection<'a>(
+    view: &View<'_>,
+    field: &str,
+    context: &'a OperatorContext,
+) -> Result<&'a OperatorContext, String> {
+    check_problems(field, &context.key, &context.connection_problems)?;
+    if view.settings.extensions.has(Extension::Precedence) {
+        check_problems(field, &context.key, &context.gateway_problems)?;
+    }
+    Ok(context)
 }
 
 fn class_context<'a>(view: &View<'a>, class: &GatewayClass) -> Result<&'a OperatorContext, String> {
@@ -108,9 +194,10 @@ fn class_context<'a>(view: &View<'a>, class: &GatewayClass) -> Result<&'a Operat
         return Err("spec.parametersRef.namespace: missing; an OperatorContext has a namespace".to_owned());
     }
     let context = find_context(view, "spec.parametersRef", parameters, namespace)?;
-    // Only a class needs this check: the connection of a Gateway's own context is never used.
-    check_problems("spec.parametersRef", &context.key, &context.connection_problems)?;
-    Ok(context)
+    if view.settings.extensions.has(Extension::DataPlanes) {
+        check_problems("spec.parametersRef", &context.key, &context.entry_problems)?;
+    }
+    check_connection(view, "spec.parametersRef", context)
 }
 
 /// `1.6.3` → `6`, if the major is 1.

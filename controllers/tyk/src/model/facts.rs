@@ -7,7 +7,12 @@ use std::{
 
 use super::{claims::Claim, graph::TargetKind, host};
 use crate::{
-    objects::{Key, OperatorContext, context::DataPlane, gateway::AllowedNamespaces},
+    objects::{
+        Key, OperatorContext,
+        context::DataPlane,
+        data_planes::{GatewaySelection, PortMapping},
+        gateway::AllowedNamespaces,
+    },
     verdict::{
         BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
         RouteVerdict,
@@ -58,6 +63,26 @@ pub(super) struct ClassFacts {
     pub(super) plane: Option<Plane>,
     /// Namespaces whose Gateways may be of the class; `None` for all.
     pub(super) namespaces: Option<Vec<String>>,
+    pub(super) abilities: Abilities,
+    /// The entries of `spec.dataPlanes` in order; empty unless `data-planes` is enabled.
+    pub(super) entries: Vec<PlaneEntry>,
+    /// The class's context, if it can be read.
+    pub(super) context: Option<Key>,
+    /// That context has `spec.dataPlanes`, but `data-planes` is not enabled.
+    pub(super) ignores_entries: bool,
+}
+
+/// An entry of `spec.dataPlanes`, with its references resolved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct PlaneEntry {
+    /// The context and the field, for messages.
+    pub(super) origin: String,
+    pub(super) selection: GatewaySelection,
+    /// The facts that replace those of the class for the selected Gateways. They have no entries.
+    pub(super) class: ClassFacts,
+    pub(super) service: Option<Key>,
+    /// Each port, with the reason why Tyk must not open it. Empty if Tyk's main port serves the listeners.
+    pub(super) ports: Vec<(PortMapping, Option<String>)>,
 }
 
 /// The facts that routes need about one of our Gateways.
@@ -71,6 +96,8 @@ pub(super) struct GatewayFacts {
     /// Segment tags.
     pub(super) tags: Arc<[String]>,
     pub(super) abilities: Abilities,
+    /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
+    pub(super) has_own_ports: bool,
     pub(super) listeners: Vec<ListenerFacts>,
 }
 

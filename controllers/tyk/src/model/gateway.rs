@@ -1,27 +1,31 @@
 //! Gateway: contexts, data plane, addresses, the conditions that sum up its listeners.
 
-use std::{net::IpAddr, sync::Arc};
+use std::sync::Arc;
 
 use reconcile_kit::Condition;
 
 use super::{
-    claims, class,
-    facts::{Abilities, ClassFacts, GatewayAnswer, GatewayFacts, Plane, Unusable},
-    listener::{self, JudgedListener},
+    addresses::{self, Addresses},
+    claims, class, data_planes,
+    facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
+    listener::{self, JudgedListener, Surroundings},
     text,
     view::View,
 };
 use crate::{
-    objects::{Gateway, Key, Service, class::GATEWAY_NAMESPACES, core::IngressAddress, text::is_object_name},
+    extension::Extension,
+    objects::{Gateway, OperatorContext, Service, class::GATEWAY_NAMESPACES},
     verdict::{GatewayVerdict, Mode, Notice},
 };
 
-/// The most addresses that status.addresses may hold.
-const MAX_ADDRESSES: usize = 16;
+/// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
+type OwnContext<'a> = Option<Result<&'a OperatorContext, String>>;
 
 /// Computes the verdict (without route counts) and facts of one of our Gateways.
 pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> GatewayAnswer {
     let key = &gateway.meta.key;
+    let entry = data_planes::select(view, gateway, class);
+    let class = entry.map_or(class, |entry| &entry.class);
     let own = gateway.parameters.as_ref().map(|parameters| {
         class::find_context(
             view,
@@ -31,20 +35,12 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         )
     });
     let forbidden = check_namespace(gateway, class).err();
-    let refused = if let Some(why) = &forbidden {
-        Some(("Invalid", why.clone()))
-    } else if let Err(Unusable::Unreadable(why)) = &class.connection {
-        Some(("Invalid", format!("GatewayClass {}: {why}", gateway.class)))
-    } else if let Some(Err(why)) = &own {
-        Some(("InvalidParameters", why.clone()))
-    } else if !gateway.problems.is_empty() {
-        let problems = text::list(gateway.problems.iter().map(ToString::to_string));
-        Some(("Invalid", problems))
-    } else {
-        None
-    };
-    let plane = merge(class.plane.as_ref(), own.and_then(Result::ok).and_then(Plane::of));
-    let service = find_service(view, gateway, class, plane.as_ref());
+    let refused = forbidden.clone().map(|why| ("Invalid", why));
+    let refused = refused.or_else(|| find_refusal(view, gateway, class, &own));
+    let own = own.and_then(Result::ok);
+    let plane = merge(class.plane.as_ref(), own.and_then(Plane::of));
+    let service =
+        find_entry_service(view, entry).unwrap_or_else(|| find_service(view, gateway, class, plane.as_ref()));
     let unusable = match (&refused, &class.connection) {
         (Some((_, why)), _) => Some(("Invalid", why.as_str())),
         (None, Err(Unusable::Environment(why) | Unusable::Unreadable(why))) => {
@@ -52,15 +48,20 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         }
         (None, Ok(_)) => None,
     };
+    let surroundings = Surroundings {
+        service: service.as_deref().ok(),
+        entry,
+        unusable,
+    };
     let listeners: Vec<JudgedListener> = (0..gateway.listeners.len())
-        .filter_map(|index| listener::judge(view, gateway, index, service.as_deref().ok(), unusable))
+        .filter_map(|index| listener::judge(view, gateway, index, &surroundings))
         .collect();
-    let addresses = service
-        .map_err(|why| ("UnsupportedAddress", why))
-        .and_then(|service| addresses(service, &view.settings.cluster_domain));
+    let addresses = find_addresses(view, gateway, service);
     let [accepted, mut programmed] = conditions(gateway, class, refused.as_ref(), &listeners, &addresses);
     let addresses = addresses.unwrap_or_default();
-    report_ignored_addresses(gateway, &addresses, &mut programmed);
+    if !view.settings.extensions.has(Extension::StaticAddresses) {
+        addresses::report_ignored(gateway, &addresses, &mut programmed);
+    }
     let of_class = |why: &str| format!("GatewayClass {}: {why}", gateway.class);
     let connection = match (forbidden, &class.connection, refused) {
         (Some(why), _, _) | (None, Ok(_), Some((_, why))) => Err(Unusable::Unreadable(why)),
@@ -68,6 +69,11 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         (None, Err(Unusable::Environment(why)), _) => Err(Unusable::Environment(of_class(why))),
         (None, Ok(connection), None) => Ok(Arc::clone(connection)),
     };
+    // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
+    let notices = notices(class, plane.as_ref())
+        .into_iter()
+        .filter(|_| entry.is_none() || plane.is_some());
+    let notices = notices.chain(warn_of_ignored_entries(class, own)).collect();
     let (verdicts, facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
     GatewayAnswer {
         accepted: accepted.message.clone(),
@@ -75,17 +81,75 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             conditions: vec![accepted, programmed],
             addresses,
             listeners: verdicts,
-            notices: notices(class, plane.as_ref()),
+            notices,
         },
         facts: GatewayFacts {
             key: key.clone(),
             site: connection.as_deref().ok().map(claims::site),
             connection,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
-            abilities: Abilities::default(),
+            abilities: class.abilities,
+            has_own_ports: entry.is_some_and(|entry| !entry.ports.is_empty()),
             listeners: facts,
         },
     }
+}
+
+/// Returns the reason and message for refusing a Gateway whose namespace the class allows.
+fn find_refusal(
+    view: &View<'_>,
+    gateway: &Gateway,
+    class: &ClassFacts,
+    own: &OwnContext<'_>,
+) -> Option<(&'static str, String)> {
+    if let Err(Unusable::Unreadable(why)) = &class.connection {
+        Some(("Invalid", format!("GatewayClass {}: {why}", gateway.class)))
+    } else if let Some(Err(why)) = own {
+        Some(("InvalidParameters", why.clone()))
+    } else if !gateway.problems.is_empty() {
+        let problems = text::list(gateway.problems.iter().map(ToString::to_string));
+        Some(("Invalid", problems))
+    } else if view.settings.extensions.has(Extension::StaticAddresses) {
+        addresses::type_fault(gateway).map(|why| ("UnsupportedAddress", why))
+    } else {
+        None
+    }
+}
+
+fn find_addresses(view: &View<'_>, gateway: &Gateway, service: Result<&Service, String>) -> Addresses {
+    let service = service.map_err(|why| ("UnsupportedAddress", why))?;
+    let offered = addresses::of_service(service, &view.settings.cluster_domain)?;
+    match view.settings.extensions.has(Extension::StaticAddresses) {
+        true => addresses::keep_requested(gateway, &service.key, offered),
+        false => Ok(offered),
+    }
+}
+
+/// Finds the Service that an entry of `spec.dataPlanes` names. That Service overrides the one of a Gateway's own context.
+fn find_entry_service<'a>(
+    view: &View<'a>,
+    entry: Option<&PlaneEntry>,
+) -> Option<Result<&'a Service, String>> {
+    let PlaneEntry { origin, service, .. } = entry?;
+    let service = service.as_ref()?;
+    let missing = || format!("{origin}.serviceRef: Service {service} does not exist");
+    Some(view.service(service).ok_or_else(missing))
+}
+
+fn warn_of_ignored_entries(class: &ClassFacts, own: Option<&OperatorContext>) -> Option<Notice> {
+    let is_the_class_context = |own: &OperatorContext| class.context.as_ref() == Some(&own.key);
+    let message = match (&class.context, own) {
+        (Some(context), _) if class.ignores_entries => format!(
+            "OperatorContext {context}: spec.dataPlanes is ignored; enable the extension {}",
+            Extension::DataPlanes
+        ),
+        (_, Some(own)) if !own.entries.is_empty() && !is_the_class_context(own) => format!(
+            "OperatorContext {}: spec.dataPlanes is ignored; set it in the OperatorContext of the GatewayClass",
+            own.key
+        ),
+        _ => return None,
+    };
+    Some(Notice::warning("DataPlanesIgnored", message))
 }
 
 fn check_namespace(gateway: &Gateway, class: &ClassFacts) -> Result<(), String> {
@@ -145,60 +209,6 @@ fn find_service<'a>(
     })
 }
 
-/// Addresses as (type, value), or the reason and message for having none.
-type Addresses = Result<Vec<(&'static str, String)>, (&'static str, String)>;
-
-/// Converts an address for status.addresses, where one invalid entry would fail the whole write. A Service allows more: a
-/// trailing dot in a name, leading zeros in numbers.
-fn to_status_address(address: &IngressAddress) -> Option<(&'static str, String)> {
-    match address {
-        IngressAddress::Ip(ip) => ip.parse::<IpAddr>().ok().map(|_| ("IPAddress", ip.clone())),
-        IngressAddress::Hostname(name) => {
-            let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
-            is_object_name(&name).then_some(("Hostname", name))
-        }
-    }
-}
-
-/// Derives status.addresses from the Service.
-fn addresses(service: &Service, domain: &str) -> Addresses {
-    let (written, none) = match service.type_.as_str() {
-        "LoadBalancer" => (service.ingress.clone(), "the load balancer has no address yet"),
-        "ExternalName" => {
-            let name = service.external_name.clone().filter(|name| !name.is_empty());
-            let name = name.map(IngressAddress::Hostname);
-            (name.into_iter().collect(), "spec.externalName is empty")
-        }
-        _ => {
-            let address = service.cluster_ip.as_deref().map(|ip| match ip {
-                "None" => {
-                    let Key { namespace, name } = &service.key;
-                    IngressAddress::Hostname(format!("{name}.{namespace}.svc.{domain}"))
-                }
-                ip => IngressAddress::Ip(ip.to_owned()),
-            });
-            (address.into_iter().collect(), "it has no cluster IP yet")
-        }
-    };
-    let found: Vec<_> = written
-        .iter()
-        .filter_map(to_status_address)
-        .take(MAX_ADDRESSES)
-        .collect();
-    if !found.is_empty() {
-        return Ok(found);
-    }
-    let why = if written.is_empty() {
-        none.to_owned()
-    } else {
-        let written = written.into_iter().map(|address| match address {
-            IngressAddress::Ip(text) | IngressAddress::Hostname(text) => text,
-        });
-        format!("it has nothing that is an address: {}", text::list(written))
-    };
-    Err(("AddressNotAssigned", format!("Service {}: {why}", service.key)))
-}
-
 fn conditions(
     gateway: &Gateway,
     class: &ClassFacts,
@@ -252,35 +262,6 @@ fn conditions(
         (None, true, Ok(_), None) => Condition::new("Programmed", true, "Programmed", ""),
     };
     [accepted, programmed]
-}
-
-/// Adds the requested addresses that are unavailable to Programmed, the condition that covers addresses.
-fn report_ignored_addresses(gateway: &Gateway, addresses: &[(&str, String)], programmed: &mut Condition) {
-    let unmet: Vec<String> = gateway
-        .addresses
-        .iter()
-        .filter(|(type_, value)| {
-            // Without a value any address of the type will do.
-            let had = |(of, have): &(_, String)| have == value || (value.is_empty() && of == type_);
-            !addresses.iter().any(had)
-        })
-        .map(|(type_, value)| {
-            if value.is_empty() {
-                format!("any {type_}")
-            } else {
-                value.clone()
-            }
-        })
-        .collect();
-    if !unmet.is_empty() {
-        if !programmed.message.is_empty() {
-            programmed.message.push_str("; ");
-        }
-        programmed.message.push_str(&format!(
-            "spec.addresses is ignored ({}): the address is that of the Service of the data plane",
-            text::list(unmet)
-        ));
-    }
 }
 
 fn notices(class: &ClassFacts, plane: Option<&Plane>) -> Vec<Notice> {

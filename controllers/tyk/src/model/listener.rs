@@ -4,7 +4,12 @@ use std::collections::BTreeSet;
 
 use reconcile_kit::Condition;
 
-use super::{facts::ListenerFacts, grants, host, text, view::View};
+use super::{
+    data_planes,
+    facts::{ListenerFacts, PlaneEntry},
+    grants, host, text,
+    view::View,
+};
 use crate::{
     objects::{
         GATEWAY_GROUP, Gateway, Key, Kind, Service,
@@ -253,23 +258,32 @@ fn overlapping(index: usize, listeners: &[Listener]) -> Option<Condition> {
     })
 }
 
-/// Judges one listener of a Gateway. `service`: the data plane's, if it is known and exists. `unusable`: why the
-/// Gateway as a whole serves nothing, as reason of Programmed and message.
+/// The facts about a Gateway that all its listeners share.
+pub(super) struct Surroundings<'a> {
+    /// The Service of the data plane, if it is known and exists.
+    pub(super) service: Option<&'a Service>,
+    pub(super) entry: Option<&'a PlaneEntry>,
+    /// Why the Gateway as a whole serves nothing, as reason of Programmed and message.
+    pub(super) unusable: Option<(&'static str, &'a str)>,
+}
+
+/// Judges one listener of a Gateway.
 pub(super) fn judge(
     view: &View<'_>,
     gateway: &Gateway,
     index: usize,
-    service: Option<&Service>,
-    unusable: Option<(&'static str, &str)>,
+    surroundings: &Surroundings<'_>,
 ) -> Option<JudgedListener> {
     let listener = gateway.listeners.get(index)?;
     let conflict = conflict(index, &gateway.listeners);
+    let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
     let refused = if let Some(problem) = listener.problems.first() {
         Some(("UnsupportedValue", problem.to_string()))
     } else {
         protocol_fault(listener)
             .or_else(|| conflict.clone())
-            .or_else(|| port_fault(listener, service))
+            .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
+            .or_else(|| port_fault(listener, surroundings.service))
     };
     let (supported_kinds, wrong_kinds) = kinds(listener);
     let secured = listener.protocol == "HTTPS" && protocol_fault(listener).is_none();
@@ -298,7 +312,7 @@ pub(super) fn judge(
         None => Condition::new("ResolvedRefs", true, "ResolvedRefs", names),
         Some((reason, message)) => Condition::new("ResolvedRefs", false, reason, message),
     };
-    let programmed = match (unusable, &conflict, &broken) {
+    let programmed = match (surroundings.unusable, &conflict, &broken) {
         (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
         (None, Some((reason, message)), _) => Condition::new("Programmed", false, reason, message.clone()),
         (None, None, Some((_, message))) => Condition::new("Programmed", false, "Invalid", message.clone()),
@@ -311,7 +325,7 @@ pub(super) fn judge(
         facts: ListenerFacts {
             name: listener.name.clone(),
             port: listener.port,
-            tyk_port: None,
+            tyk_port: tyk_port.unwrap_or_default(),
             secure: listener.protocol == "HTTPS",
             hostname: listener.hostname.clone(),
             has_bad_hostname: listener.hostname.is_none()

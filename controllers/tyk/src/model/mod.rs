@@ -5,12 +5,15 @@
 //! and the verdict of each `definition`. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
 
+mod addresses;
 mod backend;
 mod claims;
 mod class;
 mod connection;
+mod data_planes;
 mod definition;
 mod facts;
+mod features;
 mod finish;
 mod gateway;
 mod grants;
@@ -34,6 +37,8 @@ mod weights;
 mod catalogue_tests;
 #[cfg(test)]
 mod class_tests;
+#[cfg(test)]
+mod data_plane_tests;
 #[cfg(test)]
 mod definition_tests;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{facts::GatewayFacts, host, text};
 use crate::{
+    extension::{Extension, Extensions},
     objects::{Key, class::GATEWAY_NAMESPACES},
     verdict::{Mode, share_data_plane},
 };
@@ -14,27 +15,57 @@ const SHOWN: usize = 4;
 
 /// Finds the Gateways of a site that share hosts with another Gateway, with a message for each. Two listeners without
 /// hostname are no news: nothing in their specs claims a host.
-pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, String> {
-    let mut named: BTreeMap<&str, Vec<&GatewayFacts>> = BTreeMap::new();
-    let mut open: Vec<&GatewayFacts> = Vec::new();
+pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts], extensions: Extensions) -> BTreeMap<Key, String> {
+    let mut ports: BTreeMap<Option<u16>, PortHosts<'_>> = BTreeMap::new();
     for gateway in gateways {
-        let mut listeners = gateway
-            .listeners
-            .iter()
-            .filter(|listener| !listener.has_bad_hostname);
-        if listeners.clone().any(|listener| listener.hostname.is_none()) {
-            open.push(gateway);
-        }
-        let names: BTreeSet<&str> = listeners
-            .by_ref()
-            .filter_map(|listener| listener.hostname.as_deref())
+        let listeners = gateway.listeners.iter().filter(|listener| {
+            !listener.has_bad_hostname && (listener.tyk_port.is_some() || !gateway.has_own_ports)
+        });
+        let hosts: BTreeSet<_> = listeners
+            .map(|listener| (listener.tyk_port, listener.hostname.as_deref()))
             .collect();
-        for name in names {
-            named.entry(name).or_default().push(gateway);
+        for (port, host) in hosts {
+            let of_port = ports.entry(port).or_default();
+            match host {
+                Some(name) => of_port.named.entry(name).or_default().push(gateway),
+                None => of_port.open.push(gateway),
+            }
         }
     }
-    let mut found: BTreeMap<&Key, BTreeSet<(&str, &Key)>> = BTreeMap::new();
-    for (name, owners) in &named {
+    let ports_remedy = match extensions.has(Extension::DataPlanes) {
+        true => " ports of their own (spec.dataPlanes of the class's OperatorContext) or",
+        false => "",
+    };
+    let mut found = SharedHosts::new();
+    ports.values().for_each(|hosts| find_on_port(hosts, &mut found));
+    found
+        .into_iter()
+        .map(|(key, pairs)| {
+            let pairs = pairs.into_iter().map(|(name, other)| format!("{name} with Gateway {other}"));
+            let message = format!(
+                "hosts are shared with other Gateways of the data plane, whose routes may serve paths of them: {}; give the \
+                 Gateways{ports_remedy} tags of their own (Dashboard), or name the namespaces whose Gateways the GatewayClass allows in its \
+                 annotation {GATEWAY_NAMESPACES}",
+                text::list(pairs)
+            );
+            (key.clone(), message)
+        })
+        .collect()
+}
+
+/// The Gateways that have listeners on one port of Tyk.
+#[derive(Default)]
+struct PortHosts<'a> {
+    named: BTreeMap<&'a str, Vec<&'a GatewayFacts>>,
+    /// The Gateways with a listener without hostname.
+    open: Vec<&'a GatewayFacts>,
+}
+
+/// Pairs of a hostname and the other Gateway, by Gateway.
+type SharedHosts<'a> = BTreeMap<&'a Key, BTreeSet<(&'a str, &'a Key)>>;
+
+fn find_on_port<'a>(PortHosts { named, open }: &PortHosts<'a>, found: &mut SharedHosts<'a>) {
+    for (name, owners) in named {
         let covering: Vec<&Vec<&GatewayFacts>> = covering_wildcards(name)
             .iter()
             .filter_map(|wild| named.get(wild.as_str()))
@@ -42,7 +73,7 @@ pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, Str
         for owner in owners {
             let others = owners
                 .iter()
-                .chain(&open)
+                .chain(open)
                 .chain(covering.iter().flat_map(|others| *others));
             let others = others.filter(|other| other.key != owner.key && shares_data_plane(owner, other));
             for other in others.take(SHOWN) {
@@ -54,19 +85,6 @@ pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts]) -> BTreeMap<Key, Str
             }
         }
     }
-    found
-        .into_iter()
-        .map(|(key, pairs)| {
-            let pairs = pairs.into_iter().map(|(name, other)| format!("{name} with Gateway {other}"));
-            let message = format!(
-                "hosts are shared with other Gateways of the data plane, whose routes may serve paths of them: {}; give the \
-                 Gateways tags of their own (Dashboard), or name the namespaces whose Gateways the GatewayClass allows in its \
-                 annotation {GATEWAY_NAMESPACES}",
-                text::list(pairs)
-            );
-            (key.clone(), message)
-        })
-        .collect()
 }
 
 /// The wildcards that cover a name, the nearest first.

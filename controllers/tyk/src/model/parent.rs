@@ -1,6 +1,6 @@
 //! Attaches one parentRef of a route to the listeners of a Gateway. Rules and backends play no part here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use reconcile_kit::Condition;
 
@@ -194,14 +194,7 @@ fn admits(view: &View<'_>, route: &HttpRoute, gateway: &Key, allowed: &AllowedNa
     match allowed {
         AllowedNamespaces::Same => *namespace == gateway.namespace,
         AllowedNamespaces::All => true,
-        AllowedNamespaces::Selector(selector) => match view.namespace(namespace) {
-            Some(found) => selector::matches(selector, &found.labels),
-            // Every Namespace has this label, even one that is not seen yet or not among the manifests.
-            None => {
-                let name = ("kubernetes.io/metadata.name".to_owned(), namespace.clone());
-                selector::matches(selector, &BTreeMap::from([name]))
-            }
-        },
+        AllowedNamespaces::Selector(selector) => selector::matches_namespace(view, selector, namespace),
         AllowedNamespaces::Unknown(_) => false,
     }
 }

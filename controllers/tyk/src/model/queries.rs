@@ -8,6 +8,7 @@ use super::{
     store::is_context_ref,
 };
 use crate::{
+    extension::Extension,
     objects::{GatewayClass, Key, Kind, class::ParametersRef},
     verdict::{ClassVerdict, DefinitionVerdict, GatewayVerdict, RouteVerdict},
 };
@@ -92,19 +93,29 @@ impl Model {
         missing
     }
 
-    /// Returns the Tyk connections of our classes.
+    /// Returns the Tyk connections of our classes and of their data planes, each once.
     pub fn connections(&self) -> impl Iterator<Item = &Arc<crate::verdict::Connection>> {
-        let classes = self.answers.classes.values();
-        classes.filter_map(|answer| answer.facts.connection.as_ref().ok())
+        let classes = self.answers.classes.values().map(|answer| &answer.facts);
+        let all = classes
+            .flat_map(|class| std::iter::once(class).chain(class.entries.iter().map(|entry| &entry.class)));
+        let mut seen = BTreeSet::new();
+        all.filter_map(|facts| facts.connection.as_ref().ok())
+            .filter(move |connection| seen.insert(*connection))
     }
 
-    /// Whether a GatewayClass of this installation names an OperatorContext, readable or not.
+    /// Whether a GatewayClass of this installation names an OperatorContext, readable or not: directly, or in
+    /// `spec.dataPlanes` of its context.
     pub(crate) fn is_context_in_use(&self, context: &Key) -> bool {
         let ours = |class: &&GatewayClass| class.controller_name == self.settings.controller_name;
+        let is_data_plane_of = |name: &str| {
+            let found = self.store.contexts.get(&Key::new(&context.namespace, name));
+            self.settings.extensions.has(Extension::DataPlanes)
+                && found.is_some_and(|found| found.named_contexts().any(|named| named == *context))
+        };
         let named = |parameters: &ParametersRef| {
             is_context_ref(parameters)
-                && parameters.name == context.name
                 && parameters.namespace.as_ref() == Some(&context.namespace)
+                && (parameters.name == context.name || is_data_plane_of(&parameters.name))
         };
         let mut classes = self.store.classes.values().filter(ours);
         classes.any(|class| class.parameters.as_ref().is_some_and(named))

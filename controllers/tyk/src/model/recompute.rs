@@ -228,7 +228,7 @@ impl Model {
         let keys = self.sites.get(site).cloned().unwrap_or_default();
         let facts = keys.iter().filter_map(|key| self.answers.gateways.get(key));
         let facts: Vec<&GatewayFacts> = facts.map(|answer| &answer.facts).collect();
-        let mut shared = neighbours::find_shared_hosts(&facts);
+        let mut shared = neighbours::find_shared_hosts(&facts, self.settings.extensions);
         for key in keys {
             let new = shared.remove(&key);
             if self.shared.get(&key) == new.as_ref() {

@@ -1,8 +1,9 @@
-//! Label selectors on Namespaces.
+//! Label selectors on Namespaces and Gateways.
 
 use std::collections::BTreeMap;
 
-use super::super::objects::gateway::LabelSelector;
+use super::view::View;
+use crate::objects::gateway::LabelSelector;
 
 /// Whether labels satisfy a selector. An operator that is not known satisfies nothing.
 pub(super) fn matches(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {
@@ -20,6 +21,18 @@ pub(super) fn matches(selector: &LabelSelector, labels: &BTreeMap<String, String
                 _ => false,
             }
         })
+}
+
+/// Whether the labels of a Namespace satisfy a selector.
+pub(super) fn matches_namespace(view: &View<'_>, selector: &LabelSelector, namespace: &str) -> bool {
+    match view.namespace(namespace) {
+        Some(found) => matches(selector, &found.labels),
+        // Every Namespace has this label, even one that is not seen yet or not among the manifests.
+        None => {
+            let name = ("kubernetes.io/metadata.name".to_owned(), namespace.to_owned());
+            matches(selector, &BTreeMap::from([name]))
+        }
+    }
 }
 
 #[cfg(test)]

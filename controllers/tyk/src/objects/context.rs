@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{
     DecodeError, Fingerprint, Key, Meta, Problem, Scope,
+    data_planes::{DataPlaneEntry, GatewaySettings},
     field::{Field, non_empty},
     text::check_safe,
 };
@@ -23,6 +24,14 @@ pub struct OperatorContext {
     pub(crate) problems: Vec<Problem>,
     /// Fields of the connection (`env`, `secret_ref`) that do not decode. Any of them makes a class's context unreadable.
     pub(crate) connection_problems: Vec<Problem>,
+    /// spec.gateway
+    pub(crate) gateway: GatewaySettings,
+    /// Fields of `spec.gateway` that do not decode. They count only while an extension is enabled.
+    pub(crate) gateway_problems: Vec<Problem>,
+    /// spec.dataPlanes
+    pub(crate) entries: Vec<DataPlaneEntry>,
+    /// Fields of `spec.dataPlanes` that do not decode. They count only while `data-planes` is enabled.
+    pub(crate) entry_problems: Vec<Problem>,
 }
 
 /// Fields of a connection, from `spec.env` or from a Secret's `TYK_…` keys. A Secret's value beats that of `env`.
@@ -76,12 +85,25 @@ impl OperatorContext {
                 service_ref: read_reference(plane.field("serviceRef")),
                 tags: read_tags(plane.field("tags")),
             });
+            (context.gateway, context.gateway_problems) =
+                spec.field("gateway").collect(GatewaySettings::read);
+            let read_entries = |list: Field<'_>| list.items().map(DataPlaneEntry::read).collect();
+            (context.entries, context.entry_problems) = spec.field("dataPlanes").collect(read_entries);
         });
         Ok(context)
     }
+
+    /// Returns the contexts that `spec.dataPlanes` names.
+    pub fn named_contexts(&self) -> impl Iterator<Item = Key> {
+        let names = self
+            .entries
+            .iter()
+            .filter_map(|entry| entry.context_name.as_ref());
+        names.map(|name| Key::new(&self.key.namespace, name))
+    }
 }
 
-fn read_reference(at: Field<'_>) -> Option<(String, Option<String>)> {
+pub(super) fn read_reference(at: Field<'_>) -> Option<(String, Option<String>)> {
     let TykReference { name, namespace } = at.decode::<Option<_>>()?;
     Some((at.require("name", name)?, non_empty(namespace)))
 }

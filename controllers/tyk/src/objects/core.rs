@@ -15,6 +15,7 @@ use super::{
     context::ConnectionFields,
     document::{self, Document},
     field::{Field, non_empty},
+    meta::read_labels,
     tls,
 };
 
@@ -221,11 +222,7 @@ impl Namespace {
     /// Reads a Namespace. The label with its own name, which the API server sets, is added where it is missing.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let key = Meta::decode(value, Scope::Cluster)?.key;
-        let mut labels: BTreeMap<String, String> = Field::root(value, "metadata")
-            .field("labels")
-            .entries()
-            .filter_map(|(name, label)| Some((name.to_owned(), label.text()?.to_owned())))
-            .collect();
+        let mut labels = read_labels(value);
         labels.insert("kubernetes.io/metadata.name".to_owned(), key.name.clone());
         Ok(Self { key, labels })
     }

@@ -9,6 +9,7 @@ use super::{
     DecodeError, GATEWAY_GROUP, Meta, Problem, Scope,
     class::ParametersRef,
     field::{Field, non_empty},
+    meta::read_labels,
     problem::Quoted,
     text::parse_hostname,
 };
@@ -18,6 +19,8 @@ use super::{
 pub struct Gateway {
     /// Metadata.
     pub meta: Meta,
+    /// metadata.labels
+    pub(crate) labels: BTreeMap<String, String>,
     /// spec.gatewayClassName
     pub class: String,
     /// spec.listeners
@@ -96,7 +99,11 @@ impl Gateway {
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let meta = Meta::decode(value, Scope::Namespaced)?;
         let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec));
-        Ok(Self { problems, ..gateway })
+        Ok(Self {
+            labels: read_labels(value),
+            problems,
+            ..gateway
+        })
     }
 
     fn read(meta: Meta, spec: Field<'_>) -> Self {
@@ -118,6 +125,7 @@ impl Gateway {
         );
         Self {
             meta,
+            labels: BTreeMap::new(),
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),
@@ -201,6 +209,10 @@ impl AllowedNamespaces {
 }
 
 impl LabelSelector {
+    pub(super) fn read(at: Field<'_>) -> Option<Self> {
+        Self::reduce(at.decode(), at)
+    }
+
     /// Returns `None` if any part does not decode: leaving one out would select more.
     fn reduce(selector: api::GatewayListenersAllowedRoutesNamespacesSelector, at: Field<'_>) -> Option<Self> {
         at.forbid_unknown(&["matchLabels", "matchExpressions"]);

@@ -123,3 +123,12 @@ pub fn own_annotations(object: &Value) -> BTreeMap<String, String> {
         .filter_map(|(name, value)| Some((name.to_owned(), value.text()?.to_owned())))
         .collect()
 }
+
+/// Returns the labels of an object.
+pub(super) fn read_labels(object: &Value) -> BTreeMap<String, String> {
+    Field::root(object, "metadata")
+        .field("labels")
+        .entries()
+        .filter_map(|(name, label)| Some((name.to_owned(), label.text()?.to_owned())))
+        .collect()
+}

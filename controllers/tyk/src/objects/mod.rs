@@ -7,6 +7,7 @@
 pub mod class;
 pub mod context;
 pub mod core;
+pub mod data_planes;
 pub mod decode;
 pub mod definition;
 mod deserializer;

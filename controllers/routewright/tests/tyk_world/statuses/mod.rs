@@ -22,6 +22,7 @@ use super::{contents::certificate, support, world::*};
 use objects::*;
 
 mod around;
+mod extended;
 mod objects;
 mod page;
 mod platform;
@@ -221,6 +222,11 @@ fn switched_off_rows() -> Vec<Row> {
 #[tokio::test(start_paused = true)]
 async fn given_these_objects_then_this_status() {
     hold(ready(), &on(), &served_rows()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn given_extensions_then_this_status() {
+    hold(ready(), &with_extensions("all"), &extended::rows()).await;
 }
 
 #[tokio::test(start_paused = true)]

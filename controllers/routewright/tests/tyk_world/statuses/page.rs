@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{served_rows, switched_off_rows, unknown_bundle_rows};
+use super::{extended, served_rows, switched_off_rows, unknown_bundle_rows};
 
 pub(super) type Reason = (String, String, String, String);
 
@@ -52,7 +52,12 @@ pub(super) fn of_page() -> BTreeSet<Reason> {
 }
 
 pub(super) fn of_rows() -> BTreeSet<Reason> {
-    let rows = [served_rows(), unknown_bundle_rows(), switched_off_rows()];
+    let rows = [
+        served_rows(),
+        extended::rows(),
+        unknown_bundle_rows(),
+        switched_off_rows(),
+    ];
     rows.iter()
         .flatten()
         .flat_map(|row| row.says.iter().map(|said| reason(row.at.table(), said)))

@@ -1,0 +1,158 @@
+//! `spec.dataPlanes` and `spec.gateway` of a class's context: which Tyk and which of its ports serve a Gateway. A Gateway's own
+//! context has no say here, because its author is a tenant.
+
+use std::collections::BTreeMap;
+
+use super::{
+    facts::{Abilities, ClassFacts, PlaneEntry},
+    selector, text,
+    view::View,
+};
+use crate::{
+    Settings,
+    extension::Extension,
+    objects::{
+        Gateway, Key, OperatorContext,
+        data_planes::{GatewaySettings, PortMapping},
+        gateway::Listener,
+    },
+    verdict::{Connection, Mode},
+};
+
+/// The usual `listen_port` and `control_api_port` of a Tyk gateway.
+const DEFAULT_RESERVED_PORTS: [u16; 2] = [8080, 9696];
+
+fn protocol_name(secure: bool) -> &'static str {
+    if secure { "HTTPS" } else { "HTTP" }
+}
+
+/// Explains why no API may name a port. An API that names Tyk's main port with another protocol closes that port for all APIs.
+fn reserved_fault(port: u16, settings: &GatewaySettings, connection: Option<&Connection>) -> Option<String> {
+    let reserved = settings
+        .reserved_ports
+        .as_deref()
+        .unwrap_or(&DEFAULT_RESERVED_PORTS);
+    if reserved.contains(&port) {
+        return Some(format!(
+            "{port} is Tyk's main or control port (spec.gateway.reservedPorts); choose another port"
+        ));
+    }
+    let gateway = connection.filter(|connection| connection.mode == Mode::OpenSource);
+    let control = gateway.and_then(|connection| reqwest::Url::parse(&connection.url).ok()?.port());
+    (control == Some(port)).then(|| {
+        format!("{port} is the port of Tyk's control API in the connection's url; choose another port")
+    })
+}
+
+/// Returns the abilities that a context declares. Leaves out an unsafe hop port, and adds the reason to `faults`.
+pub(super) fn read_abilities(
+    settings: &Settings,
+    context: &OperatorContext,
+    connection: Option<&Connection>,
+    faults: &mut Vec<String>,
+) -> Abilities {
+    if !settings.extensions.has(Extension::Precedence) {
+        return Abilities::default();
+    }
+    let declared = &context.gateway;
+    let fault = declared
+        .hop_port
+        .and_then(|port| reserved_fault(port, declared, connection));
+    let hop_port = declared.hop_port.filter(|_| fault.is_none());
+    faults.extend(fault.map(|why| format!("OperatorContext {}: spec.gateway.hopPort: {why}", context.key)));
+    Abilities {
+        raw_header_names: declared.raw_header_names,
+        hop_port,
+    }
+}
+
+/// The ports of each Tyk that earlier entries use. Tyk opens a port with one protocol, so the first entry decides.
+#[derive(Default)]
+pub(super) struct PortPlan {
+    /// Whether the port is HTTPS and the entry that says so, by Tyk and port.
+    opened: BTreeMap<(String, u16), (bool, usize)>,
+    /// The settings of every context that leads to a Tyk.
+    settings: BTreeMap<String, Vec<GatewaySettings>>,
+}
+
+/// Names the Tyk of a context. While the connection cannot be read, the context's name must do.
+fn name_tyk(context: &Key, facts: &ClassFacts) -> String {
+    let connection = facts.connection.as_ref();
+    connection.map_or_else(|_| context.to_string(), |connection| connection.digest())
+}
+
+impl PortPlan {
+    /// Records the settings of a context, so that no entry for its Tyk takes a port that they exclude.
+    pub(super) fn add_context(&mut self, context: &OperatorContext, facts: &ClassFacts) {
+        let known = self.settings.entry(name_tyk(&context.key, facts)).or_default();
+        if !known.contains(&context.gateway) {
+            known.push(context.gateway.clone());
+        }
+    }
+
+    /// Gives a port to entry `index`, or returns why Tyk must not open the port.
+    pub(super) fn assign(
+        &mut self,
+        index: usize,
+        mapping: PortMapping,
+        (context, facts): (&Key, &ClassFacts),
+    ) -> Option<String> {
+        let (tyk, port) = (name_tyk(context, facts), mapping.target);
+        for settings in self.settings.get(&tyk).into_iter().flatten() {
+            if settings.hop_port == Some(port) {
+                return Some(format!("{port} is spec.gateway.hopPort; choose another port"));
+            }
+            if let Some(why) = reserved_fault(port, settings, facts.connection.as_deref().ok()) {
+                return Some(why);
+            }
+        }
+        let (secure, first) = *self.opened.entry((tyk, port)).or_insert((mapping.secure, index));
+        (secure != mapping.secure).then(|| {
+            format!(
+                "{port} serves {} for spec.dataPlanes[{first}], and a port of Tyk has one protocol; choose another port",
+                protocol_name(secure)
+            )
+        })
+    }
+}
+
+/// Returns the first entry that selects a Gateway.
+pub(super) fn select<'a>(
+    view: &View<'_>,
+    gateway: &Gateway,
+    class: &'a ClassFacts,
+) -> Option<&'a PlaneEntry> {
+    let key = &gateway.meta.key;
+    class.entries.iter().find(|PlaneEntry { selection, .. }| {
+        let (labels, namespace) = (selection.labels.as_ref(), selection.namespace_labels.as_ref());
+        selection.names.as_ref().is_none_or(|names| names.contains(key))
+            && labels.is_none_or(|wanted| selector::matches(wanted, &gateway.labels))
+            && namespace.is_none_or(|wanted| selector::matches_namespace(view, wanted, &key.namespace))
+    })
+}
+
+/// Returns the port that Tyk opens for a listener (`None` for the main port), or why the listener has none. An entry with
+/// ports never falls back to the main port, which other Gateways share.
+pub(super) fn find_tyk_port(entry: Option<&PlaneEntry>, listener: &Listener) -> Result<Option<u16>, String> {
+    let Some(PlaneEntry { origin, ports, .. }) = entry.filter(|entry| !entry.ports.is_empty()) else {
+        return Ok(None);
+    };
+    let is_wanted = |PortMapping { port, secure, .. }: &PortMapping| {
+        *port == listener.port && protocol_name(*secure) == listener.protocol
+    };
+    match ports.iter().find(|(mapping, _)| is_wanted(mapping)) {
+        Some((mapping, None)) => Ok(Some(mapping.target)),
+        Some((_, Some(why))) => Err(why.clone()),
+        None => {
+            let offered = ports
+                .iter()
+                .map(|(one, _)| format!("{} ({})", one.port, protocol_name(one.secure)));
+            Err(format!(
+                "port {} ({}) is not in {origin}.ports; it has: {}",
+                listener.port,
+                listener.protocol,
+                text::list(offered)
+            ))
+        }
+    }
+}

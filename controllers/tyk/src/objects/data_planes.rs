@@ -1,0 +1,136 @@
+//! `spec.gateway` and `spec.dataPlanes` of an OperatorContext. The model decides whether they count, and which ports are safe.
+
+use super::{
+    Key,
+    context::read_reference,
+    field::{Field, non_empty},
+    gateway::LabelSelector,
+    text::{is_label, is_object_name},
+};
+
+/// The settings of the Tyk gateways behind a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GatewaySettings {
+    pub(crate) raw_header_names: bool,
+    pub(crate) websockets: bool,
+    pub(crate) hop_port: Option<u16>,
+    /// `None` when the field is left out.
+    pub(crate) reserved_ports: Option<Vec<u16>>,
+}
+
+/// One entry of `spec.dataPlanes`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DataPlaneEntry {
+    pub(crate) selection: GatewaySelection,
+    /// Name, and namespace if written (default: the context's own).
+    pub(crate) service_ref: Option<(String, Option<String>)>,
+    /// Empty if Tyk's main port serves the listeners.
+    pub(crate) ports: Vec<PortMapping>,
+    pub(crate) context_name: Option<String>,
+}
+
+/// The requirements that a Gateway must all meet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GatewaySelection {
+    pub(crate) names: Option<Vec<Key>>,
+    pub(crate) labels: Option<LabelSelector>,
+    pub(crate) namespace_labels: Option<LabelSelector>,
+}
+
+/// A listener port, and the port of Tyk that serves it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PortMapping {
+    pub(crate) port: u16,
+    /// HTTPS, else HTTP.
+    pub(crate) secure: bool,
+    pub(crate) target: u16,
+}
+
+impl GatewaySettings {
+    pub(super) fn read(at: Field<'_>) -> Self {
+        at.forbid_unknown(&["rawHeaderNames", "websockets", "hopPort", "reservedPorts"]);
+        let is_true = |name| at.field(name).decode::<Option<bool>>() == Some(true);
+        let reserved = at.field("reservedPorts");
+        Self {
+            raw_header_names: is_true("rawHeaderNames"),
+            websockets: is_true("websockets"),
+            hop_port: Some(at.field("hopPort"))
+                .filter(Field::is_set)
+                .and_then(read_port),
+            reserved_ports: reserved.is_set().then(|| reserved.read_each(read_port)),
+        }
+    }
+}
+
+impl DataPlaneEntry {
+    /// Refuses unknown fields and empty lists: a misspelled requirement would select every Gateway.
+    pub(super) fn read(at: Field<'_>) -> Self {
+        at.forbid_unknown(&[
+            "gateways",
+            "selector",
+            "namespaceSelector",
+            "serviceRef",
+            "ports",
+            "contextName",
+        ]);
+        let (names, ports) = (at.field("gateways"), at.field("ports"));
+        for list in [names, ports] {
+            if list.is_set() && list.items().len() == 0 {
+                list.refuse("must have an entry, or be left out");
+            }
+        }
+        let selector = |name| {
+            Some(at.field(name))
+                .filter(Field::is_set)
+                .and_then(LabelSelector::read)
+        };
+        let mut mappings: Vec<PortMapping> = Vec::new();
+        for at in ports.items() {
+            match read_mapping(at) {
+                Some(new) if mappings.iter().any(|known| known.port == new.port) => {
+                    at.field("port").refuse("is listed twice; remove one entry");
+                }
+                new => mappings.extend(new),
+            }
+        }
+        Self {
+            selection: GatewaySelection {
+                names: names.is_set().then(|| names.read_each(read_gateway_name)),
+                labels: selector("selector"),
+                namespace_labels: selector("namespaceSelector"),
+            },
+            service_ref: read_reference(at.field("serviceRef")),
+            ports: mappings,
+            context_name: non_empty(at.field("contextName").decode()),
+        }
+    }
+}
+
+fn read_port(at: Field<'_>) -> Option<u16> {
+    at.check_range(at.decode(), 1..=65535)
+}
+
+fn read_mapping(at: Field<'_>) -> Option<PortMapping> {
+    at.forbid_unknown(&["port", "protocol", "targetPort"]);
+    let protocol = at.field("protocol");
+    let secure = match protocol.text() {
+        Some("HTTP") => Some(false),
+        Some("HTTPS") => Some(true),
+        _ => protocol.fail("must be HTTP or HTTPS"),
+    };
+    let (port, target) = (read_port(at.field("port")), read_port(at.field("targetPort")));
+    Some(PortMapping {
+        port: port?,
+        secure: secure?,
+        target: target?,
+    })
+}
+
+fn read_gateway_name(at: Field<'_>) -> Option<Key> {
+    match at.text()?.split_once('/') {
+        Some((namespace, name)) if is_label(namespace) && is_object_name(name) => {
+            Some(Key::new(namespace, name))
+        }
+        _ => at.fail("must be namespace/name"),
+    }
+}

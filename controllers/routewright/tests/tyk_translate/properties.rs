@@ -60,6 +60,7 @@ fn headers() -> impl Strategy<Value = HeaderEdit> {
                 .filter(|name| !set.contains_key(name))
                 .collect(),
             set,
+            ..HeaderEdit::default()
         })
 }
 

@@ -70,6 +70,7 @@ pub(crate) fn edit(set: &[(&str, &str)], remove: &[&str]) -> HeaderEdit {
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
             .collect(),
         remove: remove.iter().map(|n| (*n).to_owned()).collect(),
+        ..HeaderEdit::default()
     }
 }
 

@@ -29,8 +29,8 @@ pub(super) struct DraftGateway {
     pub(super) refusal: Option<ParentRefusal>,
     /// Sorted by host and path.
     pub(super) plans: Vec<(ApiPlan, Claim)>,
-    /// The hosts and ids of APIs that get no plan now, but stay while their host is kept.
-    pub(super) unplanned: Vec<(Option<String>, String)>,
+    /// The hosts and ids of APIs that get no plan now, but stay while their host is kept and their claim is not lost.
+    pub(super) unplanned: Vec<(Option<String>, String, Option<Claim>)>,
     /// The route's contributions to decision lists; empty without extensions.
     pub(super) offers: Vec<Offer>,
     /// Planned with extensions: a claim is a match, which may have several APIs.

@@ -8,7 +8,7 @@ use std::{
 use reconcile_kit::Condition;
 
 use super::{
-    claims::{Claimant, Claims},
+    claims::{Claim, Claimant, Claims},
     draft::{Draft, DraftGateway},
     facts::RouteAnswer,
     fronts::Offer,
@@ -104,8 +104,12 @@ fn sort_out(
 ) -> Vec<Offer> {
     let keeps =
         |host: &Option<String>| kept.is_some_and(|kept| kept.contains(host)) && !served.contains(host);
-    let unplanned = gateway.unplanned.into_iter().filter(|(host, _)| keeps(host));
-    let mut ids: BTreeSet<String> = unplanned.map(|(_, id)| id).collect();
+    let is_won = |claim: &Option<Claim>| claim.as_ref().is_none_or(|claim| claims.lost_to(claim).is_none());
+    let unplanned = gateway
+        .unplanned
+        .into_iter()
+        .filter(|(host, _, claim)| keeps(host) && is_won(claim));
+    let mut ids: BTreeSet<String> = unplanned.map(|(_, id, _)| id).collect();
     for (plan, claim) in gateway.plans {
         if claims.lost_to(&claim).is_some() {
             continue;
@@ -118,13 +122,7 @@ fn sort_out(
     }
     verdict.keep.extend(kept.map(|_| (key, ids)));
     let mut offers = gateway.offers;
-    offers.retain(|offer| {
-        (served.contains(&offer.host) || keeps(&offer.host))
-            && offer
-                .claim
-                .as_ref()
-                .is_none_or(|claim| claims.lost_to(claim).is_none())
-    });
+    offers.retain(|offer| (served.contains(&offer.host) || keeps(&offer.host)) && is_won(&offer.claim));
     offers
 }
 

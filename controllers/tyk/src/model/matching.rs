@@ -150,8 +150,8 @@ impl<'a> Matching<'a> {
                 };
                 self.plan_door(&mut draft, (*port, door), &site, &frame);
             }
-            if reachable.is_none() || draft.refusal.is_some() || !draft.failed.is_empty() {
-                self.list_unplanned(&mut draft, *port, door, reachable.is_none());
+            if reachable.is_none() {
+                self.list_unplanned(&mut draft, *port, door);
             }
         }
         draft
@@ -160,33 +160,26 @@ impl<'a> Matching<'a> {
         draft
     }
 
-    /// Lists the APIs that may have been written earlier and must stay while the route cannot be planned in full.
-    fn list_unplanned(
-        &self,
-        draft: &mut DraftGateway,
-        port: Option<TykPort>,
-        door: &Door<'_>,
-        has_no_plans: bool,
-    ) {
+    /// Lists the APIs that may have been written earlier, and must stay while the connection is missing.
+    fn list_unplanned(&self, draft: &mut DraftGateway, port: Option<TykPort>, door: &Door<'_>) {
+        let mut keep = |own: &Option<String>, host: Option<&str>, key: &str| {
+            draft
+                .unplanned
+                .push((own.clone(), self.identify(host, key), None));
+        };
         for (_, choice) in self.list_choices(port) {
-            let (own, mut keys) = (choice.name_match(), choice.list_keys());
-            match has_no_plans {
-                true => keys.extend(name_fronts(&choice.name_place())),
-                // This API may be public, so it stays only if its claim is won.
-                false => keys.retain(|key| *key != own),
-            }
-            for host in door.hosts.keys() {
-                draft.unplanned.extend(
-                    keys.iter()
-                        .map(|key| (host.clone(), self.identify(host.as_deref(), key))),
-                );
+            for key in choice
+                .list_keys()
+                .into_iter()
+                .chain(name_fronts(&choice.name_place()))
+            {
+                door.hosts
+                    .keys()
+                    .for_each(|host| keep(host, host.as_deref(), &key));
             }
         }
-        if has_no_plans {
-            let guard = |(name, host): (&&str, &Option<String>)| {
-                (host.clone(), self.identify(Some(name), &name_guard(port)))
-            };
-            draft.unplanned.extend(door.guards.iter().map(guard));
+        for (name, host) in &door.guards {
+            keep(host, Some(name), &name_guard(port));
         }
     }
 
@@ -255,6 +248,17 @@ impl<'a> Matching<'a> {
                         draft.check_translation(&plan, &key, self.view.settings);
                     }
                     draft.plans.push((plan, claim.clone()));
+                }
+                if draft.refusal.is_some() {
+                    // Without the definition, the plans lack the forwarders that it needed.
+                    let keep = |key: String| {
+                        (
+                            host.clone(),
+                            self.identify(host.as_deref(), &key),
+                            Some(claim.clone()),
+                        )
+                    };
+                    draft.unplanned.extend(choice.list_keys().into_iter().map(keep));
                 }
                 draft.rules.insert(key, vec![position.0]);
                 let contribution = Arc::new(Contribution {

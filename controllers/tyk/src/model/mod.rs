@@ -9,15 +9,18 @@
 //! matches of all routes, and `fronts` adds the selectors.
 
 mod actions;
+mod addresses;
 mod backend;
 mod claims;
 mod class;
 mod connection;
+mod data_planes;
 mod decisions;
 mod definition;
 mod doors;
 mod draft;
 mod facts;
+mod features;
 mod finish;
 mod fronts;
 mod gateway;
@@ -45,6 +48,8 @@ mod weights;
 mod catalogue_tests;
 #[cfg(test)]
 mod class_tests;
+#[cfg(test)]
+mod data_plane_tests;
 #[cfg(test)]
 mod definition_tests;
 #[cfg(test)]

@@ -232,7 +232,11 @@ impl<'a> RoutePlanner<'a> {
             };
             draft.unplanned = hosts
                 .keys()
-                .flat_map(|host| groups.keys().map(|path| ((*host).clone(), identify(host, path))))
+                .flat_map(|host| {
+                    groups
+                        .keys()
+                        .map(|path| ((*host).clone(), identify(host, path), None))
+                })
                 .collect();
             return draft;
         };

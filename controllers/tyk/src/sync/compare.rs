@@ -33,7 +33,7 @@ pub(super) fn normal_digest(document: &Value) -> u64 {
 }
 
 /// Whether everything that was sent is there. Additions are ignored.
-pub(super) fn contains_sent(shown: &Value, sent: &Value) -> bool {
+pub fn contains_sent(shown: &Value, sent: &Value) -> bool {
     let (shown, sent) = (tidy("", shown), tidy("", sent));
     sent.is_none_or(|sent| within("", shown.as_ref(), &sent))
 }

@@ -98,7 +98,7 @@ fn paths_and_hosts_are_rewritten_with_and_without_conditions() {
             "
 - matches: [{path: {value: /prefix}}]
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}}]
-- matches: [{path: {value: /prefix}, headers: [{name: x, value: y}]}, {path: {type: Exact, value: /exact/}}]
+- matches: [{path: {value: /prefix}, headers: [{name: x, value: z}]}, {path: {type: Exact, value: /exact/}}]
   filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /full}}}]
 - matches: [{path: {value: /}}]
   filters: [{type: URLRewrite, urlRewrite: {hostname: inner.test}}]
@@ -107,7 +107,7 @@ fn paths_and_hosts_are_rewritten_with_and_without_conditions() {
         )]);
         for (target, headers, arrives) in [
             ("/prefix/x?b=2&a=%zz", &[][..], "h/new/x?b=2&a=%zz"),
-            ("/prefix/x?q", &[("X", "y")], "h/full?q"),
+            ("/prefix/x?q", &[("X", "z")], "h/full?q"),
             ("/exact/?q", &[], "h/full?q"),
             ("/", &[], "inner.test/"),
             ("/a%2Fb/?b=2&a=%zz", &[], "inner.test/a%2Fb/?b=2&a=%zz"),

@@ -79,6 +79,8 @@ pub enum Role {
     Leaf(Arc<Leaf>),
     /// Passes every request to the internal API with this id.
     Forwarder(String),
+    /// Like a forwarder, but moves the query into the path: a redirect can read only the path of a request.
+    QueryCarrier(String),
     /// Picks the first branch that fits, and passes the request to the dispatcher with this id.
     Selector(String, Vec<Branch>),
     /// Passes a request to the leaf that the selector picked, one of these ids. Answers 404 without one.
@@ -92,7 +94,7 @@ impl Role {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Leaf(_) => "leaf",
-            Self::Forwarder(_) => "forwarder",
+            Self::Forwarder(_) | Self::QueryCarrier(_) => "forwarder",
             Self::Selector(..) => "selector",
             Self::Dispatcher(_) => "dispatcher",
             Self::Guard => "guard",
@@ -123,7 +125,7 @@ pub struct Leaf {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
     /// `None` makes the location relative, so that the client keeps scheme, host and port.
-    pub scheme: Option<String>,
+    pub scheme: Option<&'static str>,
     /// `None` keeps the request's host.
     pub host: Option<String>,
     /// `None` for the scheme's default.

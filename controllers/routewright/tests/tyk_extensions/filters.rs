@@ -45,6 +45,10 @@ fn redirects_keep_the_parts_of_the_request_that_the_filter_leaves_out() {
         let filters = [
             ("/scheme", "{scheme: https, statusCode: 301}"),
             ("/port", "{port: 8083}"),
+            (
+                "/fixed",
+                "{hostname: other.test, path: {type: ReplaceFullPath, replaceFullPath: /new}}",
+            ),
             ("/host", "{hostname: other.test}"),
             ("/full", "{path: {type: ReplaceFullPath, replaceFullPath: /new}}"),
             (
@@ -72,8 +76,33 @@ fn redirects_keep_the_parts_of_the_request_that_the_filter_leaves_out() {
             (
                 "GET h/host/$secret_env.of_the_test",
                 302,
-                "http://other.test/host/$secret_env.of_the_test",
+                "http://other.test/host/$secret",
             ),
+            (
+                "GET h/host/$metadata/$2?a=1",
+                302,
+                "http://other.test/host/$metadata/$2",
+            ),
+            (
+                "GET h/host/$secret$2?_env.of_the_test",
+                302,
+                "http://other.test/host/$secret$2",
+            ),
+            (
+                "GET h/host?a=$secret_env.of_the_test",
+                302,
+                "http://other.test/host",
+            ),
+            ("GET h/host?a=%26b", 302, "http://other.test/host"),
+            (
+                "GET h/host/x?b=2&a=1+2;c?",
+                302,
+                "http://other.test/host/x?b=2&a=1+2;c?",
+            ),
+            ("GET h/full/x?q", 302, "/new?q"),
+            ("GET h/old?q", 302, "/new?q"),
+            ("GET h/root?q", 302, "/?q"),
+            ("GET h/fixed/x?q", 302, "http://other.test/new"),
             ("GET h/full/x", 302, "/new"),
             ("GET h/old", 302, "/new"),
             ("GET h/old/x/", 302, "/new/x/"),

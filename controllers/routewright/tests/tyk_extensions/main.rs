@@ -16,6 +16,7 @@ mod filters;
 #[path = "../gateway_contract/gateway.rs"]
 mod gateway;
 mod matching;
+mod pages;
 mod refusals;
 mod site;
 #[path = "../support/tyk_gateway.rs"]

@@ -131,6 +131,18 @@ impl Cluster {
         lines.collect::<Vec<_>>().join("\n")
     }
 
+    /// Lists the conditions of all routes that are not served in full.
+    pub(crate) fn list_troubles(&self) -> Vec<String> {
+        let conditions = self
+            .model
+            .routes()
+            .map(|(key, _)| self.conditions(&key.to_string()));
+        let is_good = |line: &str| {
+            line.starts_with("Accepted=Accepted") || line.starts_with("ResolvedRefs=ResolvedRefs")
+        };
+        conditions.filter(|text| !text.lines().all(is_good)).collect()
+    }
+
     pub(crate) fn assert_equal_to_scratch(&self) {
         let mut scratch = Model::new(self.settings.clone());
         scratch.apply_all(

@@ -52,8 +52,21 @@ impl ActionPlanner<'_> {
         let mut action = Action::default();
         action.operation.response_headers = filters.response_headers.clone().into();
         let actions = if let Some(redirect) = &filters.redirect {
-            action.leaf.location = Some(self.locate(rule, redirect)?);
-            let (location, status) = (String::new(), redirect.status);
+            let (origin, status) = (self.find_origin(rule, redirect)?, redirect.status);
+            let mut location = String::new();
+            match (origin, &redirect.hostname, &redirect.path) {
+                (Some(origin), Some(host), Some(PathRewrite::Full(path))) => {
+                    location = origin.format_url(host, path)
+                }
+                _ => {
+                    action.leaf.location = Some(Location {
+                        scheme: origin.map(Origin::scheme),
+                        host: redirect.hostname.clone(),
+                        port: origin.and_then(Origin::explicit_port),
+                        path: redirect.path.clone(),
+                    });
+                }
+            }
             action.operation.redirect = Some(StaticRedirect { location, status });
             vec![action]
         } else {
@@ -110,15 +123,10 @@ impl ActionPlanner<'_> {
         Ok(())
     }
 
-    fn locate(&self, rule: &Rule, redirect: &Redirect) -> Result<Location, String> {
-        let (host, path) = (redirect.hostname.clone(), redirect.path.clone());
-        if host.is_none() && redirect.scheme.is_none() && redirect.port.is_none() {
-            return Ok(Location {
-                scheme: None,
-                host,
-                port: None,
-                path,
-            });
+    /// Returns where a redirect leads; `None` if the client stays at its scheme, host and port.
+    fn find_origin(&self, rule: &Rule, redirect: &Redirect) -> Result<Option<Origin>, String> {
+        if redirect.hostname.is_none() && redirect.scheme.is_none() && redirect.port.is_none() {
+            return Ok(None);
         }
         let at = rule.filter_at.redirect;
         let origin = Origin::of(redirect, at, &self.door.entrances)?;
@@ -128,13 +136,7 @@ impl ActionPlanner<'_> {
                  listeners; give the listeners ports of their own (extension data-planes)"
             ));
         }
-        let scheme = Some(origin.scheme().to_owned());
-        Ok(Location {
-            scheme,
-            host,
-            port: origin.explicit_port(),
-            path,
-        })
+        Ok(Some(origin))
     }
 
     /// Whether a redirect to another listener loops only because Tyk serves both listeners on one port.

@@ -1,4 +1,4 @@
-//! Plans the APIs of one match on one host: a leaf for each action, and the forwarder or second hop that a leaf needs. Used
+//! Plans the APIs of one match on one host: a leaf for each action, and the API in front or behind that a leaf needs. Used
 //! with extensions only. The plans depend on no other route.
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
@@ -114,9 +114,14 @@ impl Choice<'_> {
 
     /// Lists the keys of all APIs that the match may have in Tyk, with or without an attached definition.
     pub(super) fn list_keys(&self) -> Vec<String> {
-        let keys = self
-            .list_actions()
-            .flat_map(|(_, key, _)| [format!("{key} forwarder"), format!("{key} hop"), key]);
+        let keys = self.list_actions().flat_map(|(_, key, _)| {
+            [
+                format!("{key} forwarder"),
+                format!("{key} answer"),
+                format!("{key} hop"),
+                key,
+            ]
+        });
         keys.collect()
     }
 
@@ -146,28 +151,36 @@ impl Choice<'_> {
             {
                 plans.push(insert_hop(&mut plan, &mut leaf, &key, host, port));
             }
-            let is_public = !has_checks && method.is_none() && action.checks.is_empty();
-            // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank.
-            let is_forwarded = is_public && !leaf.keeps_path;
-            let entrance = match is_public && !is_forwarded {
+            let own = match !has_checks && method.is_none() && action.checks.is_empty() {
                 true => Entrance::Public(public),
                 false => Entrance::Internal,
+            };
+            // The key of the leaf, and the key and role of an API in front of the leaf.
+            let (key, front): (_, Option<(_, fn(String) -> Role)>) = if leaf.location.is_some() {
+                (format!("{key} answer"), Some((key, Role::QueryCarrier)))
+            } else if own != Entrance::Internal && !leaf.keeps_path {
+                // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's
+                // keys name the id of the API that authenticates, so the leaf keeps its id.
+                (key.clone(), Some((format!("{key} forwarder"), Role::Forwarder)))
+            } else {
+                (key, None)
+            };
+            let entrance = if front.is_some() {
+                Entrance::Internal
+            } else {
+                own.clone()
             };
             if entrance == Entrance::Internal {
                 plan.certificates.clear();
             }
-            // Tyk's keys name the id of the API that authenticates, so the leaf keeps its id behind a forwarder.
-            let (forwarder_key, role) = (format!("{key} forwarder"), Role::Leaf(Arc::new(leaf)));
-            plan.ranked = Some(Box::new(RankedApi {
-                key: key.into(),
-                entrance,
-                role,
-            }));
-            if is_forwarded {
-                let role = Role::Forwarder(identity(&plan));
-                let mut forwarder = derive_plan(frame, &forwarder_key, Entrance::Public(public), role);
-                forwarder.path.clone_from(&self.matched.path);
-                plans.push(forwarder);
+            let (key, role) = (key.into(), Role::Leaf(Arc::new(leaf)));
+            plan.ranked = Some(Box::new(RankedApi { key, entrance, role }));
+            if let Some((key, role)) = front {
+                let front = derive_plan(frame, &key, own, role(identity(&plan)));
+                plans.push(ApiPlan {
+                    path: self.matched.path.clone(),
+                    ..front
+                });
             }
             plans.push(plan);
         }

@@ -113,7 +113,10 @@ impl<'a> Matching<'a> {
         for (port, door) in &self.doors {
             size.add_guards(door.guards.len());
             for (_, choice) in self.list_choices(*port) {
-                let copies = door.reach.len() * (1 + usize::from(choice.rule.filters.host.is_some()));
+                let copies = door.reach.len()
+                    * (1 + usize::from(
+                        choice.rule.filters.host.is_some() || choice.rule.filters.redirect.is_some(),
+                    ));
                 for action in choice.actions {
                     let bytes =
                         rules::estimate_leaf(&choice.matched.path, &action.operation, &action.targets);

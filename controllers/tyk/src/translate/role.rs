@@ -10,7 +10,9 @@ use super::{
     api::{RESPONSE_HEADERS, Refusal, object},
     entrance::set_entrance,
     middleware::{not_found, override_forbidden},
+    rewrite::ABSOLUTE,
     selector::{self, match_variable, name_header_variable},
+    token_free::TOKEN_FREE,
 };
 use crate::{
     objects::route::{Method, PathRewrite},
@@ -32,6 +34,12 @@ pub(super) fn apply_role(
     match &ranked.role {
         Role::Leaf(leaf) => apply_leaf(extension, plan, leaf)?,
         Role::Forwarder(target) => forward(extension, target)?,
+        Role::QueryCarrier(target) => {
+            forward(extension, target)?;
+            for method in Method::ALL {
+                find_operation(extension, method)?.insert("urlRewrite".to_owned(), carry_query());
+            }
+        }
         Role::Selector(dispatcher, branches) => {
             forward(extension, dispatcher)?;
             enable_variables(extension)?;
@@ -128,7 +136,14 @@ fn set_header(transform: &mut Map<String, Value>, name: &str, value: &str) {
     transform.insert("add".to_owned(), headers.into());
 }
 
-/// Replaces the fixed location of a mock. A trigger captures the parts of the request; its rewrite has no effect.
+/// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go
+/// along. Neither can one with `$`, which could form a token. The third group is replaced last, so its `$` stays as it is.
+fn carry_query() -> Value {
+    let pattern = format!(r"{ABSOLUTE}(?:([^?$]*)\?([^%$#]+)|({}).*)$", *TOKEN_FREE);
+    json!({"enabled": true, "pattern": pattern, "rewriteTo": "/rw$1%3F$2$3"})
+}
+
+/// Replaces the fixed location of a mock, whose request comes from [`carry_query`]. A trigger captures the parts of the request; its rewrite has no effect.
 fn set_location(
     operation: &mut Map<String, Value>,
     prefix: &str,
@@ -138,13 +153,14 @@ fn set_location(
     const HOST: &str = "$tyk_context.trigger-0-headers_Host-0";
     let prefix = escape(prefix.trim_end_matches('/'));
     // Browsers read `//name` and `/\name` as another host, and skip control characters.
-    let from_root = |prefix: &str| (format!(r"(?s)^{prefix}[/\\\x00-\x20]*(.*)$"), format!("/{REST}"));
-    let (pattern, path) = match &location.path {
+    let from_root = |prefix: &str| (format!(r"{prefix}[/\\\x00-\x20]*"), "/");
+    let (dropped, new) = match &location.path {
         None => from_root(""),
         Some(PathRewrite::Prefix(new)) if new == "/" => from_root(&prefix),
-        Some(PathRewrite::Prefix(new)) => (format!("(?s)^{prefix}(.*)$"), format!("{new}{REST}")),
-        Some(PathRewrite::Full(new)) => ("^/".to_owned(), new.clone()),
+        Some(PathRewrite::Prefix(new)) => (prefix, new.as_str()),
+        Some(PathRewrite::Full(new)) => ("[^?]*".to_owned(), new.as_str()),
     };
+    let (pattern, path) = (format!(r"(?s)^/rw\??{dropped}(.*)$"), format!("{new}{REST}"));
     let origin = location.scheme.as_ref().map(|scheme| {
         let port = location.port.map(|port| format!(":{port}")).unwrap_or_default();
         format!("{scheme}://{}{port}", location.host.as_deref().unwrap_or(HOST))

@@ -1,10 +1,13 @@
 //! Runs the unmodified Gateway API conformance suite against Routewright and a Tyk, and counts the results. Lists the tests
 //! that must pass, and the skipped tests with reasons. docs/conformance explains the results to users.
 
+mod planes;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -23,6 +26,20 @@ pub const CLASS: &str = "routewright";
 pub const CONTROLLER: &str = "routewright.dev/tyk";
 /// The only profile that there is something for.
 pub const PROFILE: &str = "GATEWAY-HTTP";
+
+/// The least number of extended features that a run with extensions must report.
+pub const MIN_EXTENDED_FEATURES: usize = 24;
+/// An address of a documentation range, which no Service of the cluster has.
+const UNUSABLE_ADDRESS: &str = "192.0.2.1";
+
+/// The settings of a run.
+#[derive(Debug, Clone, Default)]
+pub struct RunOptions {
+    /// Enables every extension and skips no test.
+    pub extensions: bool,
+    /// Runs only these tests, without a report; empty for the whole suite.
+    pub tests: Vec<String>,
+}
 
 /// What is expected of a core test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,6 +148,8 @@ pub struct Outcome {
     pub tests: BTreeMap<String, (Verdict, f64)>,
     /// The suite's own report, unchanged.
     pub report: String,
+    /// Every extension was enabled, so every core test must pass.
+    pub extensions: bool,
 }
 
 impl std::fmt::Display for Verdict {
@@ -161,10 +180,26 @@ impl Outcome {
         self.passed(|_| true)
     }
 
+    /// Returns the extended features that the report lists as supported.
+    pub fn extended_features(&self) -> Vec<&str> {
+        let lines = self.report.lines().map(str::trim);
+        let listed = lines.skip_while(|line| *line != "supportedFeatures:").skip(1);
+        listed.map_while(|line| line.strip_prefix("- ")).collect()
+    }
+
     /// The tests that failed, one line each.
     pub fn failed(&self) -> Vec<String> {
         let failed = self.tests.iter().filter(|(_, t)| t.0 == Verdict::Failed);
         failed.map(|(name, _)| format!("{name} failed")).collect()
+    }
+
+    /// Lists the failed tests, and those of `asked` that did not run.
+    pub fn wrong_among(&self, asked: &[String]) -> Vec<String> {
+        let has_run = |name: &String| self.tests.get(name).is_some_and(|t| t.0 != Verdict::Skipped);
+        let absent = asked.iter().filter(|name| !has_run(name));
+        let mut lines = self.failed();
+        lines.extend(absent.map(|name| format!("{name} did not run")));
+        lines
     }
 
     /// What is not as it must be, one line each: a failure, or a test that did not run and is not on the list.
@@ -172,7 +207,7 @@ impl Outcome {
         let mut lines = self.failed();
         for (name, expected) in CORE {
             let ran = self.tests.get(name).map(|t| t.0);
-            let must = !matches!(expected, Expected::LeftOut(..));
+            let must = self.extensions || !matches!(expected, Expected::LeftOut(..));
             if must && !matches!(ran, Some(Verdict::Passed | Verdict::Failed)) {
                 lines.push(format!("{name} did not run"));
             }
@@ -181,6 +216,12 @@ impl Outcome {
             if !self.tests.contains_key(name) {
                 lines.push(format!("{name} did not run"));
             }
+        }
+        let features = self.extended_features().len();
+        if self.extensions && features < MIN_EXTENDED_FEATURES {
+            lines.push(format!(
+                "the report has {features} extended features, fewer than {MIN_EXTENDED_FEATURES}"
+            ));
         }
         lines
     }
@@ -194,7 +235,7 @@ impl Outcome {
                 Expected::Traffic | Expected::LeftOut(..) => "traffic",
             };
             let result = match (self.tests.get(name), expected) {
-                (Some((Verdict::Skipped, _)), Expected::LeftOut(heading, words)) => {
+                (Some((Verdict::Skipped, _)), Expected::LeftOut(heading, words)) if !self.extensions => {
                     format!("skipped: {words} ({heading})")
                 }
                 (Some((verdict, seconds)), _) if *verdict != Verdict::Skipped => {
@@ -218,8 +259,12 @@ impl Outcome {
     pub fn line(&self) -> String {
         let ((status, of_status), (core, of_core)) = (self.status(), self.core());
         let count = |v: Verdict| self.tests.values().filter(|t| t.0 == v).count();
+        let features = match self.extensions {
+            true => format!(", with {} extended features", self.extended_features().len()),
+            false => String::new(),
+        };
         format!(
-            "{status} of {of_status} core tests of status and {core} of {of_core} core tests in all pass; {} tests passed, {} failed",
+            "{status} of {of_status} core tests of status and {core} of {of_core} core tests in all pass{features}; {} tests passed, {} failed",
             count(Verdict::Passed),
             count(Verdict::Failed)
         )
@@ -230,18 +275,28 @@ impl Outcome {
 ///
 /// # Errors
 /// When something does not get ready or the program cannot be started; never for a test that fails.
-pub async fn run(cluster: &'static Cluster, which: Which, only: Option<&str>) -> Result<Outcome> {
+pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -> Result<Outcome> {
     cluster.gateway_crds("standard").await?;
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;
     let namespace = cluster.namespace("tyk").await?;
-    let tyk = Tyk::deploy(cluster, namespace.name(), which).await?;
-    tyk.class(CLASS, CONTROLLER)?;
-    let values = json!({"tyk": {"enabled": true}});
+    let (tyk, usable, values) = if options.extensions {
+        let tyk = Tyk::deploy_for_extensions(cluster, namespace.name(), which).await?;
+        let usable = planes::apply(cluster, &tyk, CLASS, CONTROLLER).await?;
+        (
+            tyk,
+            usable,
+            json!({"tyk": {"enabled": true, "extensions": ["all"]}}),
+        )
+    } else {
+        let tyk = Tyk::deploy(cluster, namespace.name(), which).await?;
+        tyk.class(CLASS, CONTROLLER)?;
+        let usable = tyk.address;
+        (tyk, usable, json!({"tyk": {"enabled": true}}))
+    };
     let operator = Operator::pod(cluster, values).await?;
     say(format!("the conformance suite against {}", tyk.which.name()));
-    let name = only.unwrap_or_default().to_owned();
-    let outcome = blocking(move || suite(cluster, &name)).await;
+    let outcome = blocking(move || suite(cluster, &options, usable)).await;
     let kept = cluster.scratch().join("conformance-operator.log");
     let _ = fs::write(&kept, operator.logs().unwrap_or_default());
     let outcome = outcome?;
@@ -252,42 +307,50 @@ pub async fn run(cluster: &'static Cluster, which: Which, only: Option<&str>) ->
     Ok(outcome)
 }
 
-/// The program of the suite, twice: with the report, and for what is not claimed. `only`: one test, without a report.
-fn suite(cluster: &Cluster, only: &str) -> Result<Outcome> {
+/// The program of the suite, twice: with the report, and for what is not claimed. `usable`: an address that a Gateway may
+/// request.
+fn suite(cluster: &Cluster, options: &RunOptions, usable: IpAddr) -> Result<Outcome> {
     let program = cluster.tools().program(Part::GatewayApi, "conformance.test")?;
     let log = cluster.scratch().join("conformance.log");
     let report = cluster.scratch().join("report.yaml");
-    let mut outcome = Outcome::default();
-    if !only.is_empty() {
-        go(
-            cluster,
-            &program,
-            &log,
-            &[format!("-run-test={only}")],
-            &mut outcome,
-        )?;
+    let mut outcome = Outcome {
+        extensions: options.extensions,
+        ..Outcome::default()
+    };
+    let mut args = vec![
+        // A test takes the names of an earlier one's routes; while those wait for their finalizer, the suite would
+        // overwrite what is being deleted, finalizer included. The suite's own setting leaves them the time.
+        "-timeout-config-overrides=TestIsolation:2".to_owned(),
+        format!("-usable-address={usable}"),
+        format!("-unusable-address={UNUSABLE_ADDRESS}"),
+    ];
+    if !options.tests.is_empty() {
+        args.push(match options.tests.as_slice() {
+            // This flag runs a test even if the class does not list its features.
+            [only] => format!("-run-test={only}"),
+            several => format!("-test.run=^TestConformance$/^({})$", several.join("|")),
+        });
+        go(cluster, &program, &log, &args, &mut outcome)?;
         return Ok(outcome);
     }
     let left_out: Vec<&str> = CORE
         .iter()
-        .filter(|(_, e)| matches!(e, Expected::LeftOut(..)))
+        .filter(|(_, e)| !options.extensions && matches!(e, Expected::LeftOut(..)))
         .map(|(name, _)| *name)
         .collect();
     let version = operator_version();
-    let args = [
-        // A test takes the names of an earlier one's routes; while those wait for their finalizer, the suite would
-        // overwrite what is being deleted, finalizer included. The suite's own setting leaves them the time.
-        "-timeout-config-overrides=TestIsolation:2".to_owned(),
+    args.extend((!left_out.is_empty()).then(|| format!("-skip-tests={}", left_out.join(","))));
+    args.extend(options.extensions.then(|| format!("-mode={}", name_mode(true))));
+    args.extend([
         // No features are passed: the suite uses those that the GatewayClass lists, and the core of the profile.
         format!("-conformance-profiles={PROFILE}"),
-        format!("-skip-tests={}", left_out.join(",")),
         format!("-report-output={}", report.display()),
         "-organization=routewright".to_owned(),
         "-project=routewright".to_owned(),
         "-url=https://routewright.dev".to_owned(),
         format!("-version={version}"),
         "-contact=https://routewright.dev".to_owned(),
-    ];
+    ]);
     go(cluster, &program, &log, &args, &mut outcome)?;
     outcome.report = fs::read_to_string(&report).at("read", &report)?;
     let args = [
@@ -296,6 +359,11 @@ fn suite(cluster: &Cluster, only: &str) -> Result<Outcome> {
     ];
     go(cluster, &program, &log, &args, &mut outcome)?;
     Ok(outcome)
+}
+
+/// Returns the mode that a report names: Gateway API takes one report for each mode of an implementation.
+fn name_mode(extensions: bool) -> &'static str {
+    if extensions { "extensions" } else { "default" }
 }
 
 fn operator_version() -> String {
@@ -398,9 +466,19 @@ pub fn keep(which: &Which, outcome: &Outcome) -> Result<PathBuf> {
     };
     let folder = repository().join("docs/conformance").join(name);
     fs::create_dir_all(&folder).at("create", &folder)?;
-    let report = format!("standard-{}-default-report.yaml", tools::GATEWAY_API);
+    let (report, results) = match outcome.extensions {
+        // Gateway API files a report by channel, version of the implementation, and mode.
+        true => (
+            format!("standard-{}-{}-report.yaml", operator_version(), name_mode(true)),
+            "results-extensions.txt",
+        ),
+        false => (
+            format!("standard-{}-default-report.yaml", tools::GATEWAY_API),
+            "results.txt",
+        ),
+    };
     let text = format!("{}.\n\n{}", outcome.line(), outcome.table());
-    for (file, text) in [(report.as_str(), &outcome.report), ("results.txt", &text)] {
+    for (file, text) in [(report.as_str(), &outcome.report), (results, &text)] {
         let path = folder.join(file);
         fs::write(&path, text).at("write", &path)?;
     }
@@ -444,6 +522,29 @@ mod tests {
         );
         assert_eq!(result("--- FAIL: TestConformance (300.00s)"), None);
         assert_eq!(result("=== RUN   TestConformance/HTTPRouteWeight"), None);
+    }
+
+    #[test]
+    fn with_extensions_every_core_test_must_run_and_features_are_counted() {
+        let mut outcome = Outcome {
+            extensions: true,
+            report: "    supportedFeatures:\n    - A\n    - B\n    unsupportedFeatures:\n    - C\n"
+                .to_owned(),
+            ..Outcome::default()
+        };
+        for name in CORE.iter().map(|(name, _)| *name).chain(BESIDES) {
+            outcome.tests.insert(name.to_owned(), (Verdict::Passed, 1.0));
+        }
+        outcome
+            .tests
+            .insert("HTTPRouteMatching".to_owned(), (Verdict::Skipped, 0.0));
+        assert_eq!(
+            outcome.wrong(),
+            [
+                "HTTPRouteMatching did not run",
+                "the report has 2 extended features, fewer than 24"
+            ]
+        );
     }
 
     #[test]

@@ -69,9 +69,12 @@ enum What {
         /// Only against this one.
         #[arg(long, value_enum)]
         against: Option<Against>,
-        /// Only this test of the suite, without a report.
-        #[arg(long, value_name = "TEST")]
-        test: Option<String>,
+        /// Enable every extension of Gateway API on Tyk, and skip no test.
+        #[arg(long)]
+        extensions: bool,
+        /// Only these tests of the suite, without a report.
+        #[arg(long, value_name = "TEST", num_args = 1.., value_delimiter = ',')]
+        test: Vec<String>,
     },
     /// Build what a node consists of, or everything, into the cache.
     Tools {
@@ -170,7 +173,11 @@ fn run(cli: Cli) -> Result<ExitCode> {
             return status(&mut tiers::simulator(&words));
         }
         What::Bench { what } => return measure(&what),
-        What::Conformance { against, test } => return conform(against, test.as_deref()),
+        What::Conformance {
+            against,
+            extensions,
+            test: tests,
+        } => return conform(against, &conformance::RunOptions { extensions, tests }),
         What::Tools { all } => {
             let tools = Tools::open()?;
             let parts: &[Part] = if all { &Part::ALL } else { &Part::NODE };
@@ -343,7 +350,7 @@ fn measure(what: &[String]) -> Result<ExitCode> {
 }
 
 /// Runs the suite on a node of its own for each Tyk. Success only if everything that must pass passes.
-fn conform(against: Option<Against>, test: Option<&str>) -> Result<ExitCode> {
+fn conform(against: Option<Against>, options: &conformance::RunOptions) -> Result<ExitCode> {
     let mut all = Vec::new();
     if against != Some(Against::TykGateway) {
         all.push(Which::Double);
@@ -363,11 +370,11 @@ fn conform(against: Option<Against>, test: Option<&str>) -> Result<ExitCode> {
     for which in all {
         let cluster = own_node("rw-conformance")?;
         let runtime = runtime()?;
-        let ran = runtime.block_on(conformance::run(cluster, which.clone(), test));
-        let wrong = match (&ran, test) {
-            (Ok(outcome), None) => outcome.wrong(),
-            (Ok(outcome), Some(_)) => outcome.failed(),
-            (Err(e), _) => vec![e.to_string()],
+        let ran = runtime.block_on(conformance::run(cluster, which.clone(), options.clone()));
+        let wrong = match &ran {
+            Ok(outcome) if options.tests.is_empty() => outcome.wrong(),
+            Ok(outcome) => outcome.wrong_among(&options.tests),
+            Err(e) => vec![e.to_string()],
         };
         if !wrong.is_empty() {
             say(format!(
@@ -377,7 +384,7 @@ fn conform(against: Option<Against>, test: Option<&str>) -> Result<ExitCode> {
         }
         cluster.down()?;
         let outcome = ran?;
-        if test.is_none() {
+        if options.tests.is_empty() {
             say(format!(
                 "report in {}",
                 conformance::keep(&which, &outcome)?.display()

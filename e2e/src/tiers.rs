@@ -225,7 +225,7 @@ fn belongs(program: &Program, tier: Tier) -> bool {
 }
 
 /// The programs that last longest. They begin first, so that the others run beside them.
-const LONG: [&str; 3] = ["chart", "garage_real", "tyk_route"];
+const LONG: [&str; 4] = ["chart", "conformance_extensions", "garage_real", "tyk_route"];
 
 /// Builds the test programs of a tier, or `one` of `e2e/tests`, and runs them, whatever the end of each. Each mostly waits, so
 /// that several run at once.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -26,6 +27,9 @@ pub const HTTPS: u16 = 443;
 pub const NAME: &str = "tyk";
 /// Organisation of everything that is made.
 pub const ORG: &str = "routewright";
+
+/// The ports that APIs may name, for HTTP or HTTPS, in a Tyk that is set up for extensions.
+pub const OWN_PORTS: RangeInclusive<u16> = 9000..=9099;
 
 /// Which Tyk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -118,6 +122,22 @@ impl Tyk {
     /// # Errors
     /// When an image cannot be made or it does not get ready.
     pub async fn deploy(cluster: &'static Cluster, namespace: &str, which: Which) -> Result<Self> {
+        Self::start(cluster, namespace, which, false).await
+    }
+
+    /// Deploys a Tyk with the settings that extensions need: raw header names, WebSockets and [`OWN_PORTS`].
+    ///
+    /// # Errors
+    /// When an image cannot be made or Tyk does not get ready.
+    pub async fn deploy_for_extensions(
+        cluster: &'static Cluster,
+        namespace: &str,
+        which: Which,
+    ) -> Result<Self> {
+        Self::start(cluster, namespace, which, true).await
+    }
+
+    async fn start(cluster: &'static Cluster, namespace: &str, which: Which, extended: bool) -> Result<Self> {
         let secret = random_token()?;
         let (images, own) = (which.clone(), which.clone());
         blocking(move || load(cluster, &images)).await?;
@@ -125,15 +145,12 @@ impl Tyk {
             cluster.load_part(Part::Envoy).await?;
         }
         let mut objects = match own {
-            Which::Double => of_double(namespace, &secret),
-            Which::Real { .. } => of_gateway(namespace, &secret)?,
+            Which::Double => of_double(namespace, &secret, extended),
+            Which::Real { .. } => of_gateway(namespace, &secret, extended)?,
         };
         let port =
             |name: &str, port: u16, target: &str| json!({"name": name, "port": port, "targetPort": target});
-        let service = |name: &str, kind: &str, ports: Value| {
-            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace},
-                   "spec": {"type": kind, "selector": labels(), "ports": ports}})
-        };
+        let service = |name: &str, kind: &str, ports: Value| build_service(namespace, name, kind, ports);
         objects.push(service(
             NAME,
             "LoadBalancer",
@@ -180,13 +197,24 @@ impl Tyk {
     /// # Errors
     /// When the API server refuses.
     pub fn class(&self, name: &str, controller: &str) -> Result<()> {
+        self.class_with(name, controller, json!({}))
+    }
+
+    /// Applies the objects of [`Tyk::class`], with the fields of `spec` added to the OperatorContext.
+    ///
+    /// # Errors
+    /// When the API server refuses.
+    pub fn class_with(&self, name: &str, controller: &str, mut spec: Value) -> Result<()> {
         let ns = &self.namespace;
+        if let Some(spec) = spec.as_object_mut() {
+            spec.insert("secretRef".to_owned(), json!({"name": NAME}));
+            spec.insert("dataPlane".to_owned(), json!({"serviceRef": {"name": NAME}}));
+        }
         let metadata = json!({"name": NAME, "namespace": ns});
         let objects = json!([
             {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {
                 "TYK_MODE": "ce", "TYK_URL": self.url(), "TYK_AUTH": self.secret, "TYK_ORG": ORG}},
-            {"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": metadata, "spec": {
-                "secretRef": {"name": NAME}, "dataPlane": {"serviceRef": {"name": NAME}}}},
+            {"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": metadata, "spec": spec},
             {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": name}, "spec": {
                 "controllerName": controller,
                 "parametersRef": {"group": "tyk.tyk.io", "kind": "OperatorContext", "name": NAME, "namespace": ns}}},
@@ -250,6 +278,12 @@ impl Tyk {
     }
 }
 
+/// Returns a Service that selects the Tyk of a namespace.
+pub fn build_service(namespace: &str, name: &str, kind: &str, ports: Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name, "namespace": namespace},
+           "spec": {"type": kind, "selector": labels(), "ports": ports}})
+}
+
 fn labels() -> Value {
     json!({"app.kubernetes.io/name": "tyk"})
 }
@@ -309,10 +343,15 @@ fn confined() -> Value {
     json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}})
 }
 
-fn of_double(namespace: &str, secret: &str) -> Vec<Value> {
+fn of_double(namespace: &str, secret: &str, extended: bool) -> Vec<Value> {
+    let mut args = format!("--listen 0.0.0.0:{CONTROL} --data 0.0.0.0:8000 --tls 0.0.0.0:8443");
+    if extended {
+        let (from, to) = OWN_PORTS.into_inner();
+        args = format!("{args} --raw-header-names --websockets --ports {from}-{to}");
+    }
     let container = json!({
         "name": "double", "image": image::TYK_DOUBLE, "imagePullPolicy": "Never", "securityContext": confined(),
-        "args": ["--listen", format!("0.0.0.0:{CONTROL}"), "--data", "0.0.0.0:8000", "--tls", "0.0.0.0:8443"],
+        "args": args.split(' ').collect::<Vec<_>>(),
         "env": [{"name": "TYK_DOUBLE_SECRET", "value": secret}],
         "ports": [{"name": "control", "containerPort": CONTROL}, {"name": "http", "containerPort": 8000},
                   {"name": "https", "containerPort": 8443}],
@@ -323,10 +362,13 @@ fn of_double(namespace: &str, secret: &str) -> Vec<Value> {
 
 /// One listener of the gateway is either plain or TLS: it is TLS here, and the other port is a byte-for-byte forward
 /// into it, so that both ports have the same APIs.
-fn of_gateway(namespace: &str, secret: &str) -> Result<Vec<Value>> {
+fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value>> {
     let certificate = rcgen::generate_simple_self_signed(vec!["default.tyk.test".to_owned()])
         .map_err(|e| Error::other(format!("the gateway's own certificate: {e}")))?;
+    let own_ports = json!({"ranges": [{"from": OWN_PORTS.start(), "to": OWN_PORTS.end()}]});
+    let whitelist = extended.then(|| json!({"http": own_ports, "https": own_ports}));
     let config = json!({
+        "ports_whitelist": whitelist, "ignore_canonical_mime_header_key": extended,
         "listen_address": "0.0.0.0", "listen_port": 8443, "secret": secret,
         "template_path": "/tyk/templates", "app_path": "/apps", "use_db_app_configs": false,
         "allow_insecure_configs": true, "enable_analytics": false, "log_level": "info",
@@ -336,7 +378,7 @@ fn of_gateway(namespace: &str, secret: &str) -> Result<Vec<Value>> {
         "enable_custom_domains": true,
         "http_server_options": {
             "enable_strict_routes": true, "enable_path_prefix_matching": true, "enable_path_suffix_matching": true,
-            "use_ssl": true, "ssl_insecure_skip_verify": true,
+            "enable_websockets": extended, "use_ssl": true, "ssl_insecure_skip_verify": true,
             "certificates": [{"domain_name": "default.tyk.test", "cert_file": "/config/tls.crt", "key_file": "/config/tls.key"}],
         },
     });

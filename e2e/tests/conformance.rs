@@ -12,7 +12,7 @@ use routewright_e2e::{conformance, scenario};
 #[tokio::test]
 async fn what_the_source_allows_of_the_core_passes() {
     scenario("what_the_source_allows_of_the_core_passes", async |s| {
-        let outcome = conformance::run(s.cluster, Which::Double, None).await?;
+        let outcome = conformance::run(s.cluster, Which::Double, conformance::RunOptions::default()).await?;
         assert_eq!(outcome.wrong(), Vec::<String>::new(), "{}", outcome.table());
         assert_eq!((outcome.status(), outcome.core()), ((15, 15), (27, 37)));
         Ok(())

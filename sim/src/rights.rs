@@ -21,6 +21,7 @@ enum Switch {
     Tyk,
     Definitions,
     Election,
+    ListenerSets,
 }
 
 impl Switch {
@@ -41,6 +42,7 @@ impl Switch {
             "tyk.enabled" => Self::Tyk,
             "tyk.definitions" => Self::Definitions,
             "leaderElection.enabled" => Self::Election,
+            "tyk.extensions={listener-sets}" => Self::ListenerSets,
             other => panic!("the page of rights names an unknown switch {other}"),
         }
     }
@@ -52,6 +54,8 @@ impl Switch {
             Self::Buckets => flags.buckets,
             Self::Tyk | Self::Definitions => flags.tyk.is_some(),
             Self::Election => true,
+            // The simulator plays no ListenerSets.
+            Self::ListenerSets => false,
         }
     }
 }

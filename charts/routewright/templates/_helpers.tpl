@@ -125,6 +125,11 @@ until the Pods that write to Tyk are gone.
 {{- if or (eq $said "true") (and (eq $said "") .Values.tyk.enabled) }}true{{ end }}
 {{- end }}
 
+{{/* Whether the extension listener-sets is enabled. */}}
+{{- define "routewright.listenerSets" -}}
+{{- if or (has "all" .Values.tyk.extensions) (has "listener-sets" .Values.tyk.extensions) }}true{{ end }}
+{{- end }}
+
 {{/*
 Whose a CRD in the cluster is: "absent", "ours" (this release installed it) or "other". Without a cluster, as in
 `helm template`, it is absent.
@@ -381,6 +386,14 @@ spec:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, httproutes]
   verbs: [patch]
+{{- if include "routewright.listenerSets" . }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [listenersets]
+  verbs: [list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [listenersets/status]
+  verbs: [patch]
+{{- end }}
 {{- end }}
 {{- if include "routewright.definitions" . }}
 - apiGroups: [tyk.tyk.io]

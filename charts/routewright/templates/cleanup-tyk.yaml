@@ -42,6 +42,14 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, httproutes/status]
   verbs: [patch]
+{{- if include "routewright.listenerSets" . }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [listenersets]
+  verbs: [list]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [listenersets/status]
+  verbs: [patch]
+{{- end }}
 - apiGroups: [tyk.tyk.io]
   resources: [tykoasapidefinitions]
   verbs: [list]
@@ -138,6 +146,9 @@ subjects:
 {{- end }}
 {{- $args = append $args (printf "--after-pods=app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s,routewright.dev/tyk=true" (include "routewright.name" .) .Release.Name) }}
 {{- $env := list (dict "name" "TYK_CONTROLLER_NAME" "value" .Values.tyk.controllerName) (dict "name" "TYK_CLUSTER_ID" "value" .Values.tyk.clusterId) (dict "name" "POD_NAMESPACE" "value" .Release.Namespace) (dict "name" "INSTANCE" "value" .Release.Name) }}
+{{- if .Values.tyk.extensions }}
+{{- $env = append $env (dict "name" "TYK_EXTENSIONS" "value" (join "," .Values.tyk.extensions)) }}
+{{- end }}
 {{- if or .Values.extraCA.secretName .Values.extraCA.configMapName }}
 {{- $env = append $env (dict "name" "EXTRA_CA_FILE" "value" (printf "/etc/routewright/extra-ca/%s" .Values.extraCA.key)) }}
 {{- end }}

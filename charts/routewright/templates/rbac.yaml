@@ -21,6 +21,9 @@ rules:
   - gateways.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
   - operatorcontexts.tyk.tyk.io
+  {{- if include "routewright.listenerSets" . }}
+  - listenersets.gateway.networking.k8s.io
+  {{- end }}
   {{- end }}
   {{- if or .Values.gatewayAPI.enabled .Values.tyk.enabled }}
   - httproutes.gateway.networking.k8s.io

@@ -185,7 +185,14 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     );
     // when they are compared with the reasons and events of the page
     let text = page("docs/src/tyk/conditions.md");
-    let tables = ["gatewayclass", "gateway", "listener", "httproute", "definition"];
+    let tables = [
+        "gatewayclass",
+        "gateway",
+        "listener",
+        "listenerset",
+        "httproute",
+        "definition",
+    ];
     let mut explained: BTreeSet<String> = tables
         .iter()
         .flat_map(|table| rows(&text, &format!("reasons:{table}"), 3))

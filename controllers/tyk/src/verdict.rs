@@ -25,6 +25,8 @@ pub struct Changes {
     pub classes: BTreeSet<String>,
     /// Gateways, attached counts included.
     pub gateways: BTreeSet<Key>,
+    /// ListenerSets, attached counts included.
+    pub listener_sets: BTreeSet<Key>,
     /// HTTPRoutes.
     pub routes: BTreeSet<Key>,
     /// TykOasApiDefinitions.
@@ -37,6 +39,7 @@ impl Changes {
         match kind {
             Kind::GatewayClass => self.classes.insert(key.name.clone()),
             Kind::Gateway => self.gateways.insert(key.clone()),
+            Kind::ListenerSet => self.listener_sets.insert(key.clone()),
             Kind::HttpRoute => self.routes.insert(key.clone()),
             Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
             _ => false,
@@ -47,6 +50,7 @@ impl Changes {
         match kind {
             Kind::GatewayClass => self.classes.contains(&key.name),
             Kind::Gateway => self.gateways.contains(key),
+            Kind::ListenerSet => self.listener_sets.contains(key),
             Kind::HttpRoute => self.routes.contains(key),
             Kind::TykOasApiDefinition => self.definitions.contains(key),
             _ => false,
@@ -56,6 +60,7 @@ impl Changes {
     pub(crate) fn merge(&mut self, other: Self) {
         self.classes.extend(other.classes);
         self.gateways.extend(other.gateways);
+        self.listener_sets.extend(other.listener_sets);
         self.routes.extend(other.routes);
         self.definitions.extend(other.definitions);
     }
@@ -157,6 +162,36 @@ pub struct GatewayVerdict {
     pub listeners: Vec<ListenerVerdict>,
     /// Events that hold while the Gateway looks like this (no data-plane context, …).
     pub notices: Vec<Notice>,
+    /// The ListenerSets that name the Gateway, in order of precedence; empty unless `listener-sets` is enabled.
+    pub listener_sets: Vec<ListenerSetVerdict>,
+}
+
+impl GatewayVerdict {
+    /// Returns status.attachedListenerSets: the number of accepted ListenerSets.
+    pub fn count_attached_sets(&self) -> usize {
+        let is_accepted = |c: &Condition| c.type_ == "Accepted" && c.status == true.into();
+        let sets = self.listener_sets.iter();
+        sets.filter(|set| set.conditions.iter().any(is_accepted)).count()
+    }
+
+    /// Iterates over the listeners of the Gateway and then of its ListenerSets: the order of listener indexes.
+    pub(crate) fn merged_listeners_mut(&mut self) -> impl Iterator<Item = &mut ListenerVerdict> {
+        let of_sets = self.listener_sets.iter_mut().flat_map(|set| &mut set.listeners);
+        self.listeners.iter_mut().chain(of_sets)
+    }
+}
+
+/// The verdict for a ListenerSet that names one of our Gateways.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerSetVerdict {
+    /// The ListenerSet.
+    pub key: Key,
+    /// Its Gateway.
+    pub gateway: Key,
+    /// Accepted, Programmed.
+    pub conditions: Vec<Condition>,
+    /// One per spec listener, in order; empty if the whole set is refused.
+    pub listeners: Vec<ListenerVerdict>,
 }
 
 /// The verdict for a listener.

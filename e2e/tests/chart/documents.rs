@@ -236,6 +236,8 @@ fn summary(table: &Rights) -> String {
 
 /// Never for some namespaces only.
 const TYK: &str = "tyk.enabled=true";
+/// Brings rights only together with [`TYK`].
+const LISTENER_SETS: &str = "tyk.extensions={listener-sets}";
 /// Everything off.
 const NOTHING: &str = "leaderElection.enabled=false";
 /// Makes Roles of what has a namespace.
@@ -248,7 +250,8 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     // Given the rights with every switch on, for all namespaces and for one
     let on: Vec<&str> = SWITCHES.iter().map(|(_, set)| *set).collect();
-    let all = granted(&on);
+    let all = granted(&[on.as_slice(), &[LISTENER_SETS]].concat());
+    let with_sets = granted(&[NOTHING, TYK, LISTENER_SETS]);
     let some = on.iter().copied().filter(|set| *set != TYK).chain([NARROW]);
     let narrow = granted(&some.collect::<Vec<_>>());
     let (base, base_narrow) = (granted(&[NOTHING]), granted(&[NOTHING, NARROW]));
@@ -289,6 +292,7 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
                     false => format!("always, but not with {} alone", without.join(" or ")),
                 }
             }
+            (false, []) if with_sets.contains(&here) => format!("`{LISTENER_SETS}`"),
             (false, []) => panic!("{right}: no switch alone brings it"),
             (false, by) => by.join(", "),
         };
@@ -326,7 +330,7 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     same("docs/src/reference/rbac.md", "rights", &text);
     // And the whole of it as rules
-    let objects = render(&[on.as_slice(), &[HOOKS]].concat()).unwrap();
+    let objects = render(&[on.as_slice(), &[HOOKS, LISTENER_SETS]].concat()).unwrap();
     let mut yaml = "```yaml\n".to_owned();
     for role in objects
         .iter()

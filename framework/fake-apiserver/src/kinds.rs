@@ -472,6 +472,25 @@ impl ResourceDef {
             .with_schema(object([("spec", spec), ("status", status)]))
     }
 
+    /// `gateway.networking.k8s.io/v1` ListenerSet, with any spec.
+    pub fn listener_set() -> Self {
+        let listener_status = object([
+            ("name", string()),
+            ("attachedRoutes", integer()),
+            ("supportedKinds", list(any())),
+            ("conditions", conditions()),
+        ])
+        .required(["name", "attachedRoutes", "conditions"]);
+        let pending = json!([unknown_condition("Accepted"), unknown_condition("Programmed")]);
+        let status = object([
+            ("conditions", conditions().or(pending.clone())),
+            ("listeners", list(listener_status).keyed(["name"])),
+        ])
+        .or(json!({ "conditions": pending }));
+        Self::custom("gateway.networking.k8s.io", "v1", "ListenerSet", "listenersets")
+            .with_schema(object([("spec", any()), ("status", status)]))
+    }
+
     /// `gateway.networking.k8s.io/v1` ReferenceGrant.
     pub fn reference_grant() -> Self {
         Self::custom(

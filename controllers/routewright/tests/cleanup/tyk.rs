@@ -13,7 +13,7 @@ use kube::{
     api::{Api, DynamicObject, Patch, PatchParams},
     core::{ApiResource, GroupVersionKind},
 };
-use routewright::cli::cleanup::tyk::{CLASS_FINALIZER, Report, TykAccess, clean};
+use routewright::cli::cleanup::tyk::{CLASS_FINALIZER, Report, TykAccess, clean, clean_with};
 use routewright_tyk::{
     annotation::TykPlace,
     client::{TykError, TykErrorClass},
@@ -630,4 +630,72 @@ async fn a_definition_that_another_installation_speaks_for_is_left_alone() {
     for (name, _) in theirs {
         assert_eq!(said_of(&server, name), [] as [&str; 0], "{name}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn listener_sets_of_own_gateways_are_reset_only_with_their_extension() {
+    let server = server();
+    server.serve(ResourceDef::listener_set());
+    class(&server, "tyk", CONTROLLER);
+    for (name, class) in [("public", "tyk"), ("elsewhere", "other")] {
+        gateway(&server, name, class);
+        server.set_status(
+            "Gateway",
+            "web",
+            name,
+            json!({"attachedListenerSets": 1, "conditions": [condition("Accepted")]}),
+        );
+        server.create(json!({
+            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "ListenerSet",
+            "metadata": {"namespace": "web", "name": name}, "spec": {"parentRef": {"name": name}},
+        }));
+        server.set_status(
+            "ListenerSet",
+            "web",
+            name,
+            json!({"conditions": [condition("Accepted")]}),
+        );
+    }
+    let accepted = |name| types(&server.get("ListenerSet", "web", name).unwrap()).remove(0);
+    let tyk = Tyk::new(&[], &[]);
+    run(&server, &tyk).await;
+    assert_eq!(accepted("public"), "Accepted True");
+    let gateway = server.get("Gateway", "web", "public").unwrap();
+    assert_eq!(gateway["status"].get("attachedListenerSets"), None);
+    let (client, extensions) = (server.client_as(OPERATOR), "listener-sets".parse().unwrap());
+    clean_with(&client, CONTROLLER, Some(&way(&tyk)), extensions)
+        .await
+        .unwrap();
+    assert_eq!(
+        [accepted("public"), accepted("elsewhere")],
+        ["Accepted Unknown", "Accepted True"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_context_of_a_data_plane_is_followed_without_a_record() {
+    // Given an API in the Tyk of a context that the record lacks
+    let server = server();
+    server.namespace("tyk");
+    let tyk = Tyk::new(&["tyk/strange"], &[(A, "web/one")]);
+    let place = TykPlace::of(&connection(&Key::new("tyk", "strange")));
+    route(&server, "one", &[FINALIZER], &format!("{place}={A}"), &[]);
+    class(&server, "tyk", CONTROLLER);
+    let parameters =
+        json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": "tyk", "name": "edge"});
+    server.edit(
+        "GatewayClass",
+        "",
+        "tyk",
+        json!({"spec": {"parametersRef": parameters}}),
+    );
+    run(&server, &tyk).await;
+    assert_eq!(tyk.ids().len(), 1);
+    // when the class's context names that context in an entry, then the API is deleted
+    server.create(json!({
+        "apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": {"namespace": "tyk", "name": "edge"},
+        "spec": {"dataPlanes": [{"contextName": "strange"}]},
+    }));
+    run(&server, &tyk).await;
+    assert_eq!(tyk.ids(), Vec::<String>::new());
 }

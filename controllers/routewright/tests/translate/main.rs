@@ -392,3 +392,59 @@ fn samples_come_to_a_route_with_authentication() {
         "docs/src/tyk/authentication.md shows another definition than the sample"
     );
 }
+
+#[test]
+fn a_listener_set_gets_a_status_only_with_its_extension() {
+    let text = r"
+{apiVersion: tyk.tyk.io/v1alpha1, kind: OperatorContext, metadata: {name: tyk}, spec: {env: {mode: ce, url: 'http://tyk', auth: x}}}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata: {name: tyk}
+spec:
+  controllerName: routewright.dev/tyk
+  parametersRef: {group: tyk.tyk.io, kind: OperatorContext, name: tyk, namespace: default}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: public}
+spec:
+  gatewayClassName: tyk
+  allowedListeners: {namespaces: {from: Same}}
+  listeners: [{name: own, protocol: HTTP, port: 80, hostname: own.example.com}]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: ListenerSet
+metadata: {name: team}
+spec: {parentRef: {name: public}, listeners: [{name: web, protocol: HTTP, port: 80, hostname: team.example.com}]}
+---
+{apiVersion: gateway.networking.k8s.io/v1, kind: HTTPRoute, metadata: {name: r}, spec: {parentRefs: [{kind: ListenerSet, name: team}]}}
+";
+    let answer = |extensions: &str| {
+        let source = Source {
+            name: "sets.yaml".into(),
+            text: text.into(),
+        };
+        let settings = Settings {
+            extensions: extensions.parse().unwrap(),
+            ..Settings::default()
+        };
+        answer_for(&[source], &settings).unwrap()
+    };
+    let (on, off) = (answer("listener-sets"), answer(""));
+    assert!(
+        on.apis
+            .iter()
+            .any(|api| api.host.as_deref() == Some("team.example.com"))
+    );
+    let status = |kind: &str| &on.statuses.iter().find(|one| one["kind"] == kind).unwrap()["status"];
+    assert_eq!(status("Gateway")["attachedListenerSets"], 1);
+    assert_eq!(status("ListenerSet")["listeners"][0]["attachedRoutes"], 1);
+    assert!(render(&on, Output::Table).unwrap().contains("default/team web"));
+    assert!(off.apis.is_empty() && !off.statuses.iter().any(|one| one["kind"] == "ListenerSet"));
+    assert!(
+        off.notes
+            .iter()
+            .any(|note| note.ends_with("enable the extension listener-sets"))
+    );
+}

@@ -9,6 +9,7 @@ use fake_apiserver::{ApiServer, Call, Fault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
+    Settings,
     client::TykErrorClass,
     contexts::KubeContexts,
     controllers::{self, Reach},
@@ -31,6 +32,7 @@ struct Whole {
     drifted: Arc<Mutex<Option<Drifted>>>,
     app: Option<App>,
     mark: fake_apiserver::Mark,
+    settings: Settings,
 }
 
 impl Whole {
@@ -46,6 +48,7 @@ impl Whole {
             drifted: Arc::default(),
             app: None,
             mark,
+            settings: Settings::default(),
         };
         whole.start();
         whole.quiet().await;
@@ -64,6 +67,7 @@ impl Whole {
                 enabled: true,
                 definitions: true,
                 cluster: Some("cluster-1".into()),
+                settings: self.settings.clone(),
                 ..Default::default()
             },
             ..support::options()
@@ -457,4 +461,35 @@ async fn a_new_leader_writes_no_attached_document_that_it_knows_to_be_old() {
     server.unfault(failing);
     whole.pass(Duration::from_secs(60)).await;
     assert_eq!(whole.tyk.writes().len(), 1, "{}", whole.accepted("r"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entry_of_data_planes_moves_the_apis_of_a_gateway_to_another_tyk_and_back() {
+    const SECOND: &str = "http://second.tyk.svc:8080";
+    let mut whole = Whole::begin([route(&["/a"])]).await;
+    let counts = |whole: &Whole| [URL, SECOND].map(|url| whole.tyk.ids(url).len());
+    // Given an entry without its extension, then nothing moves, and an event names the extension
+    whole.server.create(context("second", SECOND));
+    let entries = json!([{"gateways": ["infra/edge"], "contextName": "second"}]);
+    whole.server.edit(
+        "OperatorContext",
+        "tyk",
+        "main",
+        json!({"spec": {"dataPlanes": entries}}),
+    );
+    whole.quiet().await;
+    assert_eq!((counts(&whole), whole.events("DataPlanesIgnored")), ([1, 0], 1));
+    // when the extension is enabled, then the API moves
+    whole.settings.extensions = "data-planes".parse().unwrap();
+    whole.restart().await;
+    assert_eq!(counts(&whole), [0, 1]);
+    // when the entry is removed, then the API returns: the record leads to the Tyk that no class names now
+    whole.server.edit(
+        "OperatorContext",
+        "tyk",
+        "main",
+        json!({"spec": {"dataPlanes": null}}),
+    );
+    whole.quiet().await;
+    assert_eq!(counts(&whole), [1, 0]);
 }

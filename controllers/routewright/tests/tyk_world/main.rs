@@ -16,6 +16,7 @@ mod contents;
 mod definitions;
 mod feed;
 mod gateways;
+mod listener_sets;
 mod presence;
 mod statuses;
 mod world;

@@ -39,7 +39,10 @@ pub(crate) fn with_extensions(names: &str) -> Options {
 
 /// The CRD object of a kind of Gateway API, of this bundle.
 pub(crate) fn bundle_crd(kind: &str, version: &str) -> Value {
-    let (kind, plural, served, scope) = *BUNDLE.iter().find(|(name, ..)| *name == kind).unwrap();
+    let mut known = BUNDLE
+        .into_iter()
+        .chain([("ListenerSet", "listenersets", "v1", "Namespaced")]);
+    let (kind, plural, served, scope) = known.find(|(name, ..)| *name == kind).unwrap();
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
         "metadata": {
@@ -60,6 +63,7 @@ pub(crate) fn served(kind: &str) -> ResourceDef {
     match kind {
         "GatewayClass" => ResourceDef::gateway_class(),
         "Gateway" => ResourceDef::gateway(),
+        "ListenerSet" => ResourceDef::listener_set(),
         "HTTPRoute" => ResourceDef::http_route(),
         _ => ResourceDef::custom(GROUP, "v1beta1", "ReferenceGrant", "referencegrants").without_status(),
     }
@@ -71,6 +75,24 @@ pub(crate) fn install(server: &ApiServer) {
         server.create(bundle_crd(kind, "v1.6.1"));
         server.serve(served(kind));
     }
+}
+
+/// Installs the optional kind ListenerSet.
+pub(crate) fn install_listener_sets(server: &ApiServer) {
+    server.create(bundle_crd("ListenerSet", "v1.6.1"));
+    server.serve(served("ListenerSet"));
+}
+
+/// A ListenerSet with one HTTP listener, `http`, for NAME.example.com.
+pub(crate) fn listener_set(name: &str, gateway: &str) -> Value {
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "ListenerSet",
+        "metadata": {"namespace": "web", "name": name},
+        "spec": {
+            "parentRef": {"name": gateway},
+            "listeners": [{"name": "http", "protocol": "HTTP", "port": 80, "hostname": format!("{name}.example.com")}],
+        },
+    })
 }
 
 /// A server without Gateway API, with the CRDs of this product.

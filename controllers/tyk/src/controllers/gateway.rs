@@ -25,7 +25,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "Conflicted",
         "OverlappingTLSConfig",
     ],
-    fields: &["addresses", "listeners"],
+    fields: &["addresses", "listeners", "attachedListenerSets"],
     mode: StatusMode::Force,
 };
 
@@ -59,15 +59,15 @@ impl Controller for GatewayController {
             true => StatusField::Clear,
             false => StatusField::Set(format_addresses(gateway)),
         };
-        let listeners = Entries {
-            ours: None,
-            identity: "name",
-            entries: gateway.listeners.iter().map(build_listener_entry).collect(),
-            limits: LISTENER_LIMITS,
+        // CRDs older than ListenerSet lack the field, so zero is left out.
+        let sets = match gateway.count_attached_sets() {
+            0 => StatusField::Clear,
+            count => StatusField::Set(json!(count)),
         };
         let mut report = Report::new(Outcome::Done)
             .field("addresses", addresses)
-            .field("listeners", StatusField::Entries(listeners));
+            .field("listeners", build_listeners(&gateway.listeners))
+            .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(to_note).collect();
         report
@@ -78,6 +78,16 @@ impl Controller for GatewayController {
 pub fn format_addresses(gateway: &GatewayVerdict) -> Value {
     let format = |(type_, value): &(_, _)| json!({"type": type_, "value": value});
     gateway.addresses.iter().map(format).collect()
+}
+
+/// Returns `status.listeners` of a Gateway or ListenerSet.
+pub(super) fn build_listeners(listeners: &[ListenerVerdict]) -> StatusField {
+    StatusField::Entries(Entries {
+        ours: None,
+        identity: "name",
+        entries: listeners.iter().map(build_listener_entry).collect(),
+        limits: LISTENER_LIMITS,
+    })
 }
 
 /// Returns an entry of `status.listeners`.

@@ -1,9 +1,10 @@
-//! The four controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
+//! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
 
 pub mod definition;
 pub mod gateway;
 pub mod gatewayclass;
 pub mod httproute;
+mod listenerset;
 mod report;
 mod tyk_access;
 mod wiring;

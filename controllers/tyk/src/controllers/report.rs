@@ -1,4 +1,4 @@
-//! The reports and events that all four controllers share. No condition is decided here.
+//! The reports and events that all controllers share. No condition is decided here.
 
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use parking_lot::Mutex;
 use reconcile_kit::{
     Context, Controller, Operator,
-    cache::{Cached, Change, Handle, Listener, Origin, Scope, Selector},
+    cache::{ApiState, Cached, Change, Handle, Listener, Origin, Scope, Selector},
     operator::ControllerBuilder,
     run::{Unit, WorkQueue},
 };
@@ -16,17 +16,19 @@ use super::{
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUseFinalizer},
     httproute::{self, RouteController, RouteEffects},
+    listenerset::{self, ListenerSetController},
     tyk_access::{NewReach, Reach},
 };
 use crate::{
     Settings,
     contexts::open_record,
+    extension::Extension,
     index::{
         Caches, Feeding, Index,
-        cached::{DEFINITIONS, WatchedContext, WatchedSecret},
+        cached::{DEFINITIONS, LISTENER_SETS, WatchedContext, WatchedSecret},
         watches::REQUIRED,
     },
-    objects::Key,
+    objects::{Key, Kind},
     sync::{Routes, Syncing},
     verdict::Connection,
 };
@@ -59,7 +61,7 @@ pub struct Options {
     pub record: Option<Key>,
 }
 
-/// Registers the index and the four controllers. While the flags are off, they send no request.
+/// Registers the index and the controllers. While the flags are off, they send no request.
 pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> Operator {
     let context = operator.context();
     let (settings, cluster) = (options.settings.clone(), options.cluster.clone());
@@ -81,6 +83,9 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     wiring.connect_queues();
     operator = wiring.register_classes(operator);
     operator = wiring.register_gateways(operator);
+    if options.enabled && options.settings.extensions.has(Extension::ListenerSets) {
+        operator = wiring.register_listener_sets(operator);
+    }
     operator = wiring.register_routes(operator, &reach);
     wiring.register_definitions(operator)
 }
@@ -149,6 +154,23 @@ impl Wiring<'_> {
         self.attach_to_index(builder, &self.caches.gateways)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(gateway::CONTRACT)
+    }
+
+    /// The kind is optional: without its CRD this controller waits, and the others run.
+    fn register_listener_sets(&self, operator: Operator) -> Operator {
+        let queue = self.context.queue::<ListenerSetController>();
+        self.index
+            .listen(Box::new(move |changes| enqueue(&queue, &changes.listener_sets)));
+        let builder = operator
+            .presence(Origin::Crd, &[LISTENER_SETS])
+            .task(report_listener_sets_served(
+                self.context.clone(),
+                self.index.clone(),
+            ))
+            .controller(ListenerSetController(self.index.clone()));
+        self.attach_to_index(builder, &self.caches.listener_sets)
+            .status_interval(GATEWAY_STATUS_INTERVAL)
+            .status(listenerset::CONTRACT)
     }
 
     fn register_routes(&self, operator: Operator, reach: &NewReach) -> Operator {
@@ -258,6 +280,20 @@ async fn enqueue_definitions_on_presence(context: Context, caches: Caches) {
     );
     while changed.changed().await.is_ok() {
         queue.push_all(&caches.definitions.store());
+    }
+}
+
+/// Without this report the index would wait for a list of ListenerSets that never comes.
+async fn report_listener_sets_served(context: Context, index: Index) {
+    let mut changed = context.presence.changed();
+    loop {
+        match context.presence.get(&LISTENER_SETS) {
+            ApiState::Unknown => {}
+            state => index.report_served(Kind::ListenerSet, state == ApiState::Served),
+        }
+        if changed.changed().await.is_err() {
+            return;
+        }
     }
 }
 

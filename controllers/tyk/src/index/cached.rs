@@ -65,6 +65,8 @@ kinds! {
         CLASSES = (GATEWAY_GROUP, "v1", "GatewayClass", "gatewayclasses");
     Gateway: GatewayMarker, WatchedGateway, NamespaceResourceScope,
         GATEWAYS = (GATEWAY_GROUP, "v1", "Gateway", "gateways");
+    ListenerSet: SetMarker, WatchedListenerSet, NamespaceResourceScope,
+        LISTENER_SETS = (GATEWAY_GROUP, "v1", "ListenerSet", "listenersets");
     HttpRoute: RouteMarker, WatchedRoute, NamespaceResourceScope,
         ROUTES = (GATEWAY_GROUP, "v1", "HTTPRoute", "httproutes");
     // Every bundle serves v1beta1.
@@ -88,7 +90,7 @@ kinds! {
 pub(super) fn has_own_status(kind: Kind) -> bool {
     matches!(
         kind,
-        Kind::GatewayClass | Kind::Gateway | Kind::HttpRoute | Kind::TykOasApiDefinition
+        Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::HttpRoute | Kind::TykOasApiDefinition
     )
 }
 

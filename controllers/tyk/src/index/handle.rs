@@ -20,7 +20,10 @@ use crate::{
     Settings,
     model::Model,
     objects::{Event, Key, Kind},
-    verdict::{Changes, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, RouteVerdict},
+    verdict::{
+        Changes, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict,
+        RouteVerdict,
+    },
 };
 
 /// The verdict for an object, if the index can give one.
@@ -89,6 +92,12 @@ impl Index {
     pub fn gateway(&self, key: &Key) -> Answer<GatewayVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.gateways, key);
         self.query(Kind::Gateway, key, cached, |model| model.gateway(key))
+    }
+
+    /// Returns the answer for a ListenerSet; `None` if the set is not found or names none of our Gateways.
+    pub fn listener_set(&self, key: &Key) -> Answer<ListenerSetVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.listener_sets, key);
+        self.query(Kind::ListenerSet, key, cached, |model| model.listener_set(key))
     }
 
     /// Returns the answer for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.

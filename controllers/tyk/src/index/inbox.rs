@@ -22,6 +22,8 @@ pub(super) enum Message {
     Announced(Kind, Key),
     /// A CRD of Gateway API, with its bundle-version if it has one; or that there is no such CRD.
     Crd(usize, Option<Option<String>>),
+    /// Whether the API server serves an optional kind. Its watch runs only while it is served.
+    Served(Kind, bool),
     Ready(usize),
     CrdReady(usize),
     Stopped(usize),

@@ -32,6 +32,7 @@ use super::{
 };
 use crate::{
     Settings,
+    extension::Extension,
     objects::{self, Event, Key, Kind, Object},
     verdict::Changes,
 };
@@ -53,14 +54,24 @@ impl Index {
         cluster: Option<String>,
     ) -> (Self, Feeding, Caches) {
         let caches = Caches::new(hub);
+        let has_sets = settings.extensions.has(Extension::ListenerSets);
         let index = Self::new(settings, cluster, Some(caches.clone()));
-        let watches = Arc::new(Watches::new(hub, &caches, &index.0.inbox, &index.0.cluster));
+        let mut watches = Watches::new(hub, &caches, &index.0.inbox, &index.0.cluster);
+        if has_sets {
+            watches.add_optional(caches.listener_sets.clone());
+        }
+        let watches = Arc::new(watches);
         let feed = Feed::new(index.clone(), client, watches.clone());
         let feeding = Feeding {
             feed: Arc::new(tokio::sync::Mutex::new(feed)),
             watches,
         };
         (index, feeding, caches)
+    }
+
+    /// Reports whether an optional kind is served. The index waits for this report, or for the kind's first list.
+    pub(crate) fn report_served(&self, kind: Kind, is_served: bool) {
+        self.0.inbox.push(Message::Served(kind, is_served));
     }
 }
 
@@ -99,6 +110,8 @@ impl Feeding {
 #[derive(Default)]
 struct Source {
     is_synced: bool,
+    /// The kind is optional and not served, so it has no objects.
+    is_absent: bool,
     keys: BTreeSet<Key>,
     /// Keys from before a stop that the restarted watch has not listed yet. The hub reports deletions across a relist, but not
     /// across a stop, which drops its store.
@@ -136,7 +149,7 @@ struct Feed {
 
 /// Whether objects of this kind affect which Secrets and ConfigMaps are referenced.
 fn names_contents(kind: Kind) -> bool {
-    !matches!(kind, Kind::HttpRoute | Kind::EndpointSlice | Kind::Namespace)
+    !matches!(kind, Kind::HttpRoute | Kind::EndpointSlice)
 }
 
 impl Feed {
@@ -196,7 +209,9 @@ impl Feed {
     }
 
     fn is_synced(&self) -> bool {
-        self.sources.iter().all(|(_, source)| source.is_synced)
+        self.sources
+            .iter()
+            .all(|(_, source)| source.is_synced || source.is_absent)
     }
 
     /// Marks the index as not ready: without the feed, it must give no answers.
@@ -229,11 +244,32 @@ impl Feed {
                     source.stale.clone_from(&source.keys);
                 }
                 self.close();
+                self.forget_absent();
+            }
+            Message::Served(kind, is_served) => {
+                let sources = self.sources.iter_mut().filter(|(of, _)| *of == kind);
+                sources.for_each(|(_, source)| source.is_absent = !is_served);
+                self.forget_absent();
             }
             Message::Crd(at, version) => self.update_crd(at, |crd| crd.version = version),
             Message::CrdReady(at) => self.update_crd(at, |crd| crd.is_synced = true),
             // The model keeps the last versions until the watch is synced again.
             Message::CrdStopped(at) => self.update_crd(at, |crd| *crd = Crd::default()),
+        }
+    }
+
+    /// Counts the objects of a kind as deleted once the kind is absent and its watch has stopped, in either order.
+    fn forget_absent(&mut self) {
+        let absent = self
+            .sources
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, (_, source))| source.is_absent);
+        let stale: Vec<_> = absent
+            .map(|(at, (_, source))| (at, std::mem::take(&mut source.stale)))
+            .collect();
+        for (at, keys) in stale {
+            keys.iter().for_each(|key| self.record_gone(at, key));
         }
     }
 

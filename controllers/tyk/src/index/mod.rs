@@ -11,7 +11,9 @@ mod ingest;
 mod readiness;
 pub mod watches;
 
-pub use cached::{Watched, WatchedClass, WatchedDefinition, WatchedGateway, WatchedRoute};
+pub use cached::{
+    Watched, WatchedClass, WatchedDefinition, WatchedGateway, WatchedListenerSet, WatchedRoute,
+};
 pub use handle::{Answer, ChangeListener, Index};
 pub use ingest::Feeding;
 pub use watches::Caches;

@@ -77,6 +77,7 @@ impl GatedModel {
             let all = Changes {
                 classes: model.classes().map(|(name, _)| name.to_owned()).collect(),
                 gateways: model.gateways().map(|(key, _)| key.clone()).collect(),
+                listener_sets: model.listener_sets().map(|(key, _)| key.clone()).collect(),
                 routes: model.routes().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
             };

@@ -18,8 +18,8 @@ use reconcile_kit::{
 use super::{
     cached::{
         self, CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, Marker, ROUTES, Watched, WatchedClass,
-        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant, WatchedRoute,
-        WatchedSecret, WatchedService, WatchedSlice,
+        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant,
+        WatchedListenerSet, WatchedRoute, WatchedSecret, WatchedService, WatchedSlice,
     },
     inbox::{Inbox, Message},
 };
@@ -62,6 +62,8 @@ pub struct Caches {
     pub classes: Handle<WatchedClass>,
     /// Gateways
     pub gateways: Handle<WatchedGateway>,
+    /// ListenerSets; watched only while `listener-sets` is enabled and the kind is served.
+    pub listener_sets: Handle<WatchedListenerSet>,
     /// HTTPRoutes
     pub routes: Handle<WatchedRoute>,
     /// TykOasApiDefinitions
@@ -75,6 +77,7 @@ impl Caches {
         Self {
             classes: hub.typed(&scope, &all),
             gateways: hub.typed(&scope, &all),
+            listener_sets: hub.typed(&scope, &all),
             routes: hub.typed(&scope, &all),
             definitions: hub.typed(&scope, &all),
         }
@@ -111,6 +114,12 @@ impl Watches {
             watches.watch_crd(hub, format!("{}.{}", kind.plural, kind.group));
         }
         watches
+    }
+
+    /// Listens to a watch without starting it: the controller of an optional kind runs the watch while the kind is served.
+    pub(super) fn add_optional<M: Marker>(&mut self, handle: Handle<Watched<M>>) {
+        self.watch(handle);
+        self.starters.pop();
     }
 
     pub(super) fn start(&self) -> Vec<WatchGuard> {

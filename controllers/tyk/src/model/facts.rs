@@ -98,6 +98,7 @@ pub(super) struct GatewayFacts {
     pub(super) abilities: Abilities,
     /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
     pub(super) has_own_ports: bool,
+    /// The Gateway's own listeners, then those of its ListenerSets.
     pub(super) listeners: Vec<ListenerFacts>,
 }
 
@@ -114,6 +115,8 @@ pub(super) struct Abilities {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ListenerFacts {
     pub(super) name: String,
+    /// The ListenerSet that has the listener; `None` for the Gateway's own.
+    pub(super) set: Option<Key>,
     pub(super) port: u16,
     /// The port that Tyk opens for the listener's APIs; `None` for Tyk's main port.
     pub(super) tyk_port: Option<u16>,

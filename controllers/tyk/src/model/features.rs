@@ -52,6 +52,7 @@ pub(super) fn list_supported(
         ("HTTPRouteRequestTimeout", has(Extension::Timeouts)),
         ("HTTPRouteResponseHeaderModification", adds_headers),
         ("HTTPRouteSchemeRedirect", redirects),
+        ("ListenerSet", has(Extension::ListenerSets)),
         ("ReferenceGrant", true),
     ];
     let supported = features.into_iter().filter(|(_, is_supported)| *is_supported);

@@ -7,8 +7,8 @@ use super::super::{
     CONTROLLER_NAME, Settings,
     objects::{
         ConfigMap, EndpointSlice, Event, Fingerprint, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key,
-        Kind, Meta, Namespace, Object, OperatorContext, Problem, ReferenceGrant, Secret, Service, TYK_GROUP,
-        TykOasApiDefinition,
+        Kind, ListenerSet, Meta, Namespace, Object, OperatorContext, Problem, ReferenceGrant, Secret,
+        Service, TYK_GROUP, TykOasApiDefinition,
         class::ParametersRef,
         context::{ConnectionFields, DataPlane},
         core::{Certificate, ServicePort},
@@ -173,6 +173,28 @@ pub(super) fn gateway(namespace: &str, name: &str, listeners: Vec<Listener>) -> 
         class: "tyk".into(),
         listeners,
         ..Gateway::default()
+    }
+}
+
+/// A ListenerSet of Gateway infra/edge.
+pub(super) fn listener_set(
+    namespace: &str,
+    name: &str,
+    created: i64,
+    listeners: Vec<Listener>,
+) -> ListenerSet {
+    ListenerSet {
+        meta: meta(namespace, name, created),
+        gateway: Some(key("infra", "edge")),
+        listeners,
+        problems: Vec::new(),
+    }
+}
+
+pub(super) fn set_parent(namespace: &str, name: &str) -> ParentRef {
+    ParentRef {
+        kind: "ListenerSet".into(),
+        ..parent(namespace, name)
     }
 }
 
@@ -356,6 +378,7 @@ macro_rules! objects {
 objects!(
     GatewayClass,
     Gateway,
+    ListenerSet,
     HttpRoute,
     ReferenceGrant,
     OperatorContext,

@@ -8,14 +8,15 @@ use super::{
     addresses::{self, Addresses},
     claims, class, data_planes,
     facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
-    listener::{self, JudgedListener, Surroundings},
+    listener::{self, JudgedListener, ListenerOwner, Surroundings},
+    listener_sets::{self, JudgedSet},
     text,
     view::View,
 };
 use crate::{
     extension::Extension,
     objects::{Gateway, OperatorContext, Service, class::GATEWAY_NAMESPACES},
-    verdict::{GatewayVerdict, Mode, Notice},
+    verdict::{Connection, GatewayVerdict, Mode, Notice},
 };
 
 /// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
@@ -53,28 +54,26 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         entry,
         unusable,
     };
-    let listeners: Vec<JudgedListener> = (0..gateway.listeners.len())
-        .filter_map(|index| listener::judge(view, gateway, index, &surroundings))
-        .collect();
+    let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
+    let sets = listener_sets::judge_all(view, gateway, refused.is_some(), &surroundings);
     let addresses = find_addresses(view, gateway, service);
-    let [accepted, mut programmed] = conditions(gateway, class, refused.as_ref(), &listeners, &addresses);
+    let [accepted, mut programmed] =
+        conditions(gateway, class, refused.as_ref(), &listeners, &sets, &addresses);
     let addresses = addresses.unwrap_or_default();
     if !view.settings.extensions.has(Extension::StaticAddresses) {
         addresses::report_ignored(gateway, &addresses, &mut programmed);
     }
-    let of_class = |why: &str| format!("GatewayClass {}: {why}", gateway.class);
-    let connection = match (forbidden, &class.connection, refused) {
-        (Some(why), _, _) | (None, Ok(_), Some((_, why))) => Err(Unusable::Unreadable(why)),
-        (None, Err(Unusable::Unreadable(why)), _) => Err(Unusable::Unreadable(of_class(why))),
-        (None, Err(Unusable::Environment(why)), _) => Err(Unusable::Environment(of_class(why))),
-        (None, Ok(connection), None) => Ok(Arc::clone(connection)),
-    };
+    let connection = find_connection(gateway, class, forbidden, refused.map(|(_, why)| why));
     // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
     let notices = notices(class, plane.as_ref())
         .into_iter()
         .filter(|_| entry.is_none() || plane.is_some());
     let notices = notices.chain(warn_of_ignored_entries(class, own)).collect();
-    let (verdicts, facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
+    let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
+    let is_programmed = programmed.status == true.into();
+    let sets = sets
+        .into_iter()
+        .map(|set| set.finish(key, is_programmed, &mut facts));
     GatewayAnswer {
         accepted: accepted.message.clone(),
         verdict: GatewayVerdict {
@@ -82,6 +81,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             addresses,
             listeners: verdicts,
             notices,
+            listener_sets: sets.collect(),
         },
         facts: GatewayFacts {
             key: key.clone(),
@@ -92,6 +92,22 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             has_own_ports: entry.is_some_and(|entry| !entry.ports.is_empty()),
             listeners: facts,
         },
+    }
+}
+
+/// Returns the connection for the routes of a Gateway, or why they cannot use the Gateway.
+fn find_connection(
+    gateway: &Gateway,
+    class: &ClassFacts,
+    forbidden: Option<String>,
+    refused: Option<String>,
+) -> Result<Arc<Connection>, Unusable> {
+    let of_class = |why: &str| format!("GatewayClass {}: {why}", gateway.class);
+    match (forbidden, &class.connection, refused) {
+        (Some(why), _, _) | (None, Ok(_), Some(why)) => Err(Unusable::Unreadable(why)),
+        (None, Err(Unusable::Unreadable(why)), _) => Err(Unusable::Unreadable(of_class(why))),
+        (None, Err(Unusable::Environment(why)), _) => Err(Unusable::Environment(of_class(why))),
+        (None, Ok(connection), None) => Ok(Arc::clone(connection)),
     }
 }
 
@@ -214,40 +230,14 @@ fn conditions(
     class: &ClassFacts,
     refused: Option<&(&'static str, String)>,
     listeners: &[JudgedListener],
+    sets: &[JudgedSet],
     addresses: &Addresses,
 ) -> [Condition; 2] {
-    let broken: Vec<String> = listeners
-        .iter()
-        .filter(|l| !l.clean)
-        .map(|l| {
-            let why = l
-                .verdict
-                .conditions
-                .iter()
-                .find(|c| c.status == reconcile_kit::ConditionStatus::False && c.type_ != "Programmed");
-            format!("{}: {}", l.verdict.name, why.map_or("", |c| c.reason))
-        })
-        .collect();
-    let serving = listeners.iter().any(|l| l.facts.broken.is_none());
+    // The listeners of a ListenerSet keep serving while the Gateway's own are broken.
+    let serving = listeners.iter().any(|l| l.facts.broken.is_none()) || sets.iter().any(JudgedSet::serves);
     let accepted = match refused {
         Some((reason, why)) => Condition::new("Accepted", false, reason, why.clone()),
-        None if !serving => Condition::new(
-            "Accepted",
-            false,
-            "ListenersNotValid",
-            if broken.is_empty() {
-                "spec.listeners: no listener".to_owned()
-            } else {
-                format!("no listener is valid: {}", text::list(broken))
-            },
-        ),
-        None if !broken.is_empty() => Condition::new(
-            "Accepted",
-            true,
-            "ListenersNotValid",
-            format!("some listeners are not valid: {}", text::list(broken)),
-        ),
-        None => Condition::new("Accepted", true, "Accepted", ""),
+        None => listener::summarise(listeners, serving),
     };
     let programmed = match (refused, serving, &class.connection, addresses.clone().err()) {
         (Some((_, why)), _, _, _) => Condition::new("Programmed", false, "Invalid", why.clone()),

@@ -17,6 +17,7 @@ use super::{
 /// What a history comes to: the objects that are left, and the last word on bundles.
 #[derive(Default)]
 pub(super) struct Left {
+    settings: Settings,
     objects: BTreeMap<(Kind, Key), Object>,
     bundles: Option<Event>,
 }
@@ -45,7 +46,7 @@ impl Left {
             .chain(self.bundles.clone())
             .collect();
         r.shuffle(&mut events);
-        let mut model = Model::new(Settings::default());
+        let mut model = Model::new(self.settings.clone());
         if r.chance(50) {
             model.apply_all(events);
         } else {
@@ -59,10 +60,22 @@ impl Left {
 
 /// A world, some events, and the same from scratch.
 pub(super) fn sequence(seed: u64) {
+    play(seed, Settings::default(), random::objects, random::event);
+}
+
+fn play(
+    seed: u64,
+    settings: Settings,
+    objects: fn(&mut Random) -> Vec<Object>,
+    next: fn(&mut Random) -> Event,
+) {
     let mut r = Random::new(seed);
-    let mut left = Left::default();
-    let mut model = Model::new(Settings::default());
-    let start: Vec<Event> = random::objects(&mut r)
+    let mut model = Model::new(settings.clone());
+    let mut left = Left {
+        settings,
+        ..Left::default()
+    };
+    let start: Vec<Event> = objects(&mut r)
         .into_iter()
         .map(|object| Event::Seen(Box::new(object)))
         .collect();
@@ -71,7 +84,7 @@ pub(super) fn sequence(seed: u64) {
     let mut known = Snapshot::default();
     assert_eq!(said, known.follow(&model), "seed {seed}: at the start");
     for step in 0..r.of(&[4, 8, 12]) {
-        let event = random::event(&mut r);
+        let event = next(&mut r);
         left.note(&event);
         let said = model.apply(event.clone());
         assert_eq!(said, known.follow(&model), "seed {seed}, step {step}: {event:?}");
@@ -126,6 +139,69 @@ fn incremental_equals_scratch_part_3_of_4() {
 #[test]
 fn incremental_equals_scratch_part_4_of_4() {
     sequences(3);
+}
+
+fn with_every_extension() -> Settings {
+    Settings {
+        extensions: "all".parse().unwrap(),
+        ..Settings::default()
+    }
+}
+
+#[test]
+fn incremental_equals_scratch_with_listener_sets_and_data_planes() {
+    for seed in 0..1_500 {
+        play(
+            seed,
+            with_every_extension(),
+            random::extended_objects,
+            random::extended_event,
+        );
+    }
+}
+
+#[test]
+fn listener_sets_are_invisible_without_their_extension() {
+    for seed in 0..200 {
+        let objects = random::extended_objects(&mut Random::new(seed));
+        let [with, without] = [true, false].map(|keeps_sets| {
+            let kept = objects
+                .iter()
+                .filter(|object| keeps_sets || object.id().0 != Kind::ListenerSet);
+            let mut model = Model::new(Settings::default());
+            model.apply_all(kept.map(|object| Event::Seen(Box::new(object.clone()))));
+            (Snapshot::of(&model), model.missing())
+        });
+        assert_eq!(with, without, "seed {seed}");
+    }
+}
+
+#[test]
+fn extended_worlds_meet_every_reason_of_a_listener_set() {
+    let mut met = std::collections::BTreeSet::new();
+    for seed in 0..200 {
+        let mut model = Model::new(with_every_extension());
+        let objects = random::extended_objects(&mut Random::new(seed));
+        model.apply_all(objects.into_iter().map(|object| Event::Seen(Box::new(object))));
+        for (_, set) in model.listener_sets() {
+            let of_listeners = set.listeners.iter().flat_map(|listener| &listener.conditions);
+            met.extend(
+                set.conditions
+                    .iter()
+                    .chain(of_listeners)
+                    .map(|condition| condition.reason),
+            );
+            met.extend(
+                set.listeners
+                    .iter()
+                    .any(|l| l.attached_routes > 0)
+                    .then_some("routes"),
+            );
+        }
+    }
+    let wanted = "NotAllowed ParentNotAccepted ParentNotProgrammed ListenersNotValid HostnameConflict ProtocolConflict \
+                  PortUnavailable RefNotPermitted routes";
+    assert!(wanted.split(' ').all(|reason| met.contains(reason)), "{met:?}");
 }
 
 /// The worlds are worth the run: every reason that the model gives is met in them.

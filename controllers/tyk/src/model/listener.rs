@@ -1,4 +1,4 @@
-//! Listeners of one Gateway: protocol, port, conflicts, kinds, certificates. Routes come later.
+//! Listeners of one Gateway or ListenerSet: protocol, port, conflicts, kinds, certificates. Routes come later.
 
 use std::collections::BTreeSet;
 
@@ -25,8 +25,31 @@ const ROUTE: (&str, &str) = (GATEWAY_GROUP, "HTTPRoute");
 pub(super) struct JudgedListener {
     pub(super) verdict: ListenerVerdict,
     pub(super) facts: ListenerFacts,
+    pub(super) is_accepted: bool,
     /// The listener is accepted and its references are resolved.
-    pub(super) clean: bool,
+    clean: bool,
+}
+
+/// The Gateway or ListenerSet whose spec has the listeners.
+pub(super) struct ListenerOwner<'a> {
+    pub(super) key: &'a Key,
+    pub(super) listeners: &'a [Listener],
+    /// For a ListenerSet, the listeners that win a conflict with its own. `None` for a Gateway.
+    pub(super) earlier: Option<&'a [&'a Listener]>,
+}
+
+impl<'a> ListenerOwner<'a> {
+    pub(super) fn of_gateway(gateway: &'a Gateway) -> Self {
+        Self {
+            key: &gateway.meta.key,
+            listeners: &gateway.listeners,
+            earlier: None,
+        }
+    }
+
+    fn kind(&self) -> Kind {
+        self.earlier.map_or(Kind::Gateway, |_| Kind::ListenerSet)
+    }
 }
 
 type Fault = (&'static str, String);
@@ -52,8 +75,28 @@ fn can_conflict(listener: &Listener) -> bool {
     listener.problems.is_empty() && protocol_fault(listener).is_none()
 }
 
+/// Finds a conflict with a listener of the Gateway or of an older ListenerSet. The earlier listener keeps serving.
+fn conflict_with_earlier(this: &Listener, earlier: &[&Listener]) -> Option<Fault> {
+    let on_port = earlier
+        .iter()
+        .filter(|other| other.port == this.port && can_conflict(other));
+    let mut on_port = on_port.filter(|_| this.problems.is_empty());
+    let (reason, taken, remedy) = if on_port.clone().any(|other| other.protocol != this.protocol) {
+        ("ProtocolConflict", "another protocol", "port")
+    } else if on_port.any(|other| other.hostname == this.hostname) {
+        ("HostnameConflict", "the same hostname", "hostname or port")
+    } else {
+        return None;
+    };
+    let message = format!(
+        "port {} has {taken} on a listener of the Gateway or of an older ListenerSet; choose another {remedy}",
+        this.port
+    );
+    Some((reason, message))
+}
+
 /// Conflicts on one port: every listener that has one is refused.
-fn conflict(index: usize, listeners: &[Listener]) -> Option<Fault> {
+fn conflict_within(index: usize, listeners: &[Listener]) -> Option<Fault> {
     let this = listeners.get(index).filter(|this| can_conflict(this))?;
     let others: Vec<&Listener> = listeners
         .iter()
@@ -90,7 +133,11 @@ fn conflict(index: usize, listeners: &[Listener]) -> Option<Fault> {
 }
 
 /// The certificates of an HTTPS listener; or what is wrong with them, the denied reference first.
-fn certificates(view: &View<'_>, gateway: &Key, listener: &Listener) -> Result<Vec<CertificateUse>, Fault> {
+fn certificates(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+) -> Result<Vec<CertificateUse>, Fault> {
     let refs = listener
         .tls
         .as_ref()
@@ -105,7 +152,7 @@ fn certificates(view: &View<'_>, gateway: &Key, listener: &Listener) -> Result<V
     let (mut denied, mut invalid) = (Vec::new(), Vec::new());
     for (index, reference) in refs.iter().enumerate() {
         let place = format!("tls.certificateRefs[{index}]");
-        match certificate(view, gateway, reference) {
+        match certificate(view, owner, reference) {
             Ok(use_) => {
                 found.insert(use_);
             }
@@ -122,20 +169,24 @@ fn certificates(view: &View<'_>, gateway: &Key, listener: &Listener) -> Result<V
     Ok(found.into_iter().collect())
 }
 
-fn certificate(view: &View<'_>, gateway: &Key, reference: &CertificateRef) -> Result<CertificateUse, Fault> {
+fn certificate(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    reference: &CertificateRef,
+) -> Result<CertificateUse, Fault> {
     let invalid = |why: String| ("InvalidCertificateRef", why);
     if !reference.group.is_empty() || reference.kind != "Secret" {
         return Err(invalid("must refer to a Secret of the core group".to_owned()));
     }
-    let namespace = reference.namespace.as_ref().unwrap_or(&gateway.namespace);
+    let (kind, own) = (owner.kind(), &owner.key.namespace);
+    let namespace = reference.namespace.as_ref().unwrap_or(own);
     let key = Key::new(namespace, &reference.name);
     // Check the grant before a message reveals anything about the target.
-    if !grants::is_permitted(view, ("Gateway", &gateway.namespace), ("", "Secret", &key)) {
+    if !grants::is_permitted(view, (kind.as_str(), own), ("", "Secret", &key)) {
         return Err((
             "RefNotPermitted",
             format!(
-                "no ReferenceGrant in namespace {namespace} allows Gateways of namespace {} to use Secret {key}",
-                gateway.namespace
+                "no ReferenceGrant in namespace {namespace} allows {kind}s of namespace {own} to use Secret {key}"
             ),
         ));
     }
@@ -159,7 +210,7 @@ fn certificate(view: &View<'_>, gateway: &Key, reference: &CertificateRef) -> Re
 /// Reports mismatches between hostnames and certificate names: Tyk chooses a certificate by its names alone.
 fn check_certificate_names(
     listener: &Listener,
-    gateway: &Gateway,
+    owner: &ListenerOwner<'_>,
     certificates: &[CertificateUse],
 ) -> Vec<String> {
     let mut messages = Vec::new();
@@ -172,7 +223,7 @@ fn check_certificate_names(
         ));
     }
     let known = |name: &str| {
-        let mut listeners = gateway.listeners.iter().filter(|listener| can_conflict(listener));
+        let mut listeners = owner.listeners.iter().filter(|listener| can_conflict(listener));
         listeners.any(|listener| {
             let of = |host: &str| host::intersect(host, name).is_some();
             listener.hostname.as_deref().is_none_or(of)
@@ -188,10 +239,11 @@ fn check_certificate_names(
             .collect();
         if !foreign.is_empty() {
             messages.push(format!(
-                "the certificate of Secret {} is also for {}, which no listener of this Gateway has: Tyk uses it for every \
+                "the certificate of Secret {} is also for {}, which no listener of this {} has: Tyk uses it for every \
                  API of these names; take them out of the certificate unless they are meant",
                 used.secret,
-                text::list(foreign)
+                text::list(foreign),
+                owner.kind()
             ));
         }
     }
@@ -267,33 +319,59 @@ pub(super) struct Surroundings<'a> {
     pub(super) unusable: Option<(&'static str, &'a str)>,
 }
 
-/// Judges one listener of a Gateway.
-pub(super) fn judge(
+/// Judges the listeners of a Gateway or ListenerSet, in order.
+pub(super) fn judge_all(
     view: &View<'_>,
-    gateway: &Gateway,
+    owner: &ListenerOwner<'_>,
+    surroundings: &Surroundings<'_>,
+) -> Vec<JudgedListener> {
+    let indexes = 0..owner.listeners.len();
+    indexes
+        .filter_map(|index| judge(view, owner, index, surroundings))
+        .collect()
+}
+
+/// Returns Accepted of a Gateway or ListenerSet that is valid apart from its listeners. `serves`: it has a valid listener.
+pub(super) fn summarise(listeners: &[JudgedListener], serves: bool) -> Condition {
+    let describe = |listener: &JudgedListener| {
+        let mut conditions = listener.verdict.conditions.iter();
+        let why = conditions.find(|c| c.status == false.into() && c.type_ != "Programmed");
+        format!("{}: {}", listener.verdict.name, why.map_or("", |c| c.reason))
+    };
+    let broken: Vec<String> = listeners.iter().filter(|l| !l.clean).map(describe).collect();
+    let message = match (serves, broken.is_empty()) {
+        (true, true) => return Condition::new("Accepted", true, "Accepted", ""),
+        (true, false) => format!("some listeners are not valid: {}", text::list(broken)),
+        (false, true) => "spec.listeners: no listener".to_owned(),
+        (false, false) => format!("no listener is valid: {}", text::list(broken)),
+    };
+    Condition::new("Accepted", serves, "ListenersNotValid", message)
+}
+
+fn judge(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
     index: usize,
     surroundings: &Surroundings<'_>,
 ) -> Option<JudgedListener> {
-    let listener = gateway.listeners.get(index)?;
-    let conflict = conflict(index, &gateway.listeners);
+    let listener = owner.listeners.get(index)?;
+    let conflict = conflict_with_earlier(listener, owner.earlier.unwrap_or_default());
+    let conflict = conflict.or_else(|| conflict_within(index, owner.listeners));
     let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
     let refused = if let Some(problem) = listener.problems.first() {
         Some(("UnsupportedValue", problem.to_string()))
     } else {
-        protocol_fault(listener)
-            .or_else(|| conflict.clone())
+        conflict
+            .clone()
+            .or_else(|| protocol_fault(listener))
             .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
             .or_else(|| port_fault(listener, surroundings.service))
     };
     let (supported_kinds, wrong_kinds) = kinds(listener);
     let secured = listener.protocol == "HTTPS" && protocol_fault(listener).is_none();
-    let (certificates, bad_certificates) = if secured {
-        match certificates(view, &gateway.meta.key, listener) {
-            Ok(certificates) => (certificates, None),
-            Err(fault) => (Vec::new(), Some(fault)),
-        }
-    } else {
-        (Vec::new(), None)
+    let (certificates, bad_certificates) = match secured.then(|| certificates(view, owner, listener)) {
+        Some(Ok(certificates)) => (certificates, None),
+        other => (Vec::new(), other.and_then(Result::err)),
     };
     let only_wrong_kinds = wrong_kinds.clone().filter(|_| supported_kinds.is_empty());
     let broken = refused
@@ -303,7 +381,7 @@ pub(super) fn judge(
     let unresolved = bad_certificates.or(wrong_kinds);
     let clean = refused.is_none() && unresolved.is_none();
 
-    let names = text::list(check_certificate_names(listener, gateway, &certificates));
+    let names = text::list(check_certificate_names(listener, owner, &certificates));
     let accepted = match &refused {
         None => Condition::new("Accepted", true, "Accepted", ""),
         Some((reason, message)) => Condition::new("Accepted", false, reason, message.clone()),
@@ -320,19 +398,16 @@ pub(super) fn judge(
     };
     let mut conditions = vec![accepted, resolved, programmed];
     conditions.extend(conflict.map(|(reason, message)| Condition::new("Conflicted", true, reason, message)));
-    conditions.extend(overlapping(index, &gateway.listeners));
+    conditions.extend(overlapping(index, owner.listeners));
     Some(JudgedListener {
         facts: ListenerFacts {
             name: listener.name.clone(),
+            set: owner.earlier.map(|_| owner.key.clone()),
             port: listener.port,
             tyk_port: tyk_port.unwrap_or_default(),
             secure: listener.protocol == "HTTPS",
             hostname: listener.hostname.clone(),
-            has_bad_hostname: listener.hostname.is_none()
-                && listener
-                    .problems
-                    .iter()
-                    .any(|problem| problem.path.ends_with(".hostname")),
+            has_bad_hostname: has_bad_hostname(listener),
             namespaces: listener.namespaces.clone(),
             admits_routes: !supported_kinds.is_empty(),
             broken,
@@ -344,8 +419,14 @@ pub(super) fn judge(
             attached_routes: 0,
             conditions,
         },
+        is_accepted: refused.is_none(),
         clean,
     })
+}
+
+fn has_bad_hostname(listener: &Listener) -> bool {
+    let mut problems = listener.problems.iter();
+    listener.hostname.is_none() && problems.any(|problem| problem.path.ends_with(".hostname"))
 }
 
 fn port_fault(listener: &Listener, service: Option<&Service>) -> Option<Fault> {

@@ -21,6 +21,7 @@ mod graph;
 mod host;
 mod limits;
 mod listener;
+mod listener_sets;
 mod neighbours;
 mod parent;
 mod queries;
@@ -49,6 +50,8 @@ mod gateway_tests;
 mod incremental_tests;
 #[cfg(test)]
 mod keep_tests;
+#[cfg(test)]
+mod listener_set_tests;
 #[cfg(test)]
 mod random;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::{
     view::View,
 };
 use crate::{
-    objects::{HttpRoute, Key, gateway::AllowedNamespaces, route::ParentRef},
+    objects::{HttpRoute, Key, route::ParentRef},
     verdict::Disposition,
 };
 
@@ -46,7 +46,7 @@ impl ParentRefusal {
     }
 }
 
-/// A parentRef that names one of our Gateways.
+/// A parentRef that names one of our Gateways, or one of its ListenerSets.
 #[derive(Debug)]
 pub(super) struct DraftParent {
     pub(super) parent: ParentRef,
@@ -72,6 +72,22 @@ impl DraftParent {
     }
 }
 
+/// Returns the Gateway that a parentRef of `route` leads to, directly or through a ListenerSet.
+pub(super) fn find_gateway(view: &View<'_>, parent: &ParentRef, route: &Key) -> Option<Key> {
+    match parent.listener_set(route) {
+        Some(set) => view.listener_set(&set)?.gateway.clone(),
+        None => parent.gateway(route),
+    }
+}
+
+/// Names the object that has the listeners of a parent, for messages.
+fn name_owner(set: Option<&Key>, gateway: &Key) -> String {
+    set.map_or_else(
+        || format!("Gateway {gateway}"),
+        |set| format!("ListenerSet {set}"),
+    )
+}
+
 /// Attaches a route to the listeners that one parentRef selects.
 pub(super) fn attach(
     view: &View<'_>,
@@ -88,11 +104,12 @@ pub(super) fn attach(
         unserved: Vec::new(),
         refusal: None,
     };
-    draft.refusal = match select_listeners(parent, gateway) {
+    let set = parent.listener_set(&route.meta.key);
+    draft.refusal = match select_listeners(parent, set.as_ref(), gateway) {
         Err(why) => Some(ParentRefusal::remove("NoMatchingParent", why)),
         Ok(selected) => {
             // A missing connection is reported first. The listeners still decide which APIs may be kept meanwhile.
-            let attached = attach_listeners(view, route, selected, &mut draft);
+            let attached = attach_listeners(view, route, set.as_ref(), selected, &mut draft);
             match &gateway.connection {
                 Err(Unusable::Environment(why)) => Some(ParentRefusal::keep(
                     "EnvironmentUnresolved",
@@ -109,19 +126,31 @@ pub(super) fn attach(
 type Listeners<'a> = Vec<(usize, &'a ListenerFacts)>;
 
 /// Selects listeners by sectionName and port, or explains why none matches.
-fn select_listeners<'a>(parent: &ParentRef, gateway: &'a GatewayFacts) -> Result<Listeners<'a>, String> {
+fn select_listeners<'a>(
+    parent: &ParentRef,
+    set: Option<&Key>,
+    gateway: &'a GatewayFacts,
+) -> Result<Listeners<'a>, String> {
     let GatewayFacts { key, listeners, .. } = gateway;
     if let Err(Unusable::Unreadable(why)) = &gateway.connection {
         return Err(format!("Gateway {key} cannot be used: {why}"));
     }
-    if listeners.is_empty() {
-        return Err(format!("Gateway {key} has no listeners"));
+    // A reference to the Gateway never selects the listeners of its ListenerSets.
+    let listeners = listeners
+        .iter()
+        .enumerate()
+        .filter(|(_, l)| l.set.as_ref() == set);
+    if listeners.clone().next().is_none() {
+        return Err(match set {
+            Some(set) => format!("ListenerSet {set} adds no listener to Gateway {key}; see its conditions"),
+            None => format!("Gateway {key} has no listeners"),
+        });
     }
     let is_selected = |(_, l): &(usize, &ListenerFacts)| {
         parent.section_name.as_ref().is_none_or(|s| *s == l.name)
             && parent.port.is_none_or(|port| port == l.port)
     };
-    let selected: Listeners<'_> = listeners.iter().enumerate().filter(is_selected).collect();
+    let selected: Listeners<'_> = listeners.clone().filter(is_selected).collect();
     if !selected.is_empty() {
         return Ok(selected);
     }
@@ -130,9 +159,10 @@ fn select_listeners<'a>(parent: &ParentRef, gateway: &'a GatewayFacts) -> Result
         parent.port.map(|port| format!("port {port}")),
     ];
     let asked = asked.into_iter().flatten().collect::<Vec<_>>().join(" and ");
-    let have = text::list(listeners.iter().map(|l| format!("{} (port {})", l.name, l.port)));
+    let have = text::list(listeners.map(|(_, l)| format!("{} (port {})", l.name, l.port)));
     Err(format!(
-        "Gateway {key} has no listener for {asked}; it has: {have}"
+        "{} has no listener for {asked}; it has: {have}",
+        name_owner(set, key)
     ))
 }
 
@@ -140,13 +170,18 @@ fn select_listeners<'a>(parent: &ParentRef, gateway: &'a GatewayFacts) -> Result
 fn attach_listeners(
     view: &View<'_>,
     route: &HttpRoute,
+    set: Option<&Key>,
     selected: Listeners<'_>,
     draft: &mut DraftParent,
 ) -> Result<(), ParentRefusal> {
-    let name = format!("Gateway {}", draft.gateway);
+    let name = name_owner(set, &draft.gateway);
+    let (own, namespace) = (
+        &set.unwrap_or(&draft.gateway).namespace,
+        &route.meta.key.namespace,
+    );
     let (admitting, others): (Vec<_>, Vec<_>) = selected
         .into_iter()
-        .partition(|(_, l)| l.admits_routes && admits(view, route, &draft.gateway, &l.namespaces));
+        .partition(|(_, l)| l.admits_routes && selector::admits(view, &l.namespaces, own, namespace));
     if admitting.is_empty() {
         let against = others.iter().map(|(_, l)| {
             let why = match &l.broken {
@@ -187,14 +222,4 @@ fn attach_listeners(
         return Err(ParentRefusal::remove("NoMatchingListenerHostname", message));
     }
     Ok(())
-}
-
-fn admits(view: &View<'_>, route: &HttpRoute, gateway: &Key, allowed: &AllowedNamespaces) -> bool {
-    let namespace = &route.meta.key.namespace;
-    match allowed {
-        AllowedNamespaces::Same => *namespace == gateway.namespace,
-        AllowedNamespaces::All => true,
-        AllowedNamespaces::Selector(selector) => selector::matches_namespace(view, selector, namespace),
-        AllowedNamespaces::Unknown(_) => false,
-    }
 }

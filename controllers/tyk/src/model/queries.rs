@@ -10,7 +10,7 @@ use super::{
 use crate::{
     extension::Extension,
     objects::{GatewayClass, Key, Kind, class::ParametersRef},
-    verdict::{ClassVerdict, DefinitionVerdict, GatewayVerdict, RouteVerdict},
+    verdict::{ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, RouteVerdict},
 };
 
 impl Model {
@@ -22,6 +22,18 @@ impl Model {
     /// The verdict for a Gateway; `None` if it is not found or its class is not ours.
     pub fn gateway(&self, key: &Key) -> Option<&GatewayVerdict> {
         self.answers.gateways.get(key).map(|answer| &answer.verdict)
+    }
+
+    /// Returns the verdict for a ListenerSet; `None` if the set is not found or names none of our Gateways.
+    pub fn listener_set(&self, key: &Key) -> Option<&ListenerSetVerdict> {
+        let gateway = self.gateway(self.store.listener_sets.get(key)?.gateway.as_ref()?)?;
+        gateway.listener_sets.iter().find(|set| set.key == *key)
+    }
+
+    /// Every verdict for a ListenerSet, by Gateway and precedence.
+    pub fn listener_sets(&self) -> impl Iterator<Item = (&Key, &ListenerSetVerdict)> {
+        let sets = self.gateways().flat_map(|(_, gateway)| &gateway.listener_sets);
+        sets.map(|set| (&set.key, set))
     }
 
     /// Returns the verdict for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
@@ -137,6 +149,7 @@ impl Model {
         let meta = match kind {
             Kind::GatewayClass => &self.store.classes.get(key)?.meta,
             Kind::Gateway => &self.store.gateways.get(key)?.meta,
+            Kind::ListenerSet => &self.store.listener_sets.get(key)?.meta,
             Kind::HttpRoute => &self.store.routes.get(key)?.meta,
             Kind::TykOasApiDefinition => &self.store.definitions.get(key)?.meta,
             _ => return None,
@@ -195,6 +208,12 @@ impl Model {
             CellKind::Definition => Some((Kind::TykOasApiDefinition, cell.key)),
             _ => None,
         };
-        visited.into_iter().filter_map(object_of).collect()
+        // The stage of a Gateway decides its ListenerSets too.
+        let gateways = visited.iter().filter(|cell| cell.kind == CellKind::Gateway);
+        let sets = gateways.flat_map(|cell| self.store.sets_of(&cell.key));
+        let sets: Vec<_> = sets
+            .map(|set| (Kind::ListenerSet, set.meta.key.clone()))
+            .collect();
+        visited.into_iter().filter_map(object_of).chain(sets).collect()
     }
 }

@@ -9,10 +9,13 @@ use super::{
             Event, Gateway, HttpRoute, Key, Kind, Object, Problem, Service,
             context::ConnectionFields,
             core::IngressAddress,
+            data_planes::{DataPlaneEntry, GatewaySelection, PortMapping},
             gateway::{AllowedNamespaces, LabelSelector, Listener},
             route::{BackendRef, HeaderEdit, Method, ParentRef, PathRewrite, Redirect, Rule},
         },
-        verdict::{Changes, ClassVerdict, DefinitionVerdict, GatewayVerdict, RouteVerdict},
+        verdict::{
+            Changes, ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, RouteVerdict,
+        },
     },
     Model,
     fixtures::*,
@@ -136,6 +139,15 @@ fn object(r: &mut Random, kind: Kind, namespace: &str, name: &str) -> Object {
             o.into()
         }
         Kind::Gateway => gateway_object(r, namespace, name).into(),
+        Kind::ListenerSet => {
+            let listeners = gateway_object(r, namespace, name).listeners;
+            let mut o = listener_set(namespace, name, r.of(&[1, 2]), listeners);
+            o.gateway = r.some(
+                95,
+                &[key("infra", "edge"), key("infra", "edge"), key("shop", "edge")],
+            );
+            o.into()
+        }
         Kind::HttpRoute => route_object(r, namespace, name).into(),
         Kind::Service => service_object(r, namespace, name).into(),
         Kind::EndpointSlice => {
@@ -412,11 +424,80 @@ pub(super) fn event(r: &mut Random) -> Event {
     }
 }
 
+/// Returns an event for a model with extensions: about a ListenerSet, or an [`event`] with the fields of extensions set.
+pub(super) fn extended_event(r: &mut Random) -> Event {
+    if r.chance(25) {
+        let (namespace, name) = r.of(&SETS);
+        return match r.chance(25) {
+            true => Event::Gone(Kind::ListenerSet, key(namespace, name)),
+            false => seen(object(r, Kind::ListenerSet, namespace, name)),
+        };
+    }
+    match event(r) {
+        Event::Seen(object) => seen(extend(r, *object)),
+        other => other,
+    }
+}
+
+/// Returns [`objects`] with ListenerSets, and with the fields of extensions set.
+pub(super) fn extended_objects(r: &mut Random) -> Vec<Object> {
+    let mut found: Vec<Object> = objects(r).into_iter().map(|object| extend(r, object)).collect();
+    found.extend(SETS.map(|(namespace, name)| object(r, Kind::ListenerSet, namespace, name)));
+    r.shuffle(&mut found);
+    found
+}
+
+const SETS: [(&str, &str); 3] = [("shop", "s1"), ("shop", "s2"), ("infra", "s1")];
+
+fn extend(r: &mut Random, mut object: Object) -> Object {
+    let red = LabelSelector {
+        labels: [("team".to_owned(), "red".to_owned())].into(),
+        ..LabelSelector::default()
+    };
+    match &mut object {
+        Object::Gateway(o) => {
+            use AllowedNamespaces::{All, Same, Selector};
+            o.set_namespaces = r.some(85, &[All, All, Same, Selector(red.clone())]);
+            o.labels = r.some(50, &[red.labels]).unwrap_or_default();
+        }
+        Object::HttpRoute(o) => o.parents.extend(
+            r.some(50, &SETS)
+                .map(|(namespace, name)| set_parent(namespace, name)),
+        ),
+        Object::ReferenceGrant(o) if r.chance(30) => o.from[0].1 = "ListenerSet".into(),
+        Object::OperatorContext(o) => {
+            o.gateway.hop_port = r.some(50, &[9003, 9100]);
+            o.entries = (0..r.below(3)).map(|_| entry_object(r, &red)).collect();
+        }
+        _ => {}
+    }
+    object
+}
+
+fn entry_object(r: &mut Random, selector: &LabelSelector) -> DataPlaneEntry {
+    let ports = [(80, false), (443, true)].map(|(port, secure)| PortMapping {
+        port,
+        secure,
+        target: r.of(&[9001, 9002, 9003, 9004]),
+    });
+    DataPlaneEntry {
+        selection: GatewaySelection {
+            names: r.some(40, &[vec![key("infra", "edge")], vec![key("shop", "edge")]]),
+            labels: r.chance(25).then(|| selector.clone()),
+            namespace_labels: r.chance(25).then(|| selector.clone()),
+        },
+        service_ref: r.some(30, &[("web".to_owned(), Some("shop".to_owned()))]),
+        ports: r.some(70, &[ports.to_vec()]).unwrap_or_default(),
+        context_name: r.some(30, &["alt", "own"]).map(str::to_owned),
+    }
+}
+
 /// Every answer of a model.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Snapshot {
     pub(super) classes: BTreeMap<String, ClassVerdict>,
     pub(super) gateways: BTreeMap<Key, GatewayVerdict>,
+    pub(super) listener_sets: BTreeMap<Key, ListenerSetVerdict>,
     pub(super) routes: BTreeMap<Key, RouteVerdict>,
     pub(super) definitions: BTreeMap<Key, DefinitionVerdict>,
 }
@@ -426,6 +507,10 @@ impl Snapshot {
         Self {
             classes: model.classes().map(|(k, v)| (k.to_owned(), v.clone())).collect(),
             gateways: model.gateways().map(|(k, v)| (k.clone(), v.clone())).collect(),
+            listener_sets: model
+                .listener_sets()
+                .map(|(k, v)| (k.clone(), v.clone()))
+                .collect(),
             routes: model.routes().map(|(k, v)| (k.clone(), v.clone())).collect(),
             definitions: model.definitions().map(|(k, v)| (k.clone(), v.clone())).collect(),
         }
@@ -463,6 +548,7 @@ impl Snapshot {
         Changes {
             classes: follow(&mut self.classes, model.classes()),
             gateways: follow(&mut self.gateways, model.gateways()),
+            listener_sets: follow(&mut self.listener_sets, model.listener_sets()),
             routes: follow(&mut self.routes, model.routes()),
             definitions: follow(&mut self.definitions, model.definitions()),
         }
@@ -480,6 +566,7 @@ impl Snapshot {
         Changes {
             classes: differing(&self.classes, &after.classes),
             gateways: differing(&self.gateways, &after.gateways),
+            listener_sets: differing(&self.listener_sets, &after.listener_sets),
             routes: differing(&self.routes, &after.routes),
             definitions: differing(&self.definitions, &after.definitions),
         }

@@ -12,7 +12,7 @@ use super::{
     facts::{Answers, GatewayFacts},
     finish, gateway,
     graph::{Cell, CellKind, Graph, TargetKind},
-    neighbours,
+    listener_sets, neighbours,
     route::{self, Draft},
     store::{Store, regroup, set_entry},
     view::View,
@@ -166,7 +166,11 @@ impl Model {
             self.recompute_definition(key, &mut pass);
         }
         for (key, old) in pass.old_gateways {
-            if self.answers.gateways.get(&key).map(|new| &new.verdict) != old.as_ref() {
+            let new = self.answers.gateways.get(&key).map(|new| &new.verdict);
+            if new != old.as_ref() {
+                pass.changes
+                    .listener_sets
+                    .extend(listener_sets::find_changed(old.as_ref(), new));
                 pass.changes.gateways.insert(key);
             }
         }
@@ -215,7 +219,7 @@ impl Model {
             pass.sites.extend(regroup(&mut self.sites, key, had, has));
         }
         if let Some(answer) = &mut new {
-            for (index, listener) in answer.verdict.listeners.iter_mut().enumerate() {
+            for (index, listener) in answer.verdict.merged_listeners_mut().enumerate() {
                 let count = self.counts.get(&(key.clone(), index));
                 listener.attached_routes = count.copied().unwrap_or_default();
             }
@@ -299,7 +303,7 @@ impl Model {
             set_entry(&mut self.counts, at.clone(), (count > 0).then_some(count));
             if let Some(answer) = self.answers.gateways.get_mut(key) {
                 pass.remember_gateway(key, Some(&answer.verdict));
-                if let Some(listener) = answer.verdict.listeners.get_mut(*index) {
+                if let Some(listener) = answer.verdict.merged_listeners_mut().nth(*index) {
                     listener.attached_routes = count;
                 }
             }

@@ -80,7 +80,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let mut parents: Vec<DraftParent> = Vec::new();
     let mut facts: BTreeMap<Key, &GatewayFacts> = BTreeMap::new();
     for parent in &route.parents {
-        let Some(key) = parent.gateway(own) else {
+        let Some(key) = parent::find_gateway(view, parent, own) else {
             continue;
         };
         // The same reference twice is one entry.

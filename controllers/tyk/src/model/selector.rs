@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::view::View;
-use crate::objects::gateway::LabelSelector;
+use crate::objects::gateway::{AllowedNamespaces, LabelSelector};
 
 /// Whether labels satisfy a selector. An operator that is not known satisfies nothing.
 pub(super) fn matches(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {
@@ -32,6 +32,16 @@ pub(super) fn matches_namespace(view: &View<'_>, selector: &LabelSelector, names
             let name = ("kubernetes.io/metadata.name".to_owned(), namespace.to_owned());
             matches(selector, &BTreeMap::from([name]))
         }
+    }
+}
+
+/// Whether `allowedRoutes` or `allowedListeners` of an object in namespace `own` admits a namespace.
+pub(super) fn admits(view: &View<'_>, allowed: &AllowedNamespaces, own: &str, namespace: &str) -> bool {
+    match allowed {
+        AllowedNamespaces::Same => namespace == own,
+        AllowedNamespaces::All => true,
+        AllowedNamespaces::Selector(selector) => matches_namespace(view, selector, namespace),
+        AllowedNamespaces::Unknown(_) => false,
     }
 }
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Cell, CellKind, TargetKind};
 use crate::objects::{
-    ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Kind, Namespace,
-    Object, OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition,
+    ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Kind, ListenerSet,
+    Namespace, Object, OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition,
     class::ParametersRef, definition::TargetRef,
 };
 
@@ -16,6 +16,7 @@ pub(super) struct Store {
     pub(super) changed: Vec<Cell>,
     pub(super) classes: BTreeMap<Key, GatewayClass>,
     pub(super) gateways: BTreeMap<Key, Gateway>,
+    pub(super) listener_sets: BTreeMap<Key, ListenerSet>,
     pub(super) routes: BTreeMap<Key, HttpRoute>,
     pub(super) grants: BTreeMap<Key, ReferenceGrant>,
     pub(super) contexts: BTreeMap<Key, OperatorContext>,
@@ -30,6 +31,7 @@ pub(super) struct Store {
     /// Secrets and ConfigMaps that are there and may not be read, with the reason.
     unreadable: BTreeMap<(Kind, Key), String>,
     gateways_of: BTreeMap<String, BTreeSet<Key>>,
+    sets_of: BTreeMap<Key, BTreeSet<Key>>,
     slices_of: BTreeMap<Key, BTreeSet<Key>>,
     attached_to: BTreeMap<(TargetKind, Key), BTreeSet<Key>>,
 }
@@ -143,6 +145,13 @@ impl Store {
                 }
                 self.invalidate(CellKind::Gateway, key);
             }
+            Kind::ListenerSet => {
+                let old = swap!(listener_sets, ListenerSet)?.and_then(|old| old.gateway);
+                let new = self.listener_sets.get(key).and_then(|new| new.gateway.clone());
+                for gateway in regroup(&mut self.sets_of, key, old, new) {
+                    self.invalidate(CellKind::Gateway, &gateway);
+                }
+            }
             Kind::HttpRoute => {
                 swap!(routes, HttpRoute)?;
                 self.invalidate(CellKind::Route, key);
@@ -191,6 +200,14 @@ impl Store {
         self.gateways_of.contains_key(class)
     }
 
+    /// ListenerSets that name a Gateway, in order of precedence: the oldest, then by namespace and name.
+    pub(super) fn sets_of(&self, gateway: &Key) -> Vec<&ListenerSet> {
+        let keys = self.sets_of.get(gateway).into_iter().flatten();
+        let mut found: Vec<_> = keys.filter_map(|key| self.listener_sets.get(key)).collect();
+        found.sort_by(|a, b| a.meta.age().cmp(&b.meta.age()));
+        found
+    }
+
     /// EndpointSlices of a Service, by name.
     pub(super) fn slices(&self, service: &Key) -> impl Iterator<Item = &EndpointSlice> {
         self.slices_of
@@ -226,6 +243,7 @@ impl Store {
         match kind {
             Kind::GatewayClass => self.classes.contains_key(key),
             Kind::Gateway => self.gateways.contains_key(key),
+            Kind::ListenerSet => self.listener_sets.contains_key(key),
             Kind::HttpRoute => self.routes.contains_key(key),
             Kind::ReferenceGrant => self.grants.contains_key(key),
             Kind::OperatorContext => self.contexts.contains_key(key),

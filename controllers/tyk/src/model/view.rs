@@ -10,9 +10,10 @@ use super::{
 };
 use crate::{
     Settings,
+    extension::Extension,
     objects::{
-        ConfigMap, EndpointSlice, HttpRoute, Key, Kind, Namespace, OperatorContext, ReferenceGrant, Secret,
-        Service, TykOasApiDefinition,
+        ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet, Namespace, OperatorContext,
+        ReferenceGrant, Secret, Service, TykOasApiDefinition,
     },
 };
 
@@ -104,6 +105,22 @@ impl<'a> View<'a> {
     pub(super) fn gateway(&self, key: &Key) -> Option<&'a GatewayFacts> {
         self.record_read(CellKind::Gateway, key);
         self.answers.gateways.get(key).map(|answer| &answer.facts)
+    }
+
+    /// Returns a ListenerSet; `None` unless `listener-sets` is enabled.
+    pub(super) fn listener_set(&self, key: &Key) -> Option<&'a ListenerSet> {
+        self.settings
+            .extensions
+            .has(Extension::ListenerSets)
+            .then_some(())?;
+        self.record_read(CellKind::Object(Kind::ListenerSet), key);
+        self.store.listener_sets.get(key)
+    }
+
+    /// Returns the ListenerSets of a Gateway in order of precedence. The store invalidates the Gateway for a new set.
+    pub(super) fn listener_sets_of(&self, gateway: &Key) -> impl Iterator<Item = &'a ListenerSet> {
+        let sets = self.store.sets_of(gateway).into_iter();
+        sets.filter_map(|set| self.listener_set(&set.meta.key))
     }
 
     /// Whether a Gateway is there, of whatever class.

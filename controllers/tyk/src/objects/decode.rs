@@ -6,8 +6,8 @@ use serde_json::Value;
 
 pub use super::meta::own_annotations;
 use super::{
-    ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Namespace,
-    OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP, TykOasApiDefinition,
+    ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, ListenerSet,
+    Namespace, OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP, TykOasApiDefinition,
 };
 
 /// The kinds that the model looks at.
@@ -16,6 +16,7 @@ use super::{
 pub enum Kind {
     GatewayClass,
     Gateway,
+    ListenerSet,
     HttpRoute,
     ReferenceGrant,
     OperatorContext,
@@ -30,9 +31,10 @@ pub enum Kind {
 const V1_OR_BETA: &[&str] = &["v1", "v1beta1"];
 
 /// Kinds with their API groups and the versions that are read: the same shape in each.
-const KINDS: [(Kind, &str, &[&str], &str); 11] = [
+const KINDS: [(Kind, &str, &[&str], &str); 12] = [
     (Kind::GatewayClass, GATEWAY_GROUP, V1_OR_BETA, "GatewayClass"),
     (Kind::Gateway, GATEWAY_GROUP, V1_OR_BETA, "Gateway"),
+    (Kind::ListenerSet, GATEWAY_GROUP, &["v1"], "ListenerSet"),
     (Kind::HttpRoute, GATEWAY_GROUP, V1_OR_BETA, "HTTPRoute"),
     (Kind::ReferenceGrant, GATEWAY_GROUP, V1_OR_BETA, "ReferenceGrant"),
     (Kind::OperatorContext, TYK_GROUP, &["v1alpha1"], "OperatorContext"),
@@ -90,6 +92,7 @@ impl fmt::Display for Kind {
 pub enum Object {
     GatewayClass(GatewayClass),
     Gateway(Gateway),
+    ListenerSet(ListenerSet),
     HttpRoute(HttpRoute),
     ReferenceGrant(ReferenceGrant),
     OperatorContext(OperatorContext),
@@ -107,6 +110,7 @@ impl Object {
         match self {
             Self::GatewayClass(o) => (Kind::GatewayClass, &o.meta.key),
             Self::Gateway(o) => (Kind::Gateway, &o.meta.key),
+            Self::ListenerSet(o) => (Kind::ListenerSet, &o.meta.key),
             Self::HttpRoute(o) => (Kind::HttpRoute, &o.meta.key),
             Self::ReferenceGrant(o) => (Kind::ReferenceGrant, &o.key),
             Self::OperatorContext(o) => (Kind::OperatorContext, &o.key),
@@ -137,6 +141,7 @@ impl Object {
         Ok(Some(match kind {
             Kind::GatewayClass => Self::GatewayClass(GatewayClass::decode(value)?),
             Kind::Gateway => Self::Gateway(Gateway::decode(value)?),
+            Kind::ListenerSet => Self::ListenerSet(ListenerSet::decode(value)?),
             Kind::HttpRoute => Self::HttpRoute(HttpRoute::decode(value)?),
             Kind::ReferenceGrant => Self::ReferenceGrant(ReferenceGrant::decode(value)?),
             Kind::OperatorContext => Self::OperatorContext(OperatorContext::decode(value)?),

@@ -29,6 +29,10 @@ pub struct Gateway {
     pub parameters: Option<ParametersRef>,
     /// spec.addresses as (type, value).
     pub(crate) addresses: Vec<(String, String)>,
+    /// spec.allowedListeners.namespaces; `None` admits no ListenerSet.
+    pub(crate) set_namespaces: Option<AllowedNamespaces>,
+    /// Fields of spec.allowedListeners that do not decode. They refuse the ListenerSets, never the Gateway.
+    pub(crate) set_problems: Vec<Problem>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
 }
@@ -107,11 +111,8 @@ impl Gateway {
     }
 
     fn read(meta: Meta, spec: Field<'_>) -> Self {
-        let listeners = spec.field("listeners").read_each(|at| {
-            at.check_type(at.value.as_object(), "must be an object")?;
-            let (listener, problems) = at.collect(Listener::read);
-            Some(Listener { problems, ..listener })
-        });
+        let listeners = Listener::read_list(spec.field("listeners"));
+        let (set_namespaces, set_problems) = spec.field("allowedListeners").collect(read_allowed_listeners);
         let parameters: Option<_> = spec.field("infrastructure").field("parametersRef").decode();
         let addresses: Vec<api::GatewayAddresses> = spec.field("addresses").decode();
         let addresses = addresses.into_iter().map(|address| {
@@ -130,12 +131,36 @@ impl Gateway {
             listeners,
             parameters: parameters.map(ParametersRef::reduce),
             addresses: addresses.collect(),
+            set_namespaces: set_namespaces.filter(|_| set_problems.is_empty()),
+            set_problems,
             problems: Vec::new(),
         }
     }
 }
 
+fn read_allowed_listeners(at: Field<'_>) -> Option<AllowedNamespaces> {
+    let namespaces = at.field("namespaces");
+    let (from, selector) = (namespaces.field("from"), namespaces.field("selector"));
+    match from.text()? {
+        "None" => None,
+        "Same" => Some(AllowedNamespaces::Same),
+        "All" => Some(AllowedNamespaces::All),
+        "Selector" if selector.is_set() => LabelSelector::read(selector).map(AllowedNamespaces::Selector),
+        "Selector" => selector.fail("must be set when from is Selector"),
+        _ => from.refuse_value("use None, Same, All or Selector"),
+    }
+}
+
 impl Listener {
+    /// Reads the listeners of a Gateway or ListenerSet. Each listener keeps its own problems.
+    pub(super) fn read_list(list: Field<'_>) -> Vec<Self> {
+        list.read_each(|at| {
+            at.check_type(at.value.as_object(), "must be an object")?;
+            let (listener, problems) = at.collect(Self::read);
+            Some(Self { problems, ..listener })
+        })
+    }
+
     fn read(at: Field<'_>) -> Self {
         let listener: api::GatewayListeners = at.decode();
         let (allowed, allowed_at) = (

@@ -48,7 +48,16 @@ pub struct ParentRef {
 impl ParentRef {
     /// Returns the Gateway that this reference of `route` names, if it names one.
     pub fn gateway(&self, route: &Key) -> Option<Key> {
-        let names_one = self.group == GATEWAY_GROUP && self.kind == "Gateway";
+        self.named("Gateway", route)
+    }
+
+    /// Returns the ListenerSet that this reference of `route` names, if it names one.
+    pub fn listener_set(&self, route: &Key) -> Option<Key> {
+        self.named("ListenerSet", route)
+    }
+
+    fn named(&self, kind: &str, route: &Key) -> Option<Key> {
+        let names_one = self.group == GATEWAY_GROUP && self.kind == kind;
         names_one.then(|| Key::new(self.namespace.as_ref().unwrap_or(&route.namespace), &self.name))
     }
 }

@@ -24,6 +24,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     contexts::{open_record, record_name},
     controllers::{Reach, build_reach},
+    extension::Extensions,
     metrics::TykMeter,
     objects::Key,
 };
@@ -52,6 +53,16 @@ pub struct CleanupArgs {
     /// With --tyk: the operator's controllerName. What other controllers wrote is left alone.
     #[arg(long, env = "TYK_CONTROLLER_NAME", default_value = CONTROLLER_NAME, value_name = "NAME")]
     pub tyk_controller_name: String,
+
+    /// With --tyk: the operator's extensions. With listener-sets, the status of ListenerSets is reset too.
+    #[arg(
+        long,
+        env = "TYK_EXTENSIONS",
+        value_name = "NAMES",
+        default_value = "",
+        hide_default_value = true
+    )]
+    pub tyk_extensions: Extensions,
 
     /// With --tyk: the operator's name of the cluster, in the owner of its APIs. Empty: the uid of the namespace kube-system.
     #[arg(long, env = "TYK_CLUSTER_ID", default_value = "", value_name = "ID")]
@@ -147,9 +158,14 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         } else {
             Some(build_tyk_access(&args, &client).await?)
         };
-        let report = tyk::clean(&client, &args.tyk_controller_name, access.as_ref())
-            .await
-            .map_err(failed)?;
+        let report = tyk::clean_with(
+            &client,
+            &args.tyk_controller_name,
+            access.as_ref(),
+            args.tyk_extensions,
+        )
+        .await
+        .map_err(failed)?;
         println!("{report}");
         for not_ours in &report.foreign {
             eprintln!(

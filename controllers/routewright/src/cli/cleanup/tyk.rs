@@ -1,5 +1,5 @@
 //! `routewright cleanup --tyk`: deletes the operator's APIs from Tyk, and takes its traces off HTTPRoutes, GatewayClasses,
-//! Gateways and TykOasApiDefinitions, so that nothing waits for an operator that is gone.
+//! Gateways, ListenerSets and TykOasApiDefinitions, so that nothing waits for an operator that is gone.
 //!
 //! An API that cannot be deleted is reported and blocks nothing. The calls to Tyk belong to `tyk_apis`.
 
@@ -7,7 +7,12 @@ use std::collections::BTreeSet;
 
 use kube::{Client, Resource, ResourceExt, api::DynamicObject};
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
-use routewright_tyk::{controllers::definition::owns_accepted, markers, objects::TYK_GROUP};
+use routewright_tyk::{
+    controllers::definition::owns_accepted,
+    extension::{Extension, Extensions},
+    markers,
+    objects::{Key, ListenerSet, TYK_GROUP},
+};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -30,6 +35,19 @@ pub async fn clean(
     controller: &str,
     access: Option<&TykAccess>,
 ) -> Result<Report, kube::Error> {
+    clean_with(client, controller, access, Extensions::default()).await
+}
+
+/// Cleans up like [`clean`] after an operator with extensions. ListenerSets are listed only with `listener-sets`.
+///
+/// # Errors
+/// A list request fails.
+pub async fn clean_with(
+    client: &Client,
+    controller: &str,
+    access: Option<&TykAccess>,
+    extensions: Extensions,
+) -> Result<Report, kube::Error> {
     let mut report = Report::default();
     let settled = match access {
         Some(access) => delete_apis(client, controller, access, &mut report).await?,
@@ -48,7 +66,10 @@ pub async fn clean(
     cleaner.release_routes().await?;
     let classes = cleaner.release_classes().await?;
     if !cleaner.keeps_apis {
-        cleaner.reset_gateways(&classes).await?;
+        let gateways = cleaner.reset_gateways(&classes).await?;
+        if extensions.has(Extension::ListenerSets) {
+            cleaner.reset_listener_sets(&gateways).await?;
+        }
         cleaner.reset_definitions().await?;
     }
     Ok(cleaner.report)
@@ -159,16 +180,43 @@ impl Cleaner<'_> {
         Ok(())
     }
 
-    /// Restores the initial status of the Gateways of these classes.
-    async fn reset_gateways(&mut self, classes: &BTreeSet<String>) -> Result<(), kube::Error> {
+    /// Restores the initial status of the Gateways of these classes, and returns those Gateways.
+    async fn reset_gateways(&mut self, classes: &BTreeSet<String>) -> Result<BTreeSet<Key>, kube::Error> {
+        let mut gateways = BTreeSet::new();
         let api = Objects::of_gateway_api(self.client, "Gateway");
         let patch = |gateway: &DynamicObject| {
-            build_withdrawal(gateway, &["Accepted", "Programmed"], &["listeners", "addresses"])
+            let has_sets = gateway.data.pointer("/status/attachedListenerSets").is_some();
+            let fields = ["listeners", "addresses"]
+                .into_iter()
+                .chain(has_sets.then_some("attachedListenerSets"));
+            build_withdrawal(gateway, &["Accepted", "Programmed"], &fields.collect::<Vec<_>>())
         };
         api.for_each_page(async |page| {
             for gateway in page {
                 if classes.contains(text_at(&gateway.data, "/spec/gatewayClassName")) {
+                    gateways.insert(key_of(&gateway));
                     self.withdraw_status(&api, gateway, patch).await;
+                }
+            }
+        })
+        .await?;
+        Ok(gateways)
+    }
+
+    /// Restores the initial status of the ListenerSets of these Gateways.
+    async fn reset_listener_sets(&mut self, gateways: &BTreeSet<Key>) -> Result<(), kube::Error> {
+        let api = Objects::of_gateway_api(self.client, "ListenerSet");
+        let patch = |set: &DynamicObject| build_withdrawal(set, &["Accepted", "Programmed"], &["listeners"]);
+        api.for_each_page(async |page| {
+            for set in page {
+                let decoded = serde_json::to_value(&set)
+                    .ok()
+                    .and_then(|set| ListenerSet::decode(&set).ok());
+                if decoded
+                    .and_then(|set| set.gateway)
+                    .is_some_and(|gateway| gateways.contains(&gateway))
+                {
+                    self.withdraw_status(&api, set, patch).await;
                 }
             }
         })

@@ -8,14 +8,18 @@ use std::{
 };
 
 use futures::{StreamExt, stream};
-use kube::{Client, ResourceExt, api::DynamicObject};
+use kube::{
+    Api, Client, ResourceExt,
+    api::{ApiResource, DynamicObject},
+};
 use parking_lot::Mutex;
 use routewright_tyk::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::{FollowError, Record, follow_context},
+    index::cached::WatchedContext,
     markers,
-    objects::{Key, TYK_GROUP},
+    objects::{Key, OperatorContext, TYK_GROUP},
     sync::{Contexts, Done, Job, Syncing, Trouble},
     translate::Owner,
     verdict::Connection,
@@ -128,7 +132,8 @@ pub(super) async fn delete_apis(
     }
 }
 
-/// Returns the OperatorContexts that the operator's classes name. Other contexts need a record, as in the operator.
+/// Returns the OperatorContexts that the operator's classes name, directly or in `spec.dataPlanes` of their contexts. Other
+/// contexts need a record, as in the operator.
 async fn list_named_contexts(client: &Client, controller: &str) -> Result<BTreeSet<Key>, kube::Error> {
     let mut named = BTreeSet::new();
     let api = Objects::of_gateway_api(client, "GatewayClass");
@@ -143,6 +148,18 @@ async fn list_named_contexts(client: &Client, controller: &str) -> Result<BTreeS
         }
     })
     .await?;
+    let resource = ApiResource::erase::<WatchedContext>(&());
+    for key in named.clone() {
+        let api = Api::<DynamicObject>::namespaced_with(client.clone(), &key.namespace, &resource);
+        // A context that cannot be read is reported when a route needs it.
+        let found = api
+            .get(&key.name)
+            .await
+            .ok()
+            .and_then(|found| serde_json::to_value(found).ok());
+        let context = found.and_then(|found| OperatorContext::decode(&found).ok());
+        named.extend(context.iter().flat_map(OperatorContext::named_contexts));
+    }
     Ok(named)
 }
 

@@ -5,25 +5,22 @@ use std::{
     fmt,
 };
 
-use reconcile_kit::Condition;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
     buckets::{Buckets, Exposed},
     input::{Found, Place},
+    status::{class, conditions, gateway, listener_set},
 };
 use routewright_tyk::{
     Settings,
-    controllers::{
-        gateway::{build_listener_entry, format_addresses},
-        gatewayclass::format_features,
-        httproute::format_parent_ref,
-    },
+    controllers::httproute::format_parent_ref,
+    extension::Extension,
     model::Model,
     objects::{Event, Key, Kind, Object, route::ParentRef},
     translate::translate,
-    verdict::{ClassVerdict, GatewayVerdict, ListenerVerdict, Notice, ParentVerdict, RouteVerdict},
+    verdict::{Notice, ParentVerdict, RouteVerdict},
 };
 
 /// Everything that is printed.
@@ -257,6 +254,9 @@ impl Answer {
                     self.record_events(*kind, key, &verdict.notices);
                     gateway(verdict, generation)
                 }),
+                Object::ListenerSet(_) => model
+                    .listener_set(key)
+                    .map(|verdict| listener_set(verdict, generation)),
                 Object::HttpRoute(route) if route.meta.deleting => {
                     self.notes.push(format!(
                         "HTTPRoute {key} is being deleted: its APIs are removed from Tyk, and its status stays as it is"
@@ -373,16 +373,21 @@ impl Answer {
                     ));
                 }
             }
+            Some(Object::ListenerSet(_)) => self.notes.push(match settings.extensions.has(Extension::ListenerSets) {
+                true => format!("ListenerSet {key} is left alone: its parent is no Gateway of the input with a class of {ours:?}"),
+                false => format!("ListenerSet {key} is ignored: enable the extension listener-sets"),
+            }),
             Some(Object::HttpRoute(route)) => {
+                let lacks_set = |parent: &ParentRef| parent.listener_set(key).is_some_and(|set| missing.contains(&(Kind::ListenerSet, set)));
                 let lacks = route
                     .parents
                     .iter()
-                    .filter_map(|parent| gateway_of(parent, key))
+                    .filter_map(|parent| gateway_of(parent, key, input))
                     .any(|gateway| {
                         missing.contains(&(Kind::Gateway, gateway.clone()))
                             || self.is_unjudged(&gateway, input, missing)
                     });
-                if lacks {
+                if lacks || route.parents.iter().any(lacks_set) {
                     self.rejected = true;
                 } else {
                     self.notes.push(format!(
@@ -448,11 +453,15 @@ impl Answer {
     }
 }
 
-/// The Gateway that a parentRef names.
-fn gateway_of(parent: &ParentRef, route: &Key) -> Option<Key> {
-    let gateway = parent.group == routewright_tyk::objects::GATEWAY_GROUP && parent.kind == "Gateway";
-    let namespace = parent.namespace.as_deref().unwrap_or(&route.namespace);
-    gateway.then(|| Key::new(namespace, &parent.name))
+/// The Gateway that a parentRef names, directly or through a ListenerSet of the input.
+fn gateway_of(parent: &ParentRef, route: &Key, input: &Input) -> Option<Key> {
+    let set = parent
+        .listener_set(route)
+        .and_then(|set| input.objects.get(&(Kind::ListenerSet, set)));
+    match set {
+        Some((Object::ListenerSet(set), _)) => set.gateway.clone(),
+        _ => parent.gateway(route),
+    }
 }
 
 /// Whether a parent takes less than the whole route.
@@ -474,7 +483,9 @@ fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
              an OperatorContext",
             settings.controller_name
         ),
-        Kind::Gateway => "the routes that name it are not judged by it: add it".to_owned(),
+        Kind::Gateway | Kind::ListenerSet => {
+            "the routes that name it are not judged by it: add it".to_owned()
+        }
         Kind::OperatorContext => "add it: it holds the connection to Tyk or the data plane".to_owned(),
         Kind::Secret => "add it; its values may be invented".to_owned(),
         Kind::Service => "add it, or what refers to it cannot be resolved".to_owned(),
@@ -492,48 +503,6 @@ fn generation(value: &Value) -> i64 {
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)
         .unwrap_or(1)
-}
-
-/// Conditions as the API server stores them, without the time, which depends on when they are written.
-fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
-    list.into_iter()
-        .map(|condition| {
-            json!({
-                "type": condition.type_,
-                "status": condition.status.as_str(),
-                "reason": condition.reason,
-                "message": condition.message,
-                "observedGeneration": generation,
-            })
-        })
-        .collect()
-}
-
-fn class(verdict: &ClassVerdict, generation: i64) -> Value {
-    json!({
-        "conditions": conditions(&verdict.conditions, generation),
-        "supportedFeatures": format_features(verdict),
-    })
-}
-
-fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
-    let listeners: Vec<Value> = verdict
-        .listeners
-        .iter()
-        .map(|one| listener(one, generation))
-        .collect();
-    json!({
-        "addresses": format_addresses(verdict),
-        "conditions": conditions(&verdict.conditions, generation),
-        "listeners": listeners,
-    })
-}
-
-fn listener(verdict: &ListenerVerdict, generation: i64) -> Value {
-    let mut fields = build_listener_entry(verdict).rest;
-    fields.insert("name".into(), json!(verdict.name));
-    fields.insert("conditions".into(), conditions(&verdict.conditions, generation));
-    fields.into()
 }
 
 /// Entries of other controllers in `status.parents`, which stay as they are.

@@ -4,6 +4,7 @@
 pub mod answer;
 mod buckets;
 pub mod input;
+mod status;
 mod table;
 
 use std::{io::Write, path::PathBuf};

@@ -26,8 +26,12 @@ pub(super) fn render(answer: &Answer) -> String {
             of("Gateway").map(format_gateway),
         ),
         render_table(
+            "LISTENERSET ACCEPTED MESSAGE",
+            of("ListenerSet").map(|one| format_condition(one, "Accepted")),
+        ),
+        render_table(
             "LISTENER ROUTES ACCEPTED RESOLVED PROGRAMMED MESSAGE",
-            of("Gateway").flat_map(format_listeners),
+            of("Gateway").chain(of("ListenerSet")).flat_map(format_listeners),
         ),
         render_table(
             "HTTPROUTE PARENT ACCEPTED RESOLVED MESSAGE",

@@ -1,11 +1,14 @@
-//! Rows that need an extension: static addresses and data planes.
+//! Rows that need an extension: static addresses, data planes and ListenerSets.
 
 use serde_json::json;
 
-use super::{At, FINE, Row, objects::*, row};
+use super::{super::world::listener_set, At, FINE, Row, SERVED, objects::*, row};
 
 pub(super) fn rows() -> Vec<Row> {
-    [addresses(), data_planes()].into_iter().flatten().collect()
+    [addresses(), data_planes(), listener_sets()]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 fn addresses() -> Vec<Row> {
@@ -67,6 +70,78 @@ fn data_planes() -> Vec<Row> {
                 "spec.dataPlanes[1].ports[0].targetPort",
                 "choose another port",
             ],
+        ),
+    ]
+}
+
+fn listener_sets() -> Vec<Row> {
+    let open = |gateway| {
+        with(
+            gateway,
+            "/spec/allowedListeners",
+            json!({"namespaces": {"from": "Same"}}),
+        )
+    };
+    let with_listeners = |name, listeners| [with(listener_set(name, "open"), "/spec/listeners", listeners)];
+    let odd = json!({"name": "odd", "protocol": "TCP", "port": 9});
+    let to_set = json!([{"kind": "ListenerSet", "name": "team"}]);
+    vec![
+        row(
+            [
+                open(gateway_with("open", json!([http("http", 80)]))),
+                listener_set("team", "open"),
+            ],
+            At::ListenerSet("team"),
+            &["Accepted True/Accepted", "Programmed True/Programmed"],
+            &[],
+        ),
+        row(
+            [with(route_to("team", "open"), "/spec/parentRefs", to_set)],
+            At::Parent("team", 0),
+            &SERVED,
+            &[],
+        ),
+        row(
+            with_listeners(
+                "partly",
+                json!([listener_set("partly", "open")["spec"]["listeners"][0], odd]),
+            ),
+            At::ListenerSet("partly"),
+            &["Accepted True/ListenersNotValid", "Programmed True/Programmed"],
+            &["odd: UnsupportedProtocol"],
+        ),
+        row(
+            with_listeners("loser", json!([http("taken", 80)])),
+            At::ListenerSet("loser"),
+            &[
+                "Accepted False/ListenersNotValid",
+                "Programmed False/ListenersNotValid",
+            ],
+            &["taken: HostnameConflict"],
+        ),
+        row(
+            with_listeners("malformed", json!([7])),
+            At::ListenerSet("malformed"),
+            &["Accepted False/Invalid", "Programmed False/Invalid"],
+            &["spec.listeners[0]: must be an object"],
+        ),
+        row(
+            [listener_set("unasked", "public")],
+            At::ListenerSet("unasked"),
+            &["Accepted False/NotAllowed", "Programmed False/NotAllowed"],
+            &["Gateway web/public", "spec.allowedListeners", "namespace web"],
+        ),
+        row(
+            [
+                open(on_plane("refused", "absent")),
+                listener_set("orphan", "refused"),
+            ],
+            At::ListenerSet("orphan"),
+            &[
+                "Accepted False/ParentNotAccepted",
+                "Programmed False/ParentNotProgrammed",
+            ],
+            &["Gateway web/refused"],
         ),
     ]
 }

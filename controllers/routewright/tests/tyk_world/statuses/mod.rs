@@ -34,6 +34,7 @@ enum At {
     Class(&'static str),
     Gateway(&'static str),
     Listener(&'static str, &'static str),
+    ListenerSet(&'static str),
     /// The n-th own entry of `status.parents`.
     Parent(&'static str, usize),
     Definition(&'static str),
@@ -46,6 +47,7 @@ impl At {
             Self::Class(_) => "gatewayclass",
             Self::Gateway(_) => "gateway",
             Self::Listener(..) => "listener",
+            Self::ListenerSet(_) => "listenerset",
             Self::Parent(..) => "httproute",
             Self::Definition(_) => "definition",
         }
@@ -59,6 +61,7 @@ impl At {
         match self {
             Self::Class(name) => get("GatewayClass", "", name),
             Self::Gateway(name) => get("Gateway", "web", name),
+            Self::ListenerSet(name) => get("ListenerSet", "web", name),
             Self::Definition(name) => get("TykOasApiDefinition", "web", name),
             Self::Listener(gateway, listener) => {
                 let status = get("Gateway", "web", gateway);
@@ -226,7 +229,9 @@ async fn given_these_objects_then_this_status() {
 
 #[tokio::test(start_paused = true)]
 async fn given_extensions_then_this_status() {
-    hold(ready(), &with_extensions("all"), &extended::rows()).await;
+    let server = ready();
+    install_listener_sets(&server);
+    hold(server, &with_extensions("all"), &extended::rows()).await;
 }
 
 #[tokio::test(start_paused = true)]

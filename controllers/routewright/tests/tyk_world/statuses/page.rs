@@ -33,7 +33,14 @@ pub(super) fn rows_of_page(table: &str, columns: usize) -> BTreeSet<Vec<String>>
 
 /// Table, condition, status, reason.
 pub(super) fn of_page() -> BTreeSet<Reason> {
-    let tables = ["gatewayclass", "gateway", "listener", "httproute", "definition"];
+    let tables = [
+        "gatewayclass",
+        "gateway",
+        "listener",
+        "listenerset",
+        "httproute",
+        "definition",
+    ];
     tables
         .iter()
         .flat_map(|table| {

@@ -1,0 +1,63 @@
+//! Formats the verdicts of classes, Gateways and ListenerSets as the API server would store their status. Decides nothing.
+
+use reconcile_kit::Condition;
+use routewright_tyk::{
+    controllers::{
+        gateway::{build_listener_entry, format_addresses},
+        gatewayclass::format_features,
+    },
+    verdict::{ClassVerdict, GatewayVerdict, ListenerSetVerdict, ListenerVerdict},
+};
+use serde_json::{Value, json};
+
+/// Conditions as the API server stores them, without the time, which depends on when they are written.
+pub(super) fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
+    list.into_iter()
+        .map(|condition| {
+            json!({
+                "type": condition.type_,
+                "status": condition.status.as_str(),
+                "reason": condition.reason,
+                "message": condition.message,
+                "observedGeneration": generation,
+            })
+        })
+        .collect()
+}
+
+pub(super) fn class(verdict: &ClassVerdict, generation: i64) -> Value {
+    json!({
+        "conditions": conditions(&verdict.conditions, generation),
+        "supportedFeatures": format_features(verdict),
+    })
+}
+
+pub(super) fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
+    let mut status = json!({
+        "addresses": format_addresses(verdict),
+        "conditions": conditions(&verdict.conditions, generation),
+        "listeners": listeners(&verdict.listeners, generation),
+    });
+    if let (Some(fields), count @ 1..) = (status.as_object_mut(), verdict.count_attached_sets()) {
+        fields.insert("attachedListenerSets".into(), json!(count));
+    }
+    status
+}
+
+pub(super) fn listener_set(verdict: &ListenerSetVerdict, generation: i64) -> Value {
+    json!({
+        "conditions": conditions(&verdict.conditions, generation),
+        "listeners": listeners(&verdict.listeners, generation),
+    })
+}
+
+fn listeners(verdicts: &[ListenerVerdict], generation: i64) -> Value {
+    verdicts.iter().map(|one| listener(one, generation)).collect()
+}
+
+fn listener(verdict: &ListenerVerdict, generation: i64) -> Value {
+    let mut fields = build_listener_entry(verdict).rest;
+    fields.insert("name".into(), json!(verdict.name));
+    fields.insert("conditions".into(), conditions(&verdict.conditions, generation));
+    fields.into()
+}

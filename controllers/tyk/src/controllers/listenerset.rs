@@ -1,0 +1,46 @@
+//! `tyk-listenerset`: writes the status of the ListenerSets that name one of our Gateways. The model decides the status. A set
+//! whose Gateway is deleted or leaves our classes keeps its last status, like a Gateway that leaves them.
+
+use reconcile_kit::{
+    Controller, End, Outcome, Plan, ReconcileError, Report, Request, status::StatusContract,
+};
+
+use super::{gateway, report::report_without_status};
+use crate::{
+    index::{Answer, Index, WatchedListenerSet},
+    verdict::ListenerSetVerdict,
+};
+
+/// The status fields that this controller owns. The conditions are those of a Gateway.
+pub(super) const CONTRACT: StatusContract = StatusContract {
+    manager: "routewright-tyk-listenerset",
+    fields: &["listeners"],
+    ..gateway::CONTRACT
+};
+
+pub(super) struct ListenerSetController(pub Index);
+
+impl Controller for ListenerSetController {
+    type Object = WatchedListenerSet;
+    type Plan = Answer<ListenerSetVerdict>;
+    type Done = ();
+    const NAME: &'static str = "tyk-listenerset";
+
+    async fn plan(&self, request: &Request<WatchedListenerSet>) -> Result<Plan<Self::Plan>, ReconcileError> {
+        Ok(Plan::new(self.0.listener_set(&request.object.key())))
+    }
+
+    fn report(&self, _: &WatchedListenerSet, end: End<'_, Self>) -> Report {
+        let End::Settled {
+            plan: Answer::Known(set),
+            ..
+        } = end
+        else {
+            return report_without_status(end);
+        };
+        let mut report =
+            Report::new(Outcome::Done).field("listeners", gateway::build_listeners(&set.listeners));
+        report.conditions = set.conditions.clone();
+        report
+    }
+}

@@ -4,11 +4,11 @@ use std::{
     collections::BTreeMap,
     fmt, io,
     net::{Ipv4Addr, SocketAddr},
-    ops::Deref,
+    ops::{Deref, RangeInclusive},
     time::Duration,
 };
 
-use crate::{handle::Handle, server};
+use crate::{handle::Handle, server, switches::Switches};
 
 /// Which of the two REST APIs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,44 +17,6 @@ pub enum Mode {
     Gateway,
     /// Tyk Dashboard: a database, and no reloads.
     Dashboard,
-}
-
-/// Settings of the gateway that change how requests are matched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Switches {
-    /// `enable_custom_domains`: without it hosts are not looked at.
-    pub custom_domains: bool,
-    /// `enable_strict_routes`: `/a` does not match `/ab`.
-    pub strict_routes: bool,
-    /// `enable_path_prefix_matching`: patterns of operations are anchored at the start.
-    pub prefix_matching: bool,
-    /// `enable_path_suffix_matching`: and at the end.
-    pub suffix_matching: bool,
-    /// `enable_websockets`: without it an upgrade is dropped.
-    pub websockets: bool,
-    /// `skip_url_cleaning`: `//` and dots are not answered with 301.
-    pub skip_cleaning: bool,
-}
-
-impl Switches {
-    /// Custom domains, strict routes, prefix and suffix matching, as Tyk's charts have it.
-    pub const ON: Self = Self {
-        custom_domains: true,
-        strict_routes: true,
-        prefix_matching: true,
-        suffix_matching: true,
-        websockets: false,
-        skip_cleaning: false,
-    };
-    /// None of them, as the bare program has it.
-    pub const OFF: Self = Self {
-        custom_domains: false,
-        strict_routes: false,
-        prefix_matching: false,
-        suffix_matching: false,
-        websockets: false,
-        skip_cleaning: false,
-    };
 }
 
 /// A stand-in that is not started yet.
@@ -66,11 +28,13 @@ pub struct Double {
     pub(crate) switches: Switches,
     pub(crate) tick: Duration,
     pub(crate) load_cost: Duration,
+    pub(crate) write_cost: Duration,
     pub(crate) latency: Duration,
     pub(crate) duplicate_slugs: bool,
     pub(crate) listen: SocketAddr,
     pub(crate) data: Option<SocketAddr>,
     pub(crate) tls: Option<SocketAddr>,
+    pub(crate) ports: Vec<RangeInclusive<u16>>,
     pub(crate) log: bool,
     pub(crate) behind: Option<SocketAddr>,
     pub(crate) environment: BTreeMap<String, String>,
@@ -94,11 +58,13 @@ impl Double {
             switches: Switches::ON,
             tick: Duration::ZERO,
             load_cost: Duration::ZERO,
+            write_cost: Duration::ZERO,
             latency: Duration::ZERO,
             duplicate_slugs: true,
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             data: None,
             tls: None,
+            ports: Vec::new(),
             log: false,
             behind: None,
             environment: BTreeMap::new(),
@@ -145,6 +111,12 @@ impl Double {
         self
     }
 
+    /// Time that a POST or PUT of a document takes; a real gateway needs about 5 ms. Zero by default.
+    pub fn write_cost(mut self, per_document: Duration) -> Self {
+        self.write_cost = per_document;
+        self
+    }
+
     /// Time that each call of the REST API takes. Zero if not said.
     pub fn latency(mut self, latency: Duration) -> Self {
         self.latency = latency;
@@ -172,6 +144,12 @@ impl Double {
     /// The data plane over TLS, with the certificates of the store by server name.
     pub fn tls_listen(mut self, address: SocketAddr) -> Self {
         self.tls = Some(address);
+        self
+    }
+
+    /// Adds a range to `ports_whitelist`, for HTTP and HTTPS: an API may name these ports in `server.port`.
+    pub fn ports(mut self, range: RangeInclusive<u16>) -> Self {
+        self.ports.push(range);
         self
     }
 

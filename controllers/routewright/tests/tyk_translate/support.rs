@@ -37,6 +37,7 @@ pub(crate) fn plan() -> ApiPlan {
         prefix: None,
         operations: every_method(&OperationPlan::default()),
         base: None,
+        ranked: None,
     }
 }
 
@@ -69,6 +70,7 @@ pub(crate) fn edit(set: &[(&str, &str)], remove: &[&str]) -> HeaderEdit {
             .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
             .collect(),
         remove: remove.iter().map(|n| (*n).to_owned()).collect(),
+        ..HeaderEdit::default()
     }
 }
 

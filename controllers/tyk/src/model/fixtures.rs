@@ -262,6 +262,7 @@ pub(super) fn matching(path: &str, method: Option<Method>) -> Match {
     Match {
         path: path.into(),
         method,
+        refinement: None,
     }
 }
 

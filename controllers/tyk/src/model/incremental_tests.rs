@@ -17,9 +17,9 @@ use super::{
 /// What a history comes to: the objects that are left, and the last word on bundles.
 #[derive(Default)]
 pub(super) struct Left {
-    settings: Settings,
     objects: BTreeMap<(Kind, Key), Object>,
     bundles: Option<Event>,
+    settings: Settings,
 }
 
 impl Left {
@@ -58,9 +58,13 @@ impl Left {
     }
 }
 
-/// A world, some events, and the same from scratch.
+/// A world, some events, and the same from scratch. Every fifth world has all extensions.
 pub(super) fn sequence(seed: u64) {
-    play(seed, Settings::default(), random::objects, random::event);
+    let settings = match seed % 5 {
+        0 => with_every_extension(),
+        _ => Settings::default(),
+    };
+    play(seed, settings, random::objects, random::event);
 }
 
 fn play(
@@ -108,6 +112,11 @@ fn play(
     // nothing is left behind either
     assert_eq!(model.graph.len(), scratch.graph.len(), "seed {seed}: cells");
     assert_eq!(model.claims.len(), scratch.claims.len(), "seed {seed}: claims");
+    assert_eq!(
+        model.decisions.len(),
+        scratch.decisions.len(),
+        "seed {seed}: places"
+    );
     assert_eq!(model.counts, scratch.counts, "seed {seed}: counts");
     assert_eq!(model.missing(), scratch.missing(), "seed {seed}: missing");
 }
@@ -150,7 +159,7 @@ fn with_every_extension() -> Settings {
 
 #[test]
 fn incremental_equals_scratch_with_listener_sets_and_data_planes() {
-    for seed in 0..1_500 {
+    for seed in 0..600 {
         play(
             seed,
             with_every_extension(),

@@ -4,28 +4,39 @@
 //! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `claims`, `finish`,
 //! and the verdict of each `definition`. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
+//!
+//! With extensions, `matching` plans the route from its `doors`, `actions` and `leaves`. After `finish`, `decisions` indexes the
+//! matches of all routes, and `fronts` adds the selectors.
 
+mod actions;
 mod addresses;
 mod backend;
 mod claims;
 mod class;
 mod connection;
 mod data_planes;
+mod decisions;
 mod definition;
+mod doors;
+mod draft;
 mod facts;
 mod features;
 mod finish;
+mod fronts;
 mod gateway;
 mod grants;
 mod graph;
 mod host;
+mod leaves;
 mod limits;
 mod listener;
 mod listener_sets;
+mod matching;
 mod neighbours;
 mod parent;
 mod queries;
 mod recompute;
+mod redirect;
 mod route;
 mod rules;
 mod selector;

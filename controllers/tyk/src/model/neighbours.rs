@@ -66,7 +66,7 @@ type SharedHosts<'a> = BTreeMap<&'a Key, BTreeSet<(&'a str, &'a Key)>>;
 
 fn find_on_port<'a>(PortHosts { named, open }: &PortHosts<'a>, found: &mut SharedHosts<'a>) {
     for (name, owners) in named {
-        let covering: Vec<&Vec<&GatewayFacts>> = covering_wildcards(name)
+        let covering: Vec<&Vec<&GatewayFacts>> = host::covering_wildcards(name)
             .iter()
             .filter_map(|wild| named.get(wild.as_str()))
             .collect();
@@ -85,15 +85,6 @@ fn find_on_port<'a>(PortHosts { named, open }: &PortHosts<'a>, found: &mut Share
             }
         }
     }
-}
-
-/// The wildcards that cover a name, the nearest first.
-fn covering_wildcards(name: &str) -> Vec<String> {
-    let bare = name.strip_prefix("*.").unwrap_or(name);
-    let dots = bare.match_indices('.').map(|(at, _)| at);
-    dots.filter_map(|at| Some(format!("*{}", bare.get(at..)?)))
-        .filter(|wild| wild != name && host::intersect(wild, name) == Some(name))
-        .collect()
 }
 
 fn shares_data_plane(one: &GatewayFacts, other: &GatewayFacts) -> bool {

@@ -17,6 +17,7 @@ pub mod gateway;
 pub mod grant;
 pub mod listener_set;
 mod meta;
+mod pattern;
 mod problem;
 pub mod route;
 pub mod text;

@@ -36,6 +36,7 @@ mod shared;
 mod state;
 mod sweep;
 
+pub use compare::contains_sent;
 pub use document::PackedApi;
 pub use pool::ActorPool;
 pub use settings::SyncSettings;

@@ -30,6 +30,7 @@ mod host;
 mod leaves;
 mod limits;
 mod listener;
+mod listener_sets;
 mod matching;
 mod neighbours;
 mod parent;
@@ -60,6 +61,8 @@ mod gateway_tests;
 mod incremental_tests;
 #[cfg(test)]
 mod keep_tests;
+#[cfg(test)]
+mod listener_set_tests;
 #[cfg(test)]
 mod random;
 #[cfg(test)]

@@ -137,9 +137,9 @@ fn set_header(transform: &mut Map<String, Value>, name: &str, value: &str) {
 }
 
 /// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go
-/// along. Neither can one with `$`, which could form a token. The third group is replaced last, so its `$` stays as it is.
+/// along. A second `?` would cut it, and a `$` could form a token. The third group is replaced last, so its `$` stays as it is.
 fn carry_query() -> Value {
-    let pattern = format!(r"{ABSOLUTE}(?:([^?$]*)\?([^%$#]+)|({}).*)$", *TOKEN_FREE);
+    let pattern = format!(r"{ABSOLUTE}(?:([^?$]*)\?([^%$#?]+)|({}).*)$", *TOKEN_FREE);
     json!({"enabled": true, "pattern": pattern, "rewriteTo": "/rw$1%3F$2$3"})
 }
 

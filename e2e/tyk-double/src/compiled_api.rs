@@ -221,8 +221,8 @@ impl Program {
             }
         }
         let upstream = Url::parse(text(extension, "/upstream/url"));
-        let proxy = Url::parse(text(extension, "/upstream/proxy/url"))
-            .filter(|_| flag(extension, "/upstream/proxy/enabled"));
+        // Tyk uses the URL whatever `proxy.enabled` says.
+        let proxy = Url::parse(text(extension, "/upstream/proxy/url"));
         let authenticated = flag(extension, "/server/authentication/enabled");
         Self {
             id: definition.id.clone(),

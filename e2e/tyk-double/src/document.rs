@@ -134,6 +134,8 @@ pub(crate) fn check(body: &[u8], listen: &str) -> Result<Value, String> {
     let mut faults = Vec::new();
     outside(root, &mut faults);
     inside(extension, &mut faults);
+    ports_and_timeouts(extension, &mut faults);
+    versioning(extension, &mut faults);
     if !faults.is_empty() {
         return Err(faults.join("\n"));
     }
@@ -239,6 +241,62 @@ fn inside(extension: &Value, faults: &mut Vec<String>) {
         faults.push(format!(
             "{EXTENSION}.upstream.url: Does not match format 'uri-reference'"
         ));
+    }
+}
+
+fn ports_and_timeouts(extension: &Value, faults: &mut Vec<String>) {
+    match extension.pointer("/server/port").and_then(Value::as_i64) {
+        Some(..1) => faults.push(format!(
+            "{EXTENSION}.server.port: Must be greater than or equal to 1"
+        )),
+        Some(65_536..) => faults.push(format!(
+            "{EXTENSION}.server.port: Must be less than or equal to 65535"
+        )),
+        _ => {}
+    }
+    let protocol = extension.pointer("/server/protocol").and_then(Value::as_str);
+    if protocol.is_some_and(|protocol| !["http", "https", "h2c"].contains(&protocol)) {
+        let field = format!("{EXTENSION}.server.protocol");
+        faults.push(format!(
+            r#"{field}: {field} must be one of the following: "http", "https", "h2c""#
+        ));
+    }
+    let operations = extension
+        .pointer("/middleware/operations")
+        .and_then(Value::as_object);
+    let operations = operations.into_iter().flatten();
+    let levels = operations.map(|(id, operation)| (format!("middleware.operations.{id}"), operation));
+    for (name, level) in levels.chain(extension.get("upstream").map(|one| ("upstream".to_owned(), one))) {
+        let given = text(level, "/enforceTimeout/duration");
+        if !given.is_empty() && duration(given).is_none() {
+            faults.push(format!(
+                "{EXTENSION}.{name}.enforceTimeout.duration: Does not match pattern '{DURATION}'"
+            ));
+        }
+    }
+}
+
+fn versioning(extension: &Value, faults: &mut Vec<String>) {
+    let Some(versioning) = extension.pointer("/info/versioning") else {
+        return;
+    };
+    let field = format!("{EXTENSION}.info.versioning");
+    match versioning.get("location").and_then(Value::as_str) {
+        None => faults.push(format!("{field}: location is required")),
+        Some("header" | "url-param") if versioning.get("key").is_none() => {
+            faults.push(format!("{field}: Must validate at least one schema (anyOf)"));
+            faults.push(format!("{field}: key is required"));
+        }
+        Some(_) => {}
+    }
+    for name in ["name", "key"] {
+        if versioning
+            .get(name)
+            .and_then(Value::as_str)
+            .is_some_and(|value| value.trim().is_empty())
+        {
+            faults.push(format!("{field}.{name}: Does not match pattern '\\S+'"));
+        }
     }
 }
 

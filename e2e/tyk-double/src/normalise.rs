@@ -1,9 +1,12 @@
 //! A loaded document as GET shows it: filled with what Tyk adds, without what it does not know.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
 use crate::{
-    document::{Definition, EXTENSION, METHODS, flag, text},
+    document::{Definition, EXTENSION, METHODS, duration, flag, text},
+    pattern::variables,
     url,
 };
 
@@ -52,20 +55,103 @@ pub(crate) fn shown(document: &Value, definition: &Definition, path: &str, liste
     Value::Object(shown)
 }
 
+/// Returns the URLs that Tyk lists for an API: for its own version first, if it has versions.
 fn tyk_servers(definition: &Definition, path: &str, listen: &str) -> Vec<Value> {
-    let cleaned = url::shortest(path);
-    let tail = if cleaned == "/" { "" } else { cleaned.as_str() };
-    if definition.domain.is_empty() {
-        vec![
-            json!({"url": format!("http://{listen}{tail}")}),
-            json!({"url": if tail.is_empty() { "/" } else { tail }}),
-        ]
+    let path = url::shortest(path);
+    let bases = if definition.domain.is_empty() {
+        vec![format!("http://{listen}{path}"), path]
     } else {
-        vec![json!({"url": format!("http://{}{tail}", definition.domain)})]
+        vec![format!("http://{}{path}", definition.domain)]
+    };
+    let versioning = definition
+        .extension
+        .pointer("/info/versioning")
+        .unwrap_or(&Value::Null);
+    let (name, location) = (text(versioning, "/name"), text(versioning, "/location"));
+    let mut urls = Vec::new();
+    if flag(versioning, "/enabled") && !name.is_empty() && location != "header" {
+        urls.extend(bases.iter().map(|base| match location {
+            "url-param" => format!("{base}?{}={name}", text(versioning, "/key")),
+            _ => format!("{}/{name}", base.trim_end_matches('/')),
+        }));
+    }
+    let is_default = [name, "self"].contains(&text(versioning, "/default"));
+    if urls.is_empty() || (is_default && flag(versioning, "/fallbackToDefault")) {
+        urls.extend(bases);
+    }
+    urls.iter().map(|url| server(url)).collect()
+}
+
+/// Writes the variables of a URL without their patterns, and lists them.
+fn server(url: &str) -> Value {
+    let (mut plain, mut names) = (url.to_owned(), Map::new());
+    for variable in variables(url).unwrap_or_default() {
+        let name = variable.split(':').next().unwrap_or_default();
+        plain = plain.replacen(&format!("{{{variable}}}"), &format!("{{{name}}}"), 1);
+        names.insert(
+            name.to_owned(),
+            json!({"default": format!("pathParam{}", names.len() + 1)}),
+        );
+    }
+    if names.is_empty() {
+        json!({"url": plain})
+    } else {
+        json!({"url": plain, "variables": names})
     }
 }
 
-/// Header lists by name, equal targets as one.
+/// Spells the duration of a timeout in whole units, `1500ms` as `1s500ms`, and drops a zero.
+fn spell_duration(timeout: Option<&mut Value>) {
+    let Some(timeout) = timeout.and_then(Value::as_object_mut) else {
+        return;
+    };
+    let given = timeout
+        .remove("duration")
+        .and_then(|given| duration(given.as_str()?));
+    let mut rest = given.unwrap_or_default().as_millis();
+    let mut spelled = String::new();
+    for (unit, millis) in [("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)] {
+        if rest >= millis {
+            spelled.push_str(&format!("{}{unit}", rest / millis));
+            rest %= millis;
+        }
+    }
+    if !spelled.is_empty() {
+        timeout.insert("duration".to_owned(), spelled.into());
+    }
+}
+
+/// Changes an operation as the way through Tyk's own lists does: one rule per source and name, rules in order, no trigger
+/// without rules, and a timeout in whole seconds too.
+fn through_lists(operation: &mut Value) {
+    const ORDER: [&str; 6] = [
+        "query",
+        "path",
+        "header",
+        "sessionMetadata",
+        "requestBody",
+        "requestContext",
+    ];
+    if let Some(Value::Array(triggers)) = operation.pointer_mut("/urlRewrite/triggers") {
+        triggers.retain_mut(|trigger| {
+            let Some(Value::Array(rules)) = trigger.get_mut("rules") else {
+                return false;
+            };
+            let keyed = rules.drain(..).map(|rule| {
+                let source = ORDER.iter().position(|source| *source == text(&rule, "/in"));
+                ((source, text(&rule, "/name").to_owned()), rule)
+            });
+            *rules = keyed.collect::<BTreeMap<_, _>>().into_values().collect();
+            true
+        });
+    }
+    let limit = duration(text(operation, "/enforceTimeout/duration")).filter(|limit| !limit.is_zero());
+    if let (Some(limit), Some(Value::Object(timeout))) = (limit, operation.get_mut("enforceTimeout")) {
+        timeout.insert("value".to_owned(), json!(limit.as_millis().div_ceil(1000)));
+    }
+}
+
+/// Header lists and versions by name, equal targets as one, durations in whole units.
 fn tidy(extension: &mut Value) {
     if let Some(targets) = extension
         .pointer_mut("/upstream/loadBalancing/targets")
@@ -86,6 +172,21 @@ fn tidy(extension: &mut Value) {
             .collect();
     }
     sort_headers(extension);
+    spell_duration(extension.pointer_mut("/upstream/enforceTimeout"));
+    if let Some(Value::Object(operations)) = extension.pointer_mut("/middleware/operations") {
+        for timeout in operations
+            .values_mut()
+            .filter_map(|one| one.get_mut("enforceTimeout"))
+        {
+            spell_duration(Some(timeout));
+            if let Some(timeout) = timeout.as_object_mut() {
+                timeout.entry("value").or_insert(json!(0));
+            }
+        }
+    }
+    if let Some(Value::Array(versions)) = extension.pointer_mut("/info/versioning/versions") {
+        versions.sort_by(|a, b| text(a, "/name").cmp(text(b, "/name")));
+    }
 }
 
 fn sort_headers(value: &mut Value) {
@@ -111,7 +212,7 @@ fn pattern(segment: &str) -> bool {
         && !(segment.starts_with('{') && segment.ends_with('}'))
 }
 
-/// The second item for keys that are regular expressions.
+/// Passes operations through Tyk's lists: in place under a plain key, as a second item under a regular expression.
 fn regex_paths(document: &mut Map<String, Value>, extension: &mut Value) {
     let Some(paths) = document.get_mut("paths").and_then(Value::as_object_mut) else {
         return;
@@ -136,9 +237,6 @@ fn regex_paths(document: &mut Map<String, Value>, extension: &mut Value) {
                 }
             })
             .collect();
-        if names.is_empty() {
-            continue;
-        }
         let mut second = Map::new();
         for method in METHODS {
             let Some(id) = item
@@ -147,6 +245,10 @@ fn regex_paths(document: &mut Map<String, Value>, extension: &mut Value) {
             else {
                 continue;
             };
+            if names.is_empty() {
+                operations.get_mut(id).into_iter().for_each(through_lists);
+                continue;
+            }
             let classic: Map<String, Value> = operations
                 .get(id)
                 .and_then(Value::as_object)
@@ -163,7 +265,9 @@ fn regex_paths(document: &mut Map<String, Value>, extension: &mut Value) {
                 method.to_owned(),
                 json!({"operationId": id, "responses": {"default": {"description": ""}}}),
             );
-            operations.insert(id, Value::Object(classic));
+            let mut classic = Value::Object(classic);
+            through_lists(&mut classic);
+            operations.insert(id, classic);
         }
         if second.is_empty() {
             continue;

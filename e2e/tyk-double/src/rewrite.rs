@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Where a rule looks, in the order in which Tyk asks. Rules on the body and on sessions never hold here.
-pub(crate) const SOURCES: [&str; 6] = [
+const SOURCES: [&str; 6] = [
     "header",
     "query",
     "path",

@@ -46,7 +46,7 @@ impl Versions {
         })
     }
 
-    /// Reads the name of the version, empty if there is none, and removes it from the request if the document says so.
+    /// Reads the name of the version, which may be empty. `stripVersioningData` removes the name from the request.
     pub(crate) fn take_name(&self, listen: &ListenPath, url: &mut Url, headers: &mut Lines) -> String {
         match self.location.as_str() {
             "header" => {

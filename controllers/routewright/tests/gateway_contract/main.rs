@@ -76,6 +76,9 @@ macro_rules! stories {
     };
 }
 
+// Below the macro, which the module uses.
+mod raw;
+
 /// What holds whatever the gateway's settings are. Each story has paths of its own.
 fn everywhere() -> Vec<(&'static str, Story)> {
     stories![
@@ -144,7 +147,7 @@ fn switched_on() -> Vec<(&'static str, Story)> {
 
 /// Stories that run with raw header names, WebSockets and allowed ports.
 fn extended() -> Vec<(&'static str, Story)> {
-    stories![hosts::an_exact_host]
+    [stories![hosts::an_exact_host], raw::stories()].concat()
 }
 
 /// Stories of one gateway with one set of settings.

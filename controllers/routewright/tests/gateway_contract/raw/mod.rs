@@ -1,0 +1,48 @@
+//! Hand-written documents in the shapes that the extensions use. Each story proves that the stand-in imitates one
+//! mechanism of Tyk; translation has no part in them.
+
+mod answers;
+mod api;
+mod chains;
+mod listen_paths;
+mod ports;
+mod shown;
+mod upstreams;
+
+use crate::Story;
+
+/// All stories of this folder. They need raw header names, WebSockets and allowed ports.
+pub(crate) fn stories() -> Vec<(&'static str, Story)> {
+    stories![
+        listen_paths::raw_templates_match_exactly_or_by_segment,
+        listen_paths::raw_the_length_of_a_name_is_a_rank,
+        listen_paths::raw_host_templates,
+        listen_paths::raw_operations_under_a_template,
+        listen_paths::raw_strip_under_a_template,
+        chains::raw_an_internal_api_serves_only_through_another,
+        chains::raw_an_internal_api_authenticates,
+        chains::raw_validation_needs_a_literal_listen_path,
+        chains::raw_triggers_choose_a_version,
+        chains::raw_query_conditions,
+        chains::raw_request_ids_spread_requests,
+        chains::raw_a_version_may_be_any_api_or_none,
+        chains::raw_a_second_versioned_api_reuses_the_name,
+        chains::raw_versions_by_header,
+        chains::raw_absolute_targets,
+        answers::raw_redirects_from_variables,
+        answers::raw_cors_by_mock_and_response_headers,
+        answers::raw_a_lower_case_name_adds_a_line,
+        upstreams::raw_timeouts,
+        upstreams::raw_a_second_hop_changes_the_host,
+        upstreams::raw_targets_run_in_list_order,
+        upstreams::raw_h2c,
+        upstreams::raw_websockets,
+        ports::raw_ports_open_and_close_at_reloads,
+        ports::raw_listen_paths_collide_across_ports,
+        ports::raw_certificates_count_per_port,
+        shown::raw_get_keeps_most_of_a_chain,
+        shown::raw_get_changes_rules_under_a_plain_key,
+        shown::raw_get_spells_durations_anew,
+        shown::raw_refusals_of_the_new_fields,
+    ]
+}

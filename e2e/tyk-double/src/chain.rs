@@ -108,6 +108,8 @@ pub(crate) fn error(program: &Program, status: u16, message: &str) -> Response<B
         None => {
             let mut headers = Lines::default();
             headers.set("Content-Type", "application/json");
+            // Tyk escapes for JavaScript, although JSON has no such escape.
+            let message = message.replace('\'', "\\'");
             response(status, headers, &format!("{{\n    \"error\": \"{message}\"\n}}"))
         }
     }

@@ -68,7 +68,7 @@ impl Served {
             .collect();
         Self(RwLock::new(Choice {
             fallback: entries.iter().find_map(|entry| entry.served.clone()),
-            by_name: by_name(entries.into_iter().rev()),
+            by_name: by_name(entries.into_iter()),
         }))
     }
 

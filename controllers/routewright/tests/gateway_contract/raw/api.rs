@@ -195,9 +195,9 @@ pub(super) fn served_by(answer: &Answer) -> String {
     }
 }
 
-/// Returns the status and the message of an error of the gateway.
+/// Returns the status and the message of an error of the gateway. An apostrophe keeps the backslash that Tyk writes.
 pub(super) fn error(answer: &Answer) -> String {
-    let body: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+    let body: Value = serde_json::from_str(&answer.body.replace("\\'", "\\\\'")).unwrap_or_default();
     format!(
         "{} {}",
         answer.status,

@@ -50,7 +50,7 @@ pub(super) fn raw_an_internal_api_serves_only_through_another(backends: &Backend
         assert_eq!(get(gateway, "layers-root.test", AWKWARD).target(), AWKWARD);
         assert_eq!(
             error(&get(gateway, "layers-lost.test", "/")),
-            "500 Couldn't detect target"
+            r"500 Couldn\'t detect target"
         );
     })
 }
@@ -379,7 +379,7 @@ pub(super) fn raw_absolute_targets(backends: &Backends) -> Case {
         }
         assert_eq!(
             error(&ask("absolute.test", "lost")),
-            "500 Can't detect loop target"
+            r"500 Can\'t detect loop target"
         );
     })
 }

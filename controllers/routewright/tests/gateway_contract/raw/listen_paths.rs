@@ -74,8 +74,8 @@ pub(super) fn raw_host_templates(backends: &Backends) -> Case {
     let api = |id: &str, host: &str| Api::site(id, &url(&backends.a)).host(host).marked();
     let apis = [
         api("hosts-plain", "{h:.+}.plain.test"),
-        api("hosts-exact", "{h:(?i)any[.]test[.]?}"),
-        api("hosts-wild", "{h:(?i).+[.]any[.]test[.]?}"),
+        api("hosts-exact", "{h:(?i)case[.]test[.]?}"),
+        api("hosts-wild", "{h:(?i).+[.]case[.]test[.]?}"),
         api("hosts-colon", "{h:(?i:colon)[.]test}"),
     ];
     story(apis, |gateway| {
@@ -83,11 +83,11 @@ pub(super) fn raw_host_templates(backends: &Backends) -> Case {
             ("a.b.plain.test:81", "hosts-plain"),
             ("a.PLAIN.test", "404"),
             ("plain.test", "404"),
-            ("ANY.Test", "hosts-exact"),
-            ("any.test.:8080", "hosts-exact"),
-            ("xany.test", "404"),
-            ("any.test.x", "404"),
-            ("A.b.ANY.test.:1", "hosts-wild"),
+            ("CASE.Test", "hosts-exact"),
+            ("case.test.:8080", "hosts-exact"),
+            ("xcase.test", "404"),
+            ("case.test.x", "404"),
+            ("A.b.CASE.test.:1", "hosts-wild"),
             ("COLON.test", "hosts-colon"),
             ("colon.test:80", "404"),
         ] {
@@ -112,6 +112,9 @@ pub(super) fn raw_operations_under_a_template(backends: &Backends) -> Case {
         api("op-prefix", "/orders{pppppppp:/|$}"),
         api("op-exact", "/one{pppppppp:$}"),
         Api::site("op-none", &url(&backends.a)).not_found(),
+        Api::site("op-closed", &url(&backends.a))
+            .operation("/a^", "get", "never", json!({"allow": on()}))
+            .forbidden_as_404(),
     ];
     story(apis, |gateway| {
         for (target, api) in [
@@ -143,6 +146,10 @@ pub(super) fn raw_operations_under_a_template(backends: &Backends) -> Case {
         // The one allowed operation is a hole in a 404 API, also behind the part that the template takes.
         for target in ["/never", "/xnever", "/x/never"] {
             assert_eq!(get(gateway, "op-none.test", target).status, 200, "{target}");
+        }
+        // A key that matches no path leaves no hole.
+        for target in ["/", "/a", "/a%5E", "/x/a%5E", "/never"] {
+            assert_eq!(get(gateway, "op-closed.test", target).status, 404, "{target}");
         }
     })
 }

@@ -173,8 +173,10 @@ pub(super) fn raw_certificates_count_per_port(backends: &Backends) -> Case {
         assert_eq!(ask_tls(two, "tls-b.test", &trusts_new), "200");
         assert_eq!(ask(bare, "/x"), "tls-bare");
 
-        // Of two certificates for one name, that of the API with the first id wins.
+        // Of two certificates for one name, that of the API with the later id wins.
         load(gateway, &[api("tls-a", two, &wide)]);
+        assert_eq!(ask_tls(two, "tls-b.test", &trusts_new), "200");
+        load(gateway, &[api("tls-c", two, &wide)]);
         assert_eq!(ask_tls(two, "tls-b.test", &trusts_wide), "200");
     })
 }

@@ -23,7 +23,7 @@ pub(super) fn raw_an_internal_api_serves_only_through_another(backends: &Backend
         Api::internal("layers-strip-in", &format!("{}/new", url(&backends.a))).listen("/old", true),
         Api::site("layers-root", "tyk://layers-root-in"),
         Api::internal("layers-root-in", &url(&backends.a)).listen("/", true),
-        Api::site("layers-lost", "tyk://layers-nobody"),
+        Api::site("layers-lost", "tyk://layers-missing"),
     ];
     story(apis, |gateway| {
         let answer = gateway.send("POST", AWKWARD, &[("Host", "layers.test:81")], "body");
@@ -259,7 +259,7 @@ pub(super) fn raw_a_version_may_be_any_api_or_none(backends: &Backends) -> Case 
     let versions = [
         ("rw-public", "any-public"),
         ("rw-port", "any-port"),
-        ("rw-lost", "any-nobody"),
+        ("rw-lost", "any-missing"),
     ];
     let public = |id| {
         Api::site(id, &url(&backends.a))
@@ -351,7 +351,7 @@ pub(super) fn raw_absolute_targets(backends: &Backends) -> Case {
     let triggers = [
         to("b", &format!("{}$1", url(&backends.b))),
         to("loop", "tyk://absolute-in$1"),
-        to("lost", "tyk://absolute-nobody/"),
+        to("lost", "tyk://absolute-missing/"),
     ];
     let api = |id, upstream: &str| {
         let api = Api::site(id, upstream).variables();

@@ -134,6 +134,16 @@ async fn given_these_objects_then_this_event() {
             &["spec.dataPlane.tags", "OperatorContext web/e-tagged"],
         ),
         (
+            "DataPlanesIgnored",
+            vec![
+                context("e-entries", json!({"dataPlane": {}, "dataPlanes": [{}]})),
+                on_plane("e-ignored", "e-entries"),
+            ],
+            "Gateway",
+            "e-ignored",
+            &["OperatorContext web/e-entries", "spec.dataPlanes is ignored"],
+        ),
+        (
             "SharedHost",
             vec![shared],
             "Gateway",

@@ -135,7 +135,7 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 27] = [
+    const OTHER: [&str; 29] = [
         "API",
         "ClusterIP",
         "DoesNotExist",
@@ -162,6 +162,9 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "Terminate",
         "Bucket",
         "PartiallyInvalid",
+        // Names of headers.
+        "Origin",
+        "Vary",
         // Names in Debug output.
         "WantedApi",
     ];

@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use crate::objects::route::{Method, PathRewrite, ValueMatch};
+use crate::objects::{
+    pattern::MAX_GROWTH,
+    route::{Method, PathRewrite, ValueMatch},
+};
 
 /// The longest path of a match in bytes. Every public listen path is padded beyond this length.
 pub(crate) const MAX_PATH: usize = 256;
@@ -13,6 +16,10 @@ pub(crate) const MAX_PATH: usize = 256;
 pub(crate) const MAX_SEGMENTS: usize = 32;
 /// The number of equal slices that weighted branches share.
 pub(crate) const SLICES: u32 = 4_096;
+
+/// Stands for every host that is the id of an API. A client that sends `GET tyk://<id>/path` to any open API gets the API with
+/// that id, whatever its port and listen path. The id is then the request's host, so a guard for such hosts stops this.
+pub(crate) const ID_HOSTS: &str = "gwapi-*";
 
 /// Counts the segments of a path; `/` has none.
 pub(crate) fn count_segments(path: &str) -> usize {
@@ -172,16 +179,21 @@ pub enum Check {
 }
 
 impl Check {
-    /// Estimates the bytes of the check in a document.
+    /// Estimates the bytes of the check for one method of a selector. A regular expression also counts what it may expand to.
     pub(crate) fn estimate_bytes(&self) -> usize {
         const FRAME: usize = 80;
-        FRAME
-            + match self {
-                Self::Path(_, text) | Self::PathRegex(text) => text.len(),
-                Self::Header(one) => one.name.len() + one.value.len(),
-                Self::Query(one) => FRAME + 2 * (one.name.len() + one.value.len()),
-                Self::Origin(origins) => origins.iter().map(|origin| origin.len() + 8).sum(),
-                Self::Preflight | Self::SliceBelow(_) => 0,
-            }
+        let escaped =
+            |text: &str| text.len() + 2 * text.bytes().filter(|byte| !byte.is_ascii_alphanumeric()).count();
+        let value = |one: &ValueMatch| {
+            FRAME + one.name.len() + escaped(&one.value) + if one.is_regex { MAX_GROWTH } else { 0 }
+        };
+        match self {
+            Self::Path(_, path) => FRAME + escaped(path),
+            Self::PathRegex(regex) => FRAME + escaped(regex) + MAX_GROWTH,
+            Self::Header(one) => value(one),
+            Self::Query(one) => 2 * value(one),
+            Self::Origin(origins) => FRAME + origins.iter().map(|origin| escaped(origin)).sum::<usize>(),
+            Self::Preflight | Self::SliceBelow(_) => FRAME,
+        }
     }
 }

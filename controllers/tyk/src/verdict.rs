@@ -215,7 +215,7 @@ pub struct RouteVerdict {
     /// The action for the route's APIs on each of our Gateways.
     pub gateways: BTreeMap<Key, Disposition>,
     /// The APIs of the Gateways whose disposition is [`Disposition::Serve`], sorted by (gateway, host, path). With
-    /// extensions, also the selectors of kept APIs: a stale selector would misroute the requests of other routes.
+    /// extensions, also the public APIs in front of kept ones: they hold no settings, and other routes depend on them.
     pub apis: Vec<ApiPlan>,
     /// Ids ([`crate::translate::identity`]) that may remain in addition to `apis`, by Gateway. For a parent with
     /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a

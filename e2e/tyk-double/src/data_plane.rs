@@ -88,7 +88,8 @@ impl Plane {
 
     /// Returns an API for `tyk://` or a version, whether it is internal or not and whichever its port is.
     pub(crate) fn by_id(&self, id: &str) -> Option<&Arc<Api>> {
-        self.by_id.get(id)
+        // Tyk also finds an API by its name in any case. Only names that equal the id are modelled.
+        self.by_id.get(id).or_else(|| self.by_id.get(&id.to_lowercase()))
     }
 
     /// Returns the API for a host (as sent) and a decoded path.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::site::{Site, context, name_backend, object, on_each_gateway, route, spec, yaml};
 
 /// Builds a definition for `red/shop` that asks for a key, and validates the parameter `n` of `/items`.
-fn with_key() -> [Value; 2] {
+pub(crate) fn with_key() -> [Value; 2] {
     let document = "
 openapi: 3.0.3
 info: {title: access, version: 1.0.0}

@@ -15,6 +15,7 @@ mod filters;
 #[allow(dead_code)]
 #[path = "../gateway_contract/gateway.rs"]
 mod gateway;
+mod hostile;
 mod matching;
 mod pages;
 mod refusals;

@@ -248,6 +248,7 @@ fn a_crowded_path_drops_the_youngest_conditions_and_never_the_plain_match() {
         );
     }
     let plain = identity(&cluster.verdict("red/plain").apis[0]);
+    assert_eq!(cluster.verdict("red/plain").apis.len(), 1);
     assert!(format!("{:?}", cluster.verdict("blue/r0").apis).contains(&plain));
     cluster.delete(Kind::HttpRoute, "blue/r0");
     cluster.assert_equal_to_scratch();
@@ -269,7 +270,7 @@ fn a_list_that_would_be_too_long_is_cut_and_reported() {
             .iter()
             .any(|one| one.reason == "TooManyMatches")
     };
-    for n in 0..128 {
+    for n in 0..129 {
         assert!(!has_notice(&cluster), "{n}");
         let matched = format!("{{path: {{value: /p{n}}}}}");
         cluster.set([route(

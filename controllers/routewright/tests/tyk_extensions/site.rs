@@ -143,17 +143,19 @@ impl Cluster {
         conditions.filter(|text| !text.lines().all(is_good)).collect()
     }
 
-    pub(crate) fn assert_equal_to_scratch(&self) {
+    pub(crate) fn build_from_scratch(&self) -> Model {
         let mut scratch = Model::new(self.settings.clone());
         scratch.apply_all(
             self.objects
                 .values()
                 .map(|object| Event::Seen(Box::new(object.clone()))),
         );
-        assert!(
-            scratch.routes().eq(self.model.routes()),
-            "the incremental verdicts differ"
-        );
+        scratch
+    }
+
+    pub(crate) fn assert_equal_to_scratch(&self) {
+        let is_equal = self.build_from_scratch().routes().eq(self.model.routes());
+        assert!(is_equal, "the incremental verdicts differ");
     }
 }
 

@@ -20,11 +20,13 @@ pub(super) const PLACE_LIMIT: Load = Load {
     branches: 64,
     bytes: 16 << 10,
 };
-/// The same for a whole decision list.
-pub(super) const LIST_LIMIT: Load = Load {
+/// The same for the other places that a decision list falls through to.
+pub(super) const FALL_THROUGH_LIMIT: Load = Load {
     branches: 128,
-    bytes: 32 << 10,
+    bytes: 16 << 10,
 };
+/// How many routes write the same guard. More than one, so that a deleted route leaves no gap.
+const GUARD_COPIES: usize = 3;
 
 /// The size of some branches.
 #[derive(Clone, Copy, Debug, Default)]
@@ -187,7 +189,7 @@ struct Admission {
 #[derive(Debug, Default)]
 pub(super) struct DecisionList {
     pub(super) branches: Vec<Branch>,
-    /// The list reached [`LIST_LIMIT`], so requests for the matches that it lacks get 404.
+    /// The list reached [`FALL_THROUGH_LIMIT`], so requests for the matches that it lacks get 404.
     pub(super) is_cut: bool,
 }
 
@@ -247,15 +249,20 @@ impl Decisions {
                 .get_mut(place)
                 .map(Vec::as_mut_slice)
                 .unwrap_or_default();
-            for entry in entries
-                .iter_mut()
-                .filter(|entry| entry.contribution.is_conditional())
-            {
-                let route = &entry.contribution.claimant.route;
-                let is_admitted = load.try_add(&entry.contribution.branches, PLACE_LIMIT);
-                if is_admitted {
-                    owners.insert(route.clone());
-                }
+            let mut guards: BTreeMap<Arc<[String]>, usize> = BTreeMap::new();
+            for entry in entries.iter_mut() {
+                let Claimant { route, tags, .. } = &*entry.contribution.claimant;
+                let is_admitted = if place.kind == PathKind::Rest {
+                    let copies = guards.entry(Arc::clone(tags)).or_default();
+                    *copies += 1;
+                    *copies <= GUARD_COPIES
+                } else if entry.contribution.is_conditional() {
+                    let fits = load.try_add(&entry.contribution.branches, PLACE_LIMIT);
+                    owners.extend(fits.then(|| route.clone()));
+                    fits
+                } else {
+                    true
+                };
                 if std::mem::replace(&mut entry.is_admitted, is_admitted) != is_admitted {
                     affected.insert(route.clone());
                 }
@@ -284,7 +291,7 @@ impl Decisions {
         affected
     }
 
-    /// Whether a contribution fits under [`PLACE_LIMIT`].
+    /// Whether a contribution fits under [`PLACE_LIMIT`], or is one of the first copies of its guard.
     pub(super) fn is_admitted(&self, contribution: &Contribution) -> bool {
         let entries = self
             .places
@@ -294,8 +301,13 @@ impl Decisions {
         entries.get(at).is_some_and(|entry| entry.is_admitted)
     }
 
-    /// Builds the decision list for the requests that reach `place` on the data plane of `viewer`.
-    pub(super) fn build_list(&self, place: &Place, viewer: &Claimant) -> DecisionList {
+    /// Builds the decision list for the requests that reach `place` on the data plane of `viewer`. The checks of other places
+    /// get at most `room` bytes.
+    pub(super) fn build_list(&self, place: &Place, viewer: &Claimant, room: usize) -> DecisionList {
+        let limit = Load {
+            bytes: room.min(FALL_THROUGH_LIMIT.bytes),
+            ..FALL_THROUGH_LIMIT
+        };
         let (mut list, mut load) = (DecisionList::default(), Load::default());
         for on_host in std::iter::once(place.clone()).chain(place.list_wider_hosts()) {
             // Longer paths of the selector's own host outrank the selector. Those of a wider host do not.
@@ -303,10 +315,10 @@ impl Decisions {
             let mut sources: Vec<Place> = inside
                 .into_iter()
                 .flatten()
-                .take(LIST_LIMIT.branches + 1)
+                .take(FALL_THROUGH_LIMIT.branches + 1)
                 .cloned()
                 .collect();
-            if sources.len() > LIST_LIMIT.branches {
+            if sources.len() > FALL_THROUGH_LIMIT.branches {
                 list.is_cut = true;
                 return list;
             }
@@ -315,7 +327,7 @@ impl Decisions {
             for source in sources {
                 for contribution in self.list_by_precedence(&source, viewer) {
                     let branches = narrow_branches(contribution, place);
-                    list.is_cut = !load.try_add(&branches, LIST_LIMIT);
+                    list.is_cut = source != *place && !load.try_add(&branches, limit);
                     if list.is_cut {
                         return list;
                     }

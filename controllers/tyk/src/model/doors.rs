@@ -3,12 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use indexmap::IndexMap;
+
 use super::{
     facts::{GatewayFacts, ListenerFacts},
     host,
     redirect::Entrances,
 };
-use crate::{objects::HttpRoute, ranked::TykPort};
+use crate::{
+    objects::HttpRoute,
+    ranked::{ID_HOSTS, TykPort},
+};
+
+/// The most guards of one route. Any team with a ListenerSet can add hostnames, so an excess must not refuse the route.
+pub(super) const MAX_GUARDS: usize = 512;
 
 /// The listeners of a route that Tyk serves on one port.
 #[derive(Debug, Default)]
@@ -21,8 +29,9 @@ pub(super) struct Door<'a> {
     pub(super) hosts: BTreeMap<Option<String>, usize>,
     /// The valid listeners.
     pub(super) listeners: Vec<&'a ListenerFacts>,
-    /// The hostnames of other listeners that the route must not serve, each with the route's host that covers it.
-    pub(super) guards: BTreeMap<&'a str, Option<String>>,
+    /// The hostnames of other listeners that the route must not serve, each with the route's host that covers it. In the
+    /// order of the listeners, after the guard for ids.
+    pub(super) guards: IndexMap<&'a str, Option<String>>,
 }
 
 /// The doors of a route on one Gateway; `None` is Tyk's main port.
@@ -64,6 +73,9 @@ pub(super) fn find_doors<'a>(
                 continue;
             }
             if is_valid {
+                if host.is_none() {
+                    door.guards.shift_insert(0, ID_HOSTS, None);
+                }
                 for name in narrower.iter().filter(|name| host::covers(host.as_deref(), name)) {
                     door.guards.entry(name).or_insert_with(|| host.clone());
                 }
@@ -77,4 +89,18 @@ pub(super) fn find_doors<'a>(
         guards.retain(|name, _| !hosts.contains_key(&Some((*name).to_owned())));
     }
     doors
+}
+
+/// Drops the guards beyond `room`, but never the guard for ids. Returns whether any was dropped.
+pub(super) fn limit_guards(doors: &mut Doors<'_>, room: &mut usize) -> bool {
+    let mut has_dropped = false;
+    for Door { guards, .. } in doors.values_mut() {
+        let kept = (*room)
+            .max(usize::from(guards.contains_key(ID_HOSTS)))
+            .min(guards.len());
+        has_dropped |= kept < guards.len();
+        guards.truncate(kept);
+        *room = room.saturating_sub(kept);
+    }
+    has_dropped
 }

@@ -9,7 +9,7 @@ use reconcile_kit::Condition;
 
 use super::{
     claims::Claim,
-    decisions::{Contribution, Decisions, LIST_LIMIT, PLACE_LIMIT},
+    decisions::{Contribution, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
     text,
 };
 use crate::{
@@ -19,6 +19,10 @@ use crate::{
     verdict::{ApiPlan, Notice, OperationPlan, RouteVerdict},
 };
 
+/// The bytes of checks from other places that all selectors of a route share. A document has each check once per method, and
+/// without this limit another team could inflate every selector of the route with one wide match.
+const FALL_THROUGH_BYTES: usize = 256 << 10;
+
 /// A contribution that a route makes if it wins the claim.
 #[derive(Debug)]
 pub(super) struct Offer {
@@ -27,7 +31,7 @@ pub(super) struct Offer {
     pub(super) host: Option<String>,
     /// `None` for a guard.
     pub(super) claim: Option<Claim>,
-    /// A guard, or the selector without its list. `None` for a match without conditions.
+    /// A guard, the selector without its list, or the forwarder of a kept match. Otherwise `None`.
     pub(super) front: Option<ApiPlan>,
 }
 
@@ -69,6 +73,16 @@ pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: R
 /// Adds the fronts of the offers that a route makes, once all contributions are settled.
 pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
     let (mut seen, mut crowded) = (BTreeSet::new(), BTreeSet::new());
+    let conditional = offers
+        .iter()
+        .map(|offer| &offer.contribution)
+        .filter(|one| one.is_conditional());
+    let room = FALL_THROUGH_BYTES
+        / conditional
+            .map(|one| &one.place)
+            .collect::<BTreeSet<_>>()
+            .len()
+            .max(1);
     for Offer {
         contribution, front, ..
     } in offers
@@ -76,7 +90,12 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
         let Some(mut front) = front else { continue };
         let label = format!("{}, path {}", text::host(front.host.as_deref()), front.path);
         if !decisions.is_admitted(&contribution) {
-            crowded.insert((front.gateway, contribution.position.0, label));
+            // Other routes write a guard that is not admitted.
+            crowded.extend(contribution.is_conditional().then_some((
+                front.gateway,
+                contribution.position.0,
+                label,
+            )));
             continue;
         }
         if !seen.insert(identity(&front)) {
@@ -91,7 +110,7 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
             verdict.apis.push(front);
             continue;
         };
-        let list = decisions.build_list(&contribution.place, &contribution.claimant);
+        let list = decisions.build_list(&contribution.place, &contribution.claimant, room);
         if list.is_cut {
             verdict.notices.push(warn_of_cut_list(&label));
         }
@@ -119,9 +138,9 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
 
 fn warn_of_cut_list(label: &str) -> Notice {
     let message = format!(
-        "{label}: more than {} matches of shorter paths and wider hosts could serve the requests that miss this route's \
-         conditions, and some of these requests get 404; add a rule without conditions for this host and path",
-        LIST_LIMIT.branches
+        "{label}: the matches of shorter paths and wider hosts exceed {} branches or the room for their conditions, so some \
+         requests that miss this route's conditions get 404; add a rule without conditions for this host and path",
+        FALL_THROUGH_LIMIT.branches
     );
     Notice::warning("TooManyMatches", message)
 }

@@ -17,14 +17,10 @@ const MAX_APIS: usize = 256;
 /// while they wait to be written, and Tyk parses all of them at each reload.
 const MAX_BYTES: usize = 2 * 1024 * 1024;
 
-/// The most listeners with a more specific hostname that one route may cover. Each one costs the route an API.
-const MAX_GUARDS: usize = 512;
-
 /// The size of a route over all its Gateways.
 #[derive(Debug, Default)]
 pub(super) struct RouteSize {
     apis: usize,
-    guards: usize,
     /// The estimated total of all documents.
     bytes: usize,
     /// The size and definition of the largest attached document.
@@ -47,8 +43,9 @@ impl RouteSize {
         }
     }
 
-    pub(super) fn add_guards(&mut self, guards: usize) {
-        self.guards += guards;
+    /// Adds bytes that belong to no leaf.
+    pub(super) fn add_bytes(&mut self, bytes: usize) {
+        self.bytes = self.bytes.saturating_add(bytes);
     }
 
     /// Adds `copies` APIs that have `bytes` besides the attached document.
@@ -67,18 +64,7 @@ impl RouteSize {
 
     /// Explains which limit the route exceeds, if any.
     pub(super) fn excess(&self) -> Option<String> {
-        let Self {
-            apis,
-            guards,
-            bytes,
-            base,
-        } = self;
-        if *guards > MAX_GUARDS {
-            return Some(format!(
-                "spec.hostnames: the route covers the hostnames of {guards} other listeners, and {MAX_GUARDS} are the most; \
-                 name its hosts"
-            ));
-        }
+        let Self { apis, bytes, base } = self;
         if *apis > MAX_APIS {
             return Some(format!(
                 "spec: comes to {apis} APIs, one for each Gateway, hostname and path; {MAX_APIS} are the most: split the \

@@ -9,7 +9,7 @@ use std::{
 use super::{
     actions::{Action, ActionPlanner},
     backend::Resolved,
-    claims::{ApiAddress, Claim},
+    claims::{ApiAddress, Claim, Claimant},
     decisions::{Contribution, Load, PLACE_LIMIT, Place},
     doors::{Door, Doors},
     draft::{Base, DraftGateway, build_claimant, certificates},
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     extension::Extension,
-    objects::HttpRoute,
+    objects::{HttpRoute, route::Method},
     ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
     translate::identity_of,
     verdict::{ApiPlan, Connection},
@@ -108,15 +108,20 @@ impl<'a> Matching<'a> {
         choices
     }
 
-    /// Adds the leaves and guards to the route's size, before any plan is built.
+    /// Adds the leaves and their checks to the route's size, before any plan is built.
     pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
         for (port, door) in &self.doors {
-            size.add_guards(door.guards.len());
             for (_, choice) in self.list_choices(*port) {
                 let copies = door.reach.len()
                     * (1 + usize::from(
                         choice.rule.filters.host.is_some() || choice.rule.filters.redirect.is_some(),
                     ));
+                let checks = choice
+                    .list_branches(|_| Arc::default())
+                    .into_iter()
+                    .flat_map(|branch| branch.checks);
+                let checks: usize = checks.map(|check| check.estimate_bytes()).sum();
+                size.add_bytes(checks * Method::ALL.len() * door.reach.len());
                 for action in choice.actions {
                     let bytes =
                         rules::estimate_leaf(&choice.matched.path, &action.operation, &action.targets);
@@ -156,6 +161,10 @@ impl<'a> Matching<'a> {
             if reachable.is_none() {
                 self.list_unplanned(&mut draft, *port, door);
             }
+        }
+        if let (Ok(_), Some(refusal)) = (&base, draft.refusal.clone()) {
+            // A conflict shows only in a plan, and changes what all matches keep.
+            return self.plan_gateway(Err(refusal));
         }
         draft
             .plans
@@ -271,14 +280,7 @@ impl<'a> Matching<'a> {
                     specificity: choice.specificity(),
                     branches: choice.list_branches(|key| self.identify(host.as_deref(), key).into()),
                 });
-                let front = contribution.is_conditional().then(|| {
-                    let role = Role::Selector(String::new(), Vec::new());
-                    let selector = derive_plan(&frame, &choice.name_place(), Entrance::Public(public), role);
-                    ApiPlan {
-                        path: choice.matched.path.clone(),
-                        ..selector
-                    }
-                });
+                let front = self.plan_front(choice, &frame, &contribution, draft.refusal.is_some());
                 draft.offers.push(Offer {
                     contribution,
                     host: host.clone(),
@@ -287,24 +289,67 @@ impl<'a> Matching<'a> {
                 });
             }
             for (name, _) in door.guards.iter().filter(|(_, wider)| *wider == host) {
-                let entrance = Entrance::Public(self.build_entrance(PathKind::Rest, port));
-                let mut guard = derive_plan(&frame, &name_guard(port), entrance, Role::Guard);
-                (guard.host, guard.certificates) = (Some((*name).to_owned()), Vec::new());
-                let contribution = Arc::new(Contribution {
-                    place: Place::new(site, Some(name), "/", PathKind::Rest),
-                    claimant: Arc::clone(&claimant),
-                    position: (0, 0),
-                    specificity: Default::default(),
-                    branches: Vec::new(),
-                });
-                draft.offers.push(Offer {
-                    contribution,
-                    host: host.clone(),
-                    claim: None,
-                    front: Some(guard),
-                });
+                draft
+                    .offers
+                    .push(offer_guard(name, &frame, port, site, &claimant));
             }
         }
+    }
+
+    /// Plans the public API of a match that is written even while the route's leaves are only kept.
+    fn plan_front(
+        &self,
+        choice: &Choice<'_>,
+        frame: &ApiPlan,
+        contribution: &Contribution,
+        is_kept: bool,
+    ) -> Option<ApiPlan> {
+        let (key, role) = if contribution.is_conditional() {
+            (choice.name_place(), Role::Selector(String::new(), Vec::new()))
+        } else if is_kept {
+            // The kept leaf may be missing, or have no rank yet. Its requests must not fall through to an open route.
+            let key = choice.name_match();
+            let leaf = self.identify(frame.host.as_deref(), &key);
+            (format!("{key} forwarder"), Role::Forwarder(leaf))
+        } else {
+            return None;
+        };
+        let entrance = Entrance::Public(self.build_entrance(choice.kind(), choice.port));
+        let path = choice.matched.path.clone();
+        Some(ApiPlan {
+            path,
+            ..derive_plan(frame, &key, entrance, role)
+        })
+    }
+}
+
+fn offer_guard(
+    host: &str,
+    frame: &ApiPlan,
+    port: Option<TykPort>,
+    site: &Arc<str>,
+    claimant: &Arc<Claimant>,
+) -> Offer {
+    // Another spelling of the host must not get past the guard.
+    let entrance = Entrance::Public(PublicEntrance {
+        path: PathKind::Rest,
+        port,
+        is_any_case: true,
+    });
+    let mut guard = derive_plan(frame, &name_guard(port), entrance, Role::Guard);
+    (guard.host, guard.certificates) = (Some(host.to_owned()), Vec::new());
+    let contribution = Arc::new(Contribution {
+        place: Place::new(site, Some(host), "/", PathKind::Rest),
+        claimant: Arc::clone(claimant),
+        position: (0, 0),
+        specificity: Default::default(),
+        branches: Vec::new(),
+    });
+    Offer {
+        contribution,
+        host: frame.host.clone(),
+        claim: None,
+        front: Some(guard),
     }
 }
 

@@ -68,6 +68,8 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         parents: &parents,
         resolved: &resolved,
         size: RouteSize::default(),
+        room_for_guards: doors::MAX_GUARDS,
+        notices: BTreeSet::new(),
     };
     // Arrange the rules by Gateway and check the route's size before any plan is built.
     let mut wanted = Vec::new();
@@ -78,7 +80,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         }
     }
     let mut gateways = BTreeMap::new();
-    let mut notices = BTreeSet::new();
+    let mut notices = std::mem::take(&mut planner.notices);
     for (key, facts, rules, base) in wanted {
         let draft = match (planner.unsupported(&rules), rules) {
             (Some(why), _) => DraftGateway {
@@ -170,6 +172,8 @@ struct RoutePlanner<'a> {
     parents: &'a [DraftParent],
     resolved: &'a [Vec<Resolved>],
     size: RouteSize,
+    room_for_guards: usize,
+    notices: BTreeSet<(&'static str, String)>,
 }
 
 impl<'a> RoutePlanner<'a> {
@@ -179,7 +183,15 @@ impl<'a> RoutePlanner<'a> {
         let attached =
             || parents().flat_map(|(at, parent)| parent.listeners.iter().map(move |index| (at, *index)));
         if self.view.settings.extensions.has(Extension::Precedence) {
-            let doors = doors::find_doors(self.route, gateway, attached());
+            let mut doors = doors::find_doors(self.route, gateway, attached());
+            if doors::limit_guards(&mut doors, &mut self.room_for_guards) {
+                let message = format!(
+                    "spec.hostnames: the route covers the hostnames of more than {} other listeners, so it serves the \
+                     unmatched requests for the youngest of them; name its hosts",
+                    doors::MAX_GUARDS
+                );
+                self.notices.insert(("IsolationIncomplete", message));
+            }
             let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved);
             matching.add_size(&mut self.size, base);
             return Arranged::ByMatch(matching);

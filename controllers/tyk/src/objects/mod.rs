@@ -17,7 +17,7 @@ pub mod gateway;
 pub mod grant;
 pub mod listener_set;
 mod meta;
-mod pattern;
+pub(crate) mod pattern;
 mod problem;
 pub mod route;
 pub mod text;

@@ -7,8 +7,8 @@ use regex_syntax::ast::{
 
 use super::text;
 
-/// The most that RE2 repeats, nested counts multiplied.
-const MAX_REPEATS: u32 = 1_000;
+/// How many parts counted repetitions may add to a pattern. RE2 compiles `a{3}` to `aaa`, in a gateway that all teams share.
+pub(crate) const MAX_GROWTH: usize = 256;
 
 /// Checks a pattern, and returns the literal text that each of its matches begins with. No error repeats the pattern.
 pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
@@ -17,8 +17,14 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
     let tree = parser
         .parse(pattern)
         .map_err(|error| format!("is not a regular expression: {}", error.kind()))?;
-    ast::visit(&tree, SharedSyntax { repeats: vec![1] })
-        .map_err(|what| format!("must not hold {what}; use the syntax of RE2"))?;
+    ast::visit(
+        &tree,
+        SharedSyntax {
+            repeats: vec![1],
+            growth: 0,
+        },
+    )
+    .map_err(|what| format!("must not hold {what}; use the syntax of RE2"))?;
     let parts = match &tree {
         Ast::Concat(concat) => concat.asts.as_slice(),
         single => std::slice::from_ref(single),
@@ -34,7 +40,9 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
 /// Fails with the name of the first construct that RE2 refuses or reads differently.
 struct SharedSyntax {
     /// The product of the counts of the enclosing repetitions.
-    repeats: Vec<u32>,
+    repeats: Vec<usize>,
+    /// The parts that repetitions have added so far.
+    growth: usize,
 }
 
 type Checked = Result<(), &'static str>;
@@ -70,6 +78,12 @@ impl Visitor for SharedSyntax {
     }
 
     fn visit_pre(&mut self, part: &Ast) -> Checked {
+        let copies = self.repeats.last().copied().unwrap_or(1);
+        self.growth = self.growth.saturating_add(copies - 1);
+        require(
+            self.growth <= MAX_GROWTH,
+            "counted repetitions that add more than 256 parts",
+        )?;
         match part {
             Ast::Flags(set) => check_flags(&set.flags),
             Ast::Literal(literal) => check_literal(literal),
@@ -99,12 +113,7 @@ impl Visitor for SharedSyntax {
                     }
                     _ => 1,
                 };
-                let total = self
-                    .repeats
-                    .last()
-                    .map_or(count, |outer| outer.saturating_mul(count));
-                self.repeats.push(total);
-                require(total <= MAX_REPEATS, "more than 1000 repeats")?;
+                self.repeats.push(copies.saturating_mul(count as usize));
                 require(
                     !matches!(*repetition.ast, Ast::Repetition(_)),
                     "two repetitions in a row",
@@ -148,6 +157,7 @@ mod tests {
             ("/a|/b", ""),
             ("(?i)/a", ""),
             ("/", "/"),
+            ("/[0-9a-f]{64}/.{1,128}", "/"),
             ("", ""),
         ] {
             assert_eq!(check_pattern(pattern).unwrap(), beginning, "{pattern}");
@@ -165,6 +175,7 @@ mod tests {
             r"secret\<",
             "secret(?<n>a)",
             "secret(a{40}){40}",
+            "secret(?:[a-z]aaaaaaaaaa){30}",
             "secret**",
             "secret[a&&b]",
             "secret[a[b]]",

@@ -51,6 +51,13 @@ pub(super) fn parse_hostname(text: &str, wildcard: bool) -> Result<String, &'sta
     if name.len() > 253 || !rest.split('.').all(is_label) {
         return Err("must be a DNS name of letters, digits and hyphens");
     }
+    // A route for such a host would let clients reach that API with any path.
+    if name
+        .strip_prefix("gwapi-")
+        .is_some_and(|id| id.len() == 20 && id.bytes().all(|b| b.is_ascii_hexdigit()))
+    {
+        return Err("must not be the id of an API in Tyk");
+    }
     if rest.parse::<Ipv4Addr>().is_ok() {
         return Err("must be a DNS name, not an IP address");
     }

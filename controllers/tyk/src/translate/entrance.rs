@@ -7,7 +7,9 @@ use serde_json::{Map, Value, json};
 
 use super::api::ID;
 use crate::{
-    ranked::{Entrance, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi, Role, count_segments},
+    ranked::{
+        Entrance, ID_HOSTS, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi, Role, count_segments,
+    },
     verdict::ApiPlan,
 };
 
@@ -20,12 +22,17 @@ const PER_LABEL: usize = PER_SEGMENT * (MAX_SEGMENTS + 1) + 1;
 
 /// Adjusts the `server` that the plan would have without extensions.
 pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, ranked: &RankedApi, id: &str) {
+    // An attached definition must not open a port, or change the protocol of another Gateway's port.
+    server.remove("port");
+    server.remove("protocol");
     let mut set = |key: &str, value: Value| server.insert(key.to_owned(), value);
     let verbatim = |path: String| json!({"value": path, "strip": false});
     match ranked.entrance {
         Entrance::Public(public) => {
             let is_selector = matches!(ranked.role, Role::Selector(..));
-            let length = rank(plan.host.as_deref(), &plan.path, public.path, is_selector);
+            // With the lowest rank, the guard for ids does no harm in a Tyk that ignores domains.
+            let host = plan.host.as_deref().filter(|host| *host != ID_HOSTS);
+            let length = rank(host, &plan.path, public.path, is_selector);
             set(
                 "listenPath",
                 verbatim(pad_listen_path(&plan.path, public.path, id, length)),
@@ -61,7 +68,10 @@ fn set_any_case(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicE
         .and_then(|domain| domain.get_mut("name"));
     if let (Some(name), Some(host), true) = (name, &plan.host, public.is_any_case) {
         // A colon in the pattern would make Tyk compare the port too.
-        let pattern = host.replace('.', "[.]").replace('*', ".+");
+        let pattern = match host.as_str() {
+            ID_HOSTS => format!(r"\[?{ID}[0-9a-f]+\]?"),
+            _ => host.replace('.', "[.]").replace('*', ".+"),
+        };
         *name = format!("{{h:(?i){pattern}[.]?}}").into();
     }
 }

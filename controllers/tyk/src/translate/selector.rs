@@ -69,7 +69,7 @@ fn build_rules(check: &Check) -> Vec<Value> {
             "path".to_owned(),
             format!("^{}(?:/|$)", escape(path.trim_end_matches('/'))),
         ),
-        Check::PathRegex(regex) => ("path".to_owned(), format!("^(?:{regex})$")),
+        Check::PathRegex(regex) => ("path".to_owned(), match_whole(regex)),
         Check::Header(one) => (name_header_variable(&one.name), match_value(one)),
         Check::Query(one) => {
             // The query alone accepts any of several values, and the variable alone accepts a form's body.
@@ -96,9 +96,14 @@ fn build_rules(check: &Check) -> Vec<Value> {
     vec![match_variable(&name, &pattern)]
 }
 
+/// A dot also matches a newline, or `%0A` in a path would step around a rule and its authentication.
+fn match_whole(regex: &str) -> String {
+    format!("(?s)^(?:{regex})$")
+}
+
 fn match_value(one: &ValueMatch) -> String {
     match one.is_regex {
-        true => format!("^(?:{})$", one.value),
+        true => match_whole(&one.value),
         false => format!("^{}$", escape(&one.value)),
     }
 }

@@ -10,7 +10,9 @@ use crate::objects::text::TOKENS;
 /// A pattern without groups for exactly the texts that hold no token which Tyk replaces in a URL. Where it is followed by
 /// `.*$`, it takes the longest beginning without one.
 ///
-/// Those are the tokens with a `$`. The others (`env://…`) count where Tyk loads a document, and as a whole value alone: a
+/// It takes no `#` either: Tyk cannot parse a URL that ends in `#%zz`, and would then go on without the rewrite.
+///
+/// The tokens in a URL are those with a `$`. The others (`env://…`) count where Tyk loads a document, and as a whole value alone: a
 /// rewritten URL begins with a slash.
 pub(super) static TOKEN_FREE: LazyLock<String> = LazyLock::new(|| pattern(&tokens()));
 
@@ -37,7 +39,7 @@ fn pattern(tokens: &[&str]) -> String {
         .filter_map(|token| token.strip_prefix('$'))
         .collect();
     let (part, left) = (part(&tails, ""), left(&tails, ""));
-    format!(r"(?:[^$]|(?:\${part})*\${left})*(?:\${part})*")
+    format!(r"(?:[^#$]|(?:\${part})*\${left})*(?:\${part})*")
 }
 
 /// Characters with which some token goes on.
@@ -68,7 +70,7 @@ fn part(tails: &[&str], begun: &str) -> String {
 
 /// How a token that has begun is left: by a character with which none goes on.
 fn left(tails: &[&str], begun: &str) -> String {
-    let mut ways = String::from("[^$");
+    let mut ways = String::from("[^#$");
     ways.extend(next(tails, begun).into_iter().map(literal));
     ways.push(']');
     for (c, longer) in longer(tails, begun) {
@@ -127,7 +129,7 @@ mod tests {
                 prop::sample::select(vec![
                     "$", "$$", "s", "se", "cret", "secret", "t", "yk", "tyk", "k", "v", "kv", "_", "{",
                     "_env.x", "?", "/", "=", "x", "ü", "%24", "$secret_", "$tyk_", "$kv{", "$secret", "$tyk",
-                    "$kv", "$sec", "$ty", "$k", "kv://",
+                    "$kv", "$sec", "$ty", "$k", "kv://", "#",
                 ])
                 .prop_map(str::to_owned),
                 "[$sectykv_{]",
@@ -139,7 +141,7 @@ mod tests {
     }
 
     fn holds(text: &str) -> bool {
-        tokens().iter().any(|token| text.contains(token))
+        text.contains('#') || tokens().iter().any(|token| text.contains(token))
     }
 
     proptest! {

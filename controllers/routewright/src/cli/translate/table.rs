@@ -70,7 +70,7 @@ fn format_api(api: &Api) -> Vec<String> {
         },
         match api.role {
             None | Some("leaf") => format_upstream(&api.document),
-            Some("guard") => "(404: another listener's host)".to_owned(),
+            Some("guard") => "(guard: 404)".to_owned(),
             Some(role) => format!("({role})"),
         },
     ]

@@ -139,6 +139,17 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
         tyk.extend(of(kind, &["get", "list", "watch"]));
     }
     assert_eq!(more("tyk.enabled=true"), tyk);
+    assert_eq!(more("tyk.enabled=true,tyk.extensions={data-planes}"), tyk);
+    let mut with_sets = tyk.clone();
+    with_sets.extend(of(&gateway_api("listenersets"), &seen));
+    with_sets.extend(of(&gateway_api("listenersets/status"), &["patch"]));
+    with_sets.extend(seen.map(|v| format!("{v} {crd} listenersets.gateway.networking.k8s.io")));
+    for name in ["all", "listener-sets"] {
+        assert_eq!(
+            more(&format!("tyk.enabled=true,tyk.extensions={{{name}}}")),
+            with_sets
+        );
+    }
     // Definitions alone: the rights on their status, and nothing for Garage
     let mut alone = rights(&render(&["tyk.definitions=true"]).unwrap(), "ClusterRole");
     assert!(alone.remove("create events.k8s.io/events"));

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use crate::{
     failure::Failure,
     fields::FieldSet,
-    kinds::ResourceDef,
+    kinds::{Resource, ResourceDef},
     ssa::Owners,
     store::{
-        CRD_GROUP, DeleteOptions, Deleted, Gc, Id, Resource, Store, Target, finalizers, is_crd, is_namespace,
+        CRD_GROUP, DeleteOptions, Deleted, Gc, Id, Store, Target, finalizers, is_crd, is_namespace,
         is_terminating, namespace_id, text,
     },
     write::clean_metadata,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::schema::{ANY, ListKind, Schema, Shape};
+use crate::schema::{ANY, ListKind, Schema, Shape, element};
 
 /// A set of field paths. A path element is written as in `fieldsV1`: `f:name`, `k:{"type":"Ready"}`, `v:"x"`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -182,25 +182,6 @@ impl FieldSet {
     }
 }
 
-/// A path as it stands in conflict messages: `.status.conditions[type="Ready"].status`.
-pub(crate) fn show_path(path: &[String]) -> String {
-    let mut out = String::new();
-    for element in path {
-        if let Some(name) = element.strip_prefix("f:") {
-            out.push('.');
-            out.push_str(name);
-        } else if let Some(keys) = element.strip_prefix("k:") {
-            let keys: Map<String, Value> = serde_json::from_str(keys).unwrap_or_default();
-            let mut pairs: Vec<String> = keys.iter().map(|(k, v)| format!("{k}={v}")).collect();
-            pairs.sort();
-            out.push_str(&format!("[{}]", pairs.join(",")));
-        } else if let Some(value) = element.strip_prefix("v:") {
-            out.push_str(&format!("[={value}]"));
-        }
-    }
-    out
-}
-
 /// How a value of a type is walked.
 enum View<'s> {
     Leaf,
@@ -226,22 +207,6 @@ fn view<'s>(schema: &'s Schema, value: &Value) -> View<'s> {
 /// The type of a field; what is not declared counts as undescribed (`apply_error` has refused it where it matters).
 fn field_of<'s>(schema: &'s Schema, name: &str) -> &'s Schema {
     schema.field(name).unwrap_or(&ANY)
-}
-
-pub(super) fn element(item: &Schema, kind: &ListKind, value: &Value) -> String {
-    match kind {
-        ListKind::Map(keys) => {
-            let mut found = BTreeMap::new();
-            for key in keys {
-                let default = || item.field(key).and_then(|f| f.default.clone());
-                if let Some(v) = value.get(key.as_str()).cloned().or_else(default) {
-                    found.insert(key.clone(), v);
-                }
-            }
-            format!("k:{}", serde_json::to_string(&found).unwrap_or_default())
-        }
-        _ => format!("v:{value}"),
-    }
 }
 
 fn items(value: Option<&Value>) -> &[Value] {

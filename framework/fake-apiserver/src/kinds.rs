@@ -4,11 +4,14 @@
 use serde_json::{Value, json};
 
 use crate::{
-    failure::Cause,
+    cause::Cause,
     schema::{
         ListKind, Schema, any, boolean, conditions, integer, list, map, object, string, whole, with_meta,
     },
 };
+
+/// Group and plural name: all versions of a resource share their objects.
+pub(crate) type Resource = (String, String);
 
 /// A rule over a whole object that no schema expresses (cross-field rules, CEL).
 pub(crate) type ObjectCheck = fn(&Value, &mut Vec<Cause>);

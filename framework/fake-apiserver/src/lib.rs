@@ -9,7 +9,7 @@
 //! store       objects, kinds, event history           write         create, PUT, patch, apply: checks and their order
 //! ssa, fields field ownership                         control       deletion, garbage, namespaces, CRDs
 //! kinds       what is served, as data                 schema        types, defaults, limits
-//! faults, log what is disturbed, what was asked       watch, selector, patch, discovery, failure
+//! faults, log what is disturbed, what was asked       watch, selector, patch, discovery, failure, cause
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -18,6 +18,7 @@
     clippy::indexing_slicing
 )] // test code: a panic is a failed test
 
+mod cause;
 pub mod conformity;
 mod control;
 mod discovery;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::failure::Cause;
+use crate::cause::Cause;
 
 /// How the items of a list are owned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -463,9 +463,9 @@ pub(crate) fn apply_error(schema: &Schema, value: &Value, path: &str) -> Option<
         Shape::List { item, kind } => match value {
             Value::Array(items) => items.iter().enumerate().find_map(|(i, v)| {
                 if *kind != ListKind::Atomic {
-                    let key = |v: &Value| crate::fields::element(item, kind, v);
+                    let key = |v: &Value| element(item, kind, v);
                     if items.iter().take(i).any(|other| key(other) == key(v)) {
-                        let key = crate::fields::show_path(&[key(v)]);
+                        let key = show_path(&[key(v)]);
                         return Some(format!("{path}: duplicate entries for key {key}"));
                     }
                 }
@@ -695,5 +695,41 @@ pub(crate) fn invalid(schema: &Schema, value: &Value, path: &str, out: &mut Vec<
             format!("{}: ", shown(value))
         };
         out.push(Cause::invalid(path, format!("Invalid value: {what}{detail}")));
+    }
+}
+
+/// A path as it stands in conflict messages: `.status.conditions[type="Ready"].status`.
+pub(crate) fn show_path(path: &[String]) -> String {
+    let mut out = String::new();
+    for element in path {
+        if let Some(name) = element.strip_prefix("f:") {
+            out.push('.');
+            out.push_str(name);
+        } else if let Some(keys) = element.strip_prefix("k:") {
+            let keys: serde_json::Map<String, Value> = serde_json::from_str(keys).unwrap_or_default();
+            let mut pairs: Vec<String> = keys.iter().map(|(k, v)| format!("{k}={v}")).collect();
+            pairs.sort();
+            out.push_str(&format!("[{}]", pairs.join(",")));
+        } else if let Some(value) = element.strip_prefix("v:") {
+            out.push_str(&format!("[={value}]"));
+        }
+    }
+    out
+}
+
+/// The name of a list item in a path.
+pub(crate) fn element(item: &Schema, kind: &ListKind, value: &Value) -> String {
+    match kind {
+        ListKind::Map(keys) => {
+            let mut found = BTreeMap::new();
+            for key in keys {
+                let default = || item.field(key).and_then(|f| f.default.clone());
+                if let Some(v) = value.get(key.as_str()).cloned().or_else(default) {
+                    found.insert(key.clone(), v);
+                }
+            }
+            format!("k:{}", serde_json::to_string(&found).unwrap_or_default())
+        }
+        _ => format!("v:{value}"),
     }
 }

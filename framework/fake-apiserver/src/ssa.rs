@@ -4,9 +4,10 @@
 use serde_json::{Value, json};
 
 use crate::{
-    failure::{Cause, Failure},
-    fields::{self, FieldSet, show_path},
-    schema::Schema,
+    cause::Cause,
+    failure::Failure,
+    fields::{self, FieldSet},
+    schema::{Schema, show_path},
 };
 
 /// How a manager came to its fields.

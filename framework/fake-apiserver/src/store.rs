@@ -7,12 +7,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::{
-    kinds::ResourceDef,
+    kinds::{Resource, ResourceDef},
     watch::{Event, EventKind, Watchers},
 };
-
-/// Group and plural name: all versions of a resource share their objects.
-pub(crate) type Resource = (String, String);
 
 /// One object's place.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -7,8 +7,9 @@ use http::StatusCode;
 use serde_json::{Value, json};
 
 use crate::{
+    cause::Cause,
     discovery,
-    failure::{Cause, Failure},
+    failure::Failure,
     faults::Fault,
     http::{Parsed, Reply},
     kinds::ResourceDef,

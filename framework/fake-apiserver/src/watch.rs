@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tower::BoxError;
 
-use crate::{selector::Selector, store::Resource};
+use crate::{kinds::Resource, selector::Selector};
 
 /// How long the real server keeps a watch open after its kind is gone.
 const CLOSING: Duration = Duration::from_secs(1);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use crate::{
-    failure::{Cause, Failure},
+    cause::Cause,
+    failure::Failure,
     fields::FieldSet,
     kinds::ResourceDef,
     schema,

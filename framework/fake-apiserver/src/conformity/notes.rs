@@ -11,7 +11,7 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Map, Value, json};
 
-use crate::fields::{FieldSet, show_path};
+use crate::{fields::FieldSet, schema::show_path};
 
 /// How long a check waits for something that the control plane does in the background.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -350,6 +350,42 @@ async fn a_bundle_is_what_was_decided_about_or_nothing() {
 }
 
 #[tokio::test]
+async fn a_secret_that_does_not_fit_its_type_gives_neither_a_client_nor_a_bundle() {
+    let cluster = Cluster::new(Mode::OpenSource).await;
+    let connector = cluster.connector(None);
+    let broken = |mut data: Value| {
+        data["other"] = json!("PRIVATE, and not base64");
+        data
+    };
+    let check = |error: Option<TykError>, secret: &str| {
+        let error = error.expect("the Secret is refused");
+        assert_eq!(error.class, TykErrorClass::Failing, "{error}");
+        let start = format!("Secret tyk/{secret} cannot be read");
+        assert!(error.message.starts_with(&start), "{error}");
+        assert!(!error.message.contains("PRIVATE"), "{error}");
+    };
+
+    // The inline credential must not replace the Secret's.
+    cluster.context(json!({"spec": {"env": {"auth": "inline"}}}));
+    let way = cluster.way().await.unwrap();
+    let change = json!({"data": broken(json!({}))});
+    cluster.server.edit("Secret", "tyk", "credential", change);
+    check(connector.connect(&way).await.err(), "credential");
+
+    let made = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
+    let (chain, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let data = broken(json!({"tls.crt": bytes(&chain), "tls.key": bytes(&key)}));
+    let tls = secret("tls", "kubernetes.io/tls", data);
+    let decoded = routewright_tyk::objects::Secret::decode(&tls).unwrap();
+    cluster.server.create(tls);
+    let used = CertificateUse {
+        certificate: decoded.tls.unwrap().unwrap(),
+        secret: Key::new("tyk", "tls"),
+    };
+    check(connector.bundle(&used).await.err(), "tls");
+}
+
+#[tokio::test]
 async fn who_may_not_write_writes_nothing() {
     for mode in BOTH {
         let cluster = Cluster::new(mode).await;

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use k8s_openapi::api::core::v1::Secret as KubeSecret;
 use kube::Client;
 
-use super::reader::{ContextReader, no_connection};
+use super::reader::{ContextReader, SecretData, no_connection};
 use crate::{
     client::{
         Bundle, TykClient, TykError, TykErrorClass,
@@ -17,7 +16,6 @@ use crate::{
     },
     metrics::TykMeter,
     model::connection_of,
-    objects::Secret,
     sync::{Connector, Secrets},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -46,8 +44,8 @@ impl KubeConnector {
 }
 
 /// The text of a Secret's key, without blanks around it; `None` when empty.
-fn read_text(secret: Option<&KubeSecret>, key: &str) -> Option<String> {
-    let bytes = &secret?.data.as_ref()?.get(key)?.0;
+fn read_text(data: Option<&SecretData>, key: &str) -> Option<String> {
+    let bytes = &data?.get(key)?.0;
     let text = std::str::from_utf8(bytes).ok()?.trim();
     (!text.is_empty()).then(|| text.to_owned())
 }
@@ -57,8 +55,7 @@ impl Connector for KubeConnector {
     async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let key = &connection.context;
         let (context, raw, secret) = self.reader.read_context(key, Secrets::Anywhere).await?;
-        let decoded = secret.as_ref().and_then(|secret| Secret::decode(secret).ok());
-        let secret = secret.and_then(|secret| serde_json::from_value(secret).ok());
+        let (decoded, data) = secret.unzip();
         let env = context.env.clone().unwrap_or_default();
         let insecure = decoded
             .as_ref()
@@ -81,7 +78,7 @@ impl Connector for KubeConnector {
                 "OperatorContext {key} or its Secret has changed meanwhile; what it says now is used next"
             )));
         }
-        let credential = read_text(secret.as_ref(), "TYK_AUTH")
+        let credential = read_text(data.as_ref(), "TYK_AUTH")
             .or_else(|| Some(raw.pointer("/spec/env/auth")?.as_str()?.to_owned()))
             .ok_or_else(|| no_connection(format!("OperatorContext {key}: no credential (auth, TYK_AUTH)")))?;
         let access = Access {
@@ -102,13 +99,8 @@ impl Connector for KubeConnector {
 
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
         let key = &used.secret;
-        let secret = self
-            .reader
-            .get::<KubeSecret>(key)
-            .await?
-            .ok_or_else(|| no_connection(format!("Secret {key} does not exist")))?;
-        let decoded =
-            Secret::decode(&secret).map_err(|error| no_connection(format!("Secret {key}: {error}")))?;
+        let found = self.reader.read_secret(key).await?;
+        let (decoded, data) = found.ok_or_else(|| no_connection(format!("Secret {key} does not exist")))?;
         match decoded.tls {
             Some(Ok(certificate)) if certificate == used.certificate => {}
             Some(Err(why)) => return Err(no_connection(format!("Secret {key}: {why}"))),
@@ -118,16 +110,9 @@ impl Connector for KubeConnector {
                 )));
             }
         }
-        let secret: KubeSecret = serde_json::from_value(secret).unwrap_or_default();
-        let part = |name: &str| {
-            let data = secret.data.as_ref();
-            data.and_then(|data| data.get(name))
-                .map(|bytes| bytes.0.as_slice())
-        };
-        let (chain, private) = (
-            part("tls.crt").unwrap_or_default(),
-            part("tls.key").unwrap_or_default(),
-        );
+        // The certificate was parsed from these two values, so both exist.
+        let [chain, private] =
+            ["tls.crt", "tls.key"].map(|name| data.get(name).map_or(&[][..], |bytes| &bytes.0));
         Ok(Bundle([chain, b"\n", private, b"\n"].concat()))
     }
 }

@@ -1,25 +1,29 @@
 //! Resolves an OperatorContext to its current connection, with two uncached GETs to the API server. A route needs this for
 //! the APIs that it recorded in a Tyk that its Gateways no longer lead to.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
+use k8s_openapi::{ByteString, api::core::v1::Secret as KubeSecret};
 use kube::{
     Api, Client, Resource,
     api::DynamicObject,
     core::{ApiResource, NamespaceResourceScope},
 };
 use reconcile_kit::{ErrorClass, error::classify};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
     client::{TykError, TykErrorClass},
-    index::cached::{WatchedContext, WatchedSecret},
+    index::cached::WatchedContext,
     model::connection_of,
     objects::{Key, OperatorContext, Secret},
     sync::{Contexts, Secrets},
     verdict::Connection,
 };
+
+pub(super) type SecretData = BTreeMap<String, ByteString>;
 
 /// Reads OperatorContexts and their Secrets from the API server.
 #[derive(Clone)]
@@ -33,12 +37,12 @@ pub(super) struct ContextReader {
 }
 
 impl ContextReader {
-    /// Returns the decoded context, its JSON and its Secret's JSON. Only the JSON holds credentials.
+    /// Returns the decoded context, its JSON, which can hold a credential, and its Secret.
     pub(super) async fn read_context(
         &self,
         context: &Key,
         secrets: Secrets,
-    ) -> Result<(OperatorContext, Value, Option<Value>), TykError> {
+    ) -> Result<(OperatorContext, Value, Option<(Secret, SecretData)>), TykError> {
         let raw = self
             .get::<WatchedContext>(context)
             .await?
@@ -55,13 +59,26 @@ impl ContextReader {
                          while a GatewayClass names the context"
                     )));
                 }
-                self.get::<WatchedSecret>(&key).await?
+                self.read_secret(&key).await?
             }
         };
         Ok((found, raw, secret))
     }
 
-    pub(super) async fn get<K>(&self, key: &Key) -> Result<Option<Value>, TykError>
+    /// Returns the conclusions from a Secret, and its values.
+    pub(super) async fn read_secret(&self, key: &Key) -> Result<Option<(Secret, SecretData)>, TykError> {
+        let Some(raw) = self.get::<KubeSecret>(key).await? else {
+            return Ok(None);
+        };
+        if let (Ok(decoded), Ok(typed)) = (Secret::decode(&raw), KubeSecret::deserialize(&raw)) {
+            return Ok(Some((decoded, typed.data.unwrap_or_default())));
+        }
+        // The decoder's own message can quote a value.
+        let why = format!("Secret {key} cannot be read: it does not fit its type; create it again");
+        Err(TykError::new(TykErrorClass::Failing, why))
+    }
+
+    async fn get<K>(&self, key: &Key) -> Result<Option<Value>, TykError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
@@ -96,7 +113,7 @@ impl Contexts for KubeContexts {
             if_not_served: TykErrorClass::NoConnection,
         };
         let (found, _, secret) = reader.read_context(context, secrets).await?;
-        connection_of(found, secret.and_then(|secret| Secret::decode(&secret).ok()))
+        connection_of(found, secret.map(|(decoded, _)| decoded))
             .map(Arc::new)
             .map_err(no_connection)
     }

@@ -295,10 +295,7 @@ fn prefix<'a>(rule: &'a Rule, path: &str) -> Option<Option<&'a str>> {
 fn shares<'a>(
     rule: &'a Rule,
     namespace: &'a str,
-) -> BTreeMap<(&'a str, &'a str, &'a str, &'a str, Option<u16>), u64> {
-    fn gcd(a: u64, b: u64) -> u64 {
-        if b == 0 { a } else { gcd(b, a % b) }
-    }
+) -> BTreeMap<(&'a str, &'a str, &'a str, &'a str, Option<u16>), u128> {
     let mut shares = BTreeMap::new();
     for backend in rule.backends.iter().filter(|backend| backend.weight > 0) {
         let BackendRef {
@@ -316,10 +313,9 @@ fn shares<'a>(
             name.as_str(),
             *port,
         );
-        *shares.entry(key).or_insert(0) += u64::from(*weight);
+        *shares.entry(key).or_insert(0) += u128::from(*weight);
     }
-    let divisor = shares.values().fold(0, |d, share| gcd(d, *share)).max(1);
-    shares.values_mut().for_each(|share| *share /= divisor);
+    super::weights::reduce(&mut shares);
     shares
 }
 

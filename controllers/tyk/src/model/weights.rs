@@ -52,7 +52,7 @@ pub(super) fn targets(backends: &[(u32, Vec<Option<String>>)]) -> Vec<Target> {
 }
 
 /// Divides by the common divisor; the sum after that.
-fn reduce(shares: &mut BTreeMap<&Option<String>, u128>) -> u128 {
+pub(super) fn reduce<K>(shares: &mut BTreeMap<K, u128>) -> u128 {
     let divisor = shares.values().fold(0, |d, share| gcd(d, *share)).max(1);
     shares.values_mut().for_each(|share| *share /= divisor);
     shares.values().sum()

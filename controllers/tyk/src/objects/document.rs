@@ -50,9 +50,21 @@ impl fmt::Debug for Document {
 
 /// JSON without white space and with sorted keys, whatever order the map type keeps.
 pub fn canonical(value: &Value) -> String {
+    if has_sorted_keys(value) {
+        return value.to_string();
+    }
+    // Another crate has enabled serde_json's `preserve_order`.
     let mut sorted = value.clone();
     sorted.sort_all_objects();
     sorted.to_string()
+}
+
+fn has_sorted_keys(value: &Value) -> bool {
+    match value {
+        Value::Object(map) => map.keys().is_sorted() && map.values().all(has_sorted_keys),
+        Value::Array(items) => items.iter().all(has_sorted_keys),
+        _ => true,
+    }
 }
 
 fn depth(value: &Value) -> usize {

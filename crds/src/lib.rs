@@ -14,15 +14,6 @@
 //!   (PUT). Controllers apply the fields that they own.
 //!
 //! `cargo crds` writes `crds/yaml`; `cargo crds --check` and a unit test fail when it is out of date.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing
-    )
-)]
 // `KubeSchema` writes a twin of each struct inside a function body and keeps its `pub`.
 #![allow(unreachable_pub)]
 // Columns of one table look like repeated attributes to clippy.
@@ -46,7 +37,7 @@ pub use cluster::{
     AdminApi, ConnectTo, GarageCluster, GarageClusterSpec, GarageClusterStatus, S3Api, WebApi,
 };
 pub use common::{ClusterReference, Open, Quantity, SecretKeyReference};
-pub use generate::{all, by_group, crd};
+pub use generate::{all, crd};
 pub use grant::{GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom, GrantTo};
 pub use tyk::{
     OperatorContext, OperatorContextSpec, TYK_GROUP, TykOasApiDefinition, TykOasApiDefinitionSpec,

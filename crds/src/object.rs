@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use reconcile_kit::Object;
 use serde_json::Value;
 
-use crate::{GarageBucket, GarageCluster};
+use crate::{bucket::GarageBucket, cluster::GarageCluster};
 
 impl Object for GarageBucket {
     fn conditions(&self) -> &[Condition] {

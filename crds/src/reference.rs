@@ -25,12 +25,12 @@ pub fn page() -> Result<String, GenerateError> {
     let mut text = HEAD.to_owned();
     for crd in all()? {
         // Writing to a String cannot fail.
-        let _ = kind(&mut text, &crd);
+        let _ = write_kind(&mut text, &crd);
     }
     Ok(text)
 }
 
-fn kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Result {
+fn write_kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Result {
     let names = &crd.spec.names;
     for version in &crd.spec.versions {
         let Some(root) = version
@@ -60,9 +60,9 @@ fn kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Result {
             } else {
                 "cluster-wide"
             },
-            cell(root.description.as_deref().unwrap_or_default()),
+            escape_cell(root.description.as_deref().unwrap_or_default()),
         )?;
-        rules(text, root)?;
+        write_rules(text, root)?;
         for part in ["spec", "status"] {
             let Some(schema) = root.properties.as_ref().and_then(|fields| fields.get(part)) else {
                 continue;
@@ -72,14 +72,14 @@ fn kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Result {
             }
             writeln!(text, "\n### {} {part}\n", names.kind)?;
             writeln!(text, "| field | type | what |\n|---|---|---|")?;
-            fields(text, part, schema)?;
+            write_fields(text, part, schema)?;
         }
     }
     Ok(())
 }
 
 /// Rules of the whole object.
-fn rules(text: &mut String, root: &JSONSchemaProps) -> std::fmt::Result {
+fn write_rules(text: &mut String, root: &JSONSchemaProps) -> std::fmt::Result {
     let messages = root
         .x_kubernetes_validations
         .iter()
@@ -95,7 +95,7 @@ fn rules(text: &mut String, root: &JSONSchemaProps) -> std::fmt::Result {
 }
 
 /// The fields of an object, each followed by those below it.
-fn fields(text: &mut String, path: &str, schema: &JSONSchemaProps) -> std::fmt::Result {
+fn write_fields(text: &mut String, path: &str, schema: &JSONSchemaProps) -> std::fmt::Result {
     for (name, field) in schema.properties.iter().flatten() {
         let below = format!("{path}.{name}");
         let required = schema.required.iter().flatten().any(|required| required == name);
@@ -104,13 +104,13 @@ fn fields(text: &mut String, path: &str, schema: &JSONSchemaProps) -> std::fmt::
             "| `{below}` | {}{} | {} |",
             type_of(field),
             if required { ", required" } else { "" },
-            what(field)
+            describe_field(field)
         )?;
         // Conditions look the same everywhere.
         if name != "conditions" {
-            let (inner, path) = inner(field, below);
+            let (inner, path) = find_inner(field, below);
             if let Some(inner) = inner {
-                fields(text, &path, inner)?;
+                write_fields(text, &path, inner)?;
             }
         }
     }
@@ -118,7 +118,7 @@ fn fields(text: &mut String, path: &str, schema: &JSONSchemaProps) -> std::fmt::
 }
 
 /// The object that a field holds, or a list or map of it.
-fn inner(field: &JSONSchemaProps, path: String) -> (Option<&JSONSchemaProps>, String) {
+fn find_inner(field: &JSONSchemaProps, path: String) -> (Option<&JSONSchemaProps>, String) {
     match (&field.items, &field.additional_properties) {
         (Some(JSONSchemaPropsOrArray::Schema(item)), _) => (Some(item), format!("{path}[]")),
         (_, Some(JSONSchemaPropsOrBool::Schema(value))) => (Some(value), format!("{path}.*")),
@@ -142,10 +142,10 @@ fn type_of(field: &JSONSchemaProps) -> String {
 }
 
 /// Description, limits and rules of a field.
-fn what(field: &JSONSchemaProps) -> String {
+fn describe_field(field: &JSONSchemaProps) -> String {
     let mut parts = Vec::new();
     if let Some(text) = &field.description {
-        parts.push(cell(text));
+        parts.push(escape_cell(text));
     }
     if let Some(values) = &field.enum_ {
         let values: Vec<String> = values.iter().map(|value| format!("`{}`", value.0)).collect();
@@ -173,7 +173,7 @@ fn what(field: &JSONSchemaProps) -> String {
     }
     for rule in field.x_kubernetes_validations.iter().flatten() {
         if let Some(message) = &rule.message {
-            parts.push(format!("*{}*", cell(message)));
+            parts.push(format!("*{}*", escape_cell(message)));
         }
     }
     let mut text = parts.join(" ");
@@ -184,7 +184,7 @@ fn what(field: &JSONSchemaProps) -> String {
 }
 
 /// Text that may stand in a cell of a table.
-fn cell(text: &str) -> String {
+fn escape_cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ").replace('<', "&lt;")
 }
 

@@ -1,6 +1,17 @@
 //! The few raw calls that the framework makes with JSON bodies of its own, so that nothing is lost in typed structs. Only
 //! transport lives here, no decision.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")] async fn main() {
+//! # use reconcile_kit::{ApiKind, api::{Target, metadata}};
+//! # let client = fake_apiserver::ApiServer::new().client();
+//! let kind = ApiKind::new("", "v1", "ConfigMap", "configmaps");
+//! let target = Target { kind: &kind, namespace: "default", name: "absent" };
+//! assert_eq!(metadata(&client, target).await.unwrap(), None);
+//! # }
+//! ```
 
+use http::header::CONTENT_TYPE;
 use kube::{
     Client,
     Error::BuildRequest,
@@ -8,11 +19,10 @@ use kube::{
     core::{ObjectMeta, Request, Status},
 };
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::{ApiKind, pruned::PrunedTree};
-
-type RawRequest = http::Request<Vec<u8>>;
+use crate::kind::ApiKind;
+use crate::pruned::PrunedTree;
 
 /// The address of an object.
 #[derive(Clone, Copy, Debug)]
@@ -34,22 +44,6 @@ impl Target<'_> {
             namespace => format!("/{base}/{version}/namespaces/{namespace}/{plural}"),
         })
     }
-
-    fn patch_request(
-        &self,
-        subresource: Option<&str>,
-        manager: &str,
-        force: bool,
-        patch: &Patch<&Value>,
-    ) -> Result<RawRequest, kube::Error> {
-        let mut params = PatchParams::apply(manager);
-        params.force = force;
-        match subresource {
-            None => self.request().patch(self.name, &params, patch),
-            Some(sub) => self.request().patch_subresource(sub, self.name, &params, patch),
-        }
-        .map_err(BuildRequest)
-    }
 }
 
 impl std::fmt::Display for Target<'_> {
@@ -62,12 +56,11 @@ impl std::fmt::Display for Target<'_> {
     }
 }
 
-/// A metadata-only answer.
-#[derive(Debug, Deserialize)]
-pub struct Metadata {
-    /// The object's metadata, managedFields included.
+/// A metadata-only answer, with managedFields.
+#[derive(Deserialize)]
+struct Metadata {
     #[serde(default)]
-    pub metadata: ObjectMeta,
+    metadata: ObjectMeta,
 }
 
 /// A list of metadata.
@@ -83,72 +76,59 @@ fn decode<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, kube::Erro
 
 async fn send(
     client: &Client,
-    mut request: RawRequest,
+    mut request: http::Request<Vec<u8>>,
     operation: &'static str,
 ) -> Result<Value, kube::Error> {
     request.extensions_mut().insert(operation);
     client.request(request).await.map(|PrunedTree(answer)| answer)
 }
 
-async fn send_patch(client: &Client, request: RawRequest, sub: Option<&str>) -> Result<Value, kube::Error> {
-    let is_status = sub == Some("status");
+/// The body of a [`patch`].
+#[derive(Debug)]
+pub enum PatchBody<'a> {
+    /// Server-side apply. The `metadata` decides whether it may create or only change.
+    Apply(&'a Value),
+    /// Server-side apply that takes over the fields of other managers.
+    Force(&'a Value),
+    /// Merge patch. Put `metadata.resourceVersion` into it as its guard.
+    Merge(&'a Value),
+    /// The resourceVersion that the object must have, and the operations of a JSON patch.
+    Json(&'a str, Vec<Value>),
+}
+
+/// Patches the main resource or a subresource as field manager `manager`, and returns the whole object.
+pub async fn patch(
+    client: &Client,
+    target: Target<'_>,
+    subresource: Option<&str>,
+    manager: &str,
+    body: PatchBody<'_>,
+) -> Result<Value, kube::Error> {
+    let (mut params, is_json) = (PatchParams::apply(manager), matches!(body, PatchBody::Json(..)));
+    params.force = matches!(body, PatchBody::Force(_));
+    let guarded;
+    let patch = match body {
+        PatchBody::Apply(body) | PatchBody::Force(body) => Patch::Apply(body),
+        PatchBody::Merge(body) => Patch::Merge(body),
+        // kube's own Patch::Json wants typed operations. Only the content type differs from a merge patch.
+        PatchBody::Json(version, operations) => {
+            let guard = json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version});
+            guarded = std::iter::once(guard).chain(operations).collect();
+            Patch::Merge(&guarded)
+        }
+    };
+    let (base, name) = (target.request(), target.name);
+    let request = match subresource {
+        None => base.patch(name, &params, &patch),
+        Some(sub) => base.patch_subresource(sub, name, &params, &patch),
+    };
+    let mut request = request.map_err(BuildRequest)?;
+    if is_json {
+        let json_patch = http::HeaderValue::from_static("application/json-patch+json");
+        request.headers_mut().insert(CONTENT_TYPE, json_patch);
+    }
+    let is_status = subresource == Some("status");
     send(client, request, if is_status { "patch_status" } else { "patch" }).await
-}
-
-/// Server-side apply of the main resource. The body decides by its `metadata` whether it may create or only change.
-pub async fn apply(
-    client: &Client,
-    target: Target<'_>,
-    manager: &str,
-    force: bool,
-    body: &Value,
-) -> Result<Value, kube::Error> {
-    let request = target.patch_request(None, manager, force, &Patch::Apply(body))?;
-    send_patch(client, request, None).await
-}
-
-/// Server-side apply of `/status`.
-pub async fn apply_status(
-    client: &Client,
-    target: Target<'_>,
-    manager: &str,
-    force: bool,
-    body: &Value,
-) -> Result<Value, kube::Error> {
-    let request = target.patch_request(Some("status"), manager, force, &Patch::Apply(body))?;
-    send_patch(client, request, Some("status")).await
-}
-
-/// JSON patch of the main resource or of a subresource. Guard it with a `replace` of /metadata/resourceVersion.
-pub async fn json_patch(
-    client: &Client,
-    target: Target<'_>,
-    subresource: Option<&'static str>,
-    manager: &str,
-    operations: &Value,
-) -> Result<Value, kube::Error> {
-    let body = serde_json::to_vec(operations).map_err(kube::Error::SerdeError)?;
-    // kube's own Patch::Json wants typed operations; the bytes are the same.
-    let patch = Patch::Merge(&Value::Null);
-    let mut request = target.patch_request(subresource, manager, false, &patch)?;
-    *request.body_mut() = body;
-    request.headers_mut().insert(
-        http::header::CONTENT_TYPE,
-        http::HeaderValue::from_static("application/json-patch+json"),
-    );
-    send_patch(client, request, subresource).await
-}
-
-/// Merge patch of the main resource or of a subresource; put `metadata.resourceVersion` into it as its guard.
-pub async fn merge_patch(
-    client: &Client,
-    target: Target<'_>,
-    subresource: Option<&'static str>,
-    manager: &str,
-    patch: &Value,
-) -> Result<Value, kube::Error> {
-    let request = target.patch_request(subresource, manager, false, &Patch::Merge(patch))?;
-    send_patch(client, request, subresource).await
 }
 
 /// Deletes this version of the object with this uid and no other; any version if it is empty. Absent already is success.

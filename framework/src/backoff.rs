@@ -1,4 +1,9 @@
 //! Jitter and back-off: small, seedable, without a dependency. Not for secrets.
+//!
+//! ```
+//! let seconds = std::time::Duration::from_secs;
+//! assert_eq!(reconcile_kit::backoff::doubled(seconds(1), seconds(60), 3), seconds(8));
+//! ```
 
 use std::{
     hash::{BuildHasher, RandomState},

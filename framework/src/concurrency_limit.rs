@@ -8,26 +8,21 @@ use async_trait::async_trait;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use crate::{
-    ReconcileError,
-    api::Target,
-    owner::{OwnerWrite, OwnerWriter},
-    status::{
-        StatusContract,
-        writer::{StatusAnswer, StatusError, StatusWriter},
-    },
-};
+use crate::api::Target;
+use crate::error::ReconcileError;
+use crate::owner::{OwnerWrite, OwnerWriter};
+use crate::status::StatusContract;
+use crate::status::writer::{StatusAnswer, StatusError, StatusWriter};
 
 /// Limits the number of concurrent writes. Callers over the limit wait in order of arrival.
-#[derive(Clone)]
-pub struct ConcurrencyLimit<W> {
+pub(crate) struct ConcurrencyLimit<W> {
     inner: W,
     permits: Arc<Semaphore>,
 }
 
 impl<W> ConcurrencyLimit<W> {
     /// `most` writes at once; 0 counts as 1.
-    pub fn new(inner: W, most: u16) -> Self {
+    pub(crate) fn new(inner: W, most: u16) -> Self {
         Self {
             inner,
             permits: Arc::new(Semaphore::new(usize::from(most.max(1)))),
@@ -83,7 +78,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::ApiKind;
+    use crate::kind::ApiKind;
 
     #[derive(Default)]
     struct Slow {

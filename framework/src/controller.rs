@@ -9,13 +9,25 @@
 //!
 //! A controller with effects and a finalizer:
 //!
-//! ```no_run
+//! ```
+//! # mod example {
 #![doc = include_str!("../examples/effects.rs")]
+//! # }
+//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/in_docs.rs"));
+//! # fn main() { assert_eq!(run_with_page(|api, stop| example::run(api, std::env::temp_dir(), stop))["conditions"][0]["reason"], "Written"); }
 //! ```
 
 use std::fmt::Debug;
 
-use crate::{ApiKind, Children, HoldReason, Object, OwnerPatch, Plan, ReconcileError, Report, Request};
+use crate::children::Children;
+use crate::error::ReconcileError;
+use crate::kind::ApiKind;
+use crate::object::Object;
+use crate::outcome::HoldReason;
+use crate::owner::OwnerPatch;
+use crate::plan::Plan;
+use crate::request::Request;
+use crate::status::Report;
 
 /// The decisions of one controller.
 pub trait Controller: Sized + Send + Sync + 'static {

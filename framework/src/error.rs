@@ -1,5 +1,10 @@
 //! One error type with a class: the class decides the retry, and the message is for the user. The tables behind `classify`
 //! come from measured API server responses; never use `is_*()` or `get_opt` instead.
+//!
+//! ```
+//! let text = reconcile_kit::error::condition_text("dial 10.0.0.1:48211->10.0.0.2:443 failed");
+//! assert_eq!(text, "dial 10.0.0.2:443 failed");
+//! ```
 
 use std::{borrow::Cow, time::Duration};
 
@@ -127,10 +132,7 @@ pub fn bounded(text: &str, most: usize) -> Cow<'_, str> {
     if text.len() <= most {
         return Cow::Borrowed(text);
     }
-    let mut end = most.saturating_sub('…'.len_utf8());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
+    let end = text.floor_char_boundary(most.saturating_sub('…'.len_utf8()));
     Cow::Owned(text.get(..end).unwrap_or_default().to_owned() + "…")
 }
 

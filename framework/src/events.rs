@@ -1,4 +1,15 @@
 //! Kubernetes events about reconciled objects. One call per event, so callers publish transitions only.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")] async fn main() {
+//! # use {kube::Resource, reconcile_kit::events::{EventSink, KubeEvents, Note}};
+//! # let (server, mut page) = (fake_apiserver::ApiServer::new(), k8s_openapi::api::core::v1::ConfigMap::default());
+//! # (page.metadata.namespace, page.metadata.name) = (Some("default".into()), Some("home".into()));
+//! let note = Note { warning: true, reason: "TooLong".into(), message: "shorten spec.text".into() };
+//! KubeEvents::new(server.client(), "pages", None).publish(&page.object_ref(&()), &note).await;
+//! assert_eq!(server.list("Event", "default")[0]["reason"], "TooLong");
+//! # }
+//! ```
 
 use std::sync::Arc;
 

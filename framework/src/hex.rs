@@ -1,4 +1,8 @@
 //! Lower-case hexadecimal encoding, for every digest and identity.
+//!
+//! ```
+//! assert_eq!(reconcile_kit::hex::hex(&[0x0a, 0xff]), "0aff");
+//! ```
 
 use std::fmt::Write as _;
 

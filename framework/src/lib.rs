@@ -1,21 +1,15 @@
 #![doc = include_str!("../README.md")]
 //!
 //! This crate names no product: prefixes, field managers and label values are parameters.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing
-    )
-)]
+
+#[macro_use]
+mod named_enum;
 
 pub mod api;
 pub mod backoff;
 pub mod cache;
 pub mod children;
-pub mod concurrency_limit;
+mod concurrency_limit;
 pub mod controller;
 pub mod dns;
 pub mod error;
@@ -23,37 +17,36 @@ pub mod events;
 pub mod hex;
 #[cfg(feature = "http")]
 pub mod http;
-pub mod kind;
+mod kind;
 pub mod layers;
 pub mod metrics;
+mod middleware;
 mod object;
 pub mod operator;
-pub mod outcome;
+mod outcome;
 pub mod owner;
 pub mod per_object;
-pub mod plan;
+mod plan;
 pub mod prelude;
 pub mod pruned;
-pub mod request;
+mod request;
 pub mod run;
 pub mod stack;
 pub mod status;
 
-pub use cache::child::Child;
-pub use children::{
-    plan::{ChildPlan, Desired},
-    state::{ChildState, Children},
-};
+pub use cache::Child;
+pub use children::{ChildPlan, ChildState, Children, Desired};
 pub use controller::{Controller, Effects, End, Requirements, Undone};
 pub use error::{ErrorClass, ReconcileError};
 pub use kind::ApiKind;
+pub use middleware::{Layered, Middleware, Then};
 pub use object::Object;
 pub use operator::{Context, Operator};
 pub use outcome::{HoldReason, Outcome};
 pub use owner::OwnerPatch;
 pub use per_object::PerObject;
 pub use plan::{Applied, Plan, Settled, Verdict};
-pub use request::{BoxReconcile, Request};
-pub use status::StatusContract;
-pub use status::condition::{Condition, ConditionStatus};
-pub use status::report::{Entries, Entry, Limits, Note, Report, StatusField};
+pub use request::{BoxReconcile, Patched, Patches, Request};
+pub use status::{
+    Condition, ConditionStatus, Entries, Entry, Limits, Note, Report, StatusContract, StatusField,
+};

@@ -1,16 +1,18 @@
 //! The metrics of the framework and a tower layer that counts API requests. Metrics that controller-runtime and client-go
 //! also have keep their names, so that dashboards fit; the rest has the product's prefix. No object name is ever a label.
+//!
+//! ```
+//! let metrics = reconcile_kit::metrics::Metrics::new("pages");
+//! metrics.register(|r| r.register("files", "Files on disk", <prometheus_client::metrics::gauge::Gauge>::default()));
+//! assert!(metrics.encode().contains("pages_files 0"));
+//! ```
 
-use std::{
-    pin::Pin,
-    sync::{Arc, atomic::AtomicU64},
-    task::{Context, Poll, ready},
-};
+use std::sync::{Arc, atomic::AtomicU64};
 
 use http::{Request, Response};
 use kube::client::Body;
 use parking_lot::Mutex;
-use pin_project_lite::pin_project;
+
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{
@@ -22,11 +24,23 @@ use prometheus_client::{
     },
     registry::{Metric, Registry},
 };
-use tower::{Layer, Service};
+use tower::Service;
+
+use crate::{
+    kind::ApiKind,
+    middleware::{Middleware, Then, impl_layer},
+};
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 pub(crate) struct ControllerLabel {
-    pub controller: String,
+    controller: String,
+}
+
+impl ControllerLabel {
+    pub(crate) fn new(controller: &str) -> Self {
+        let controller = controller.to_owned();
+        Self { controller }
+    }
 }
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -81,7 +95,7 @@ pub(crate) struct KindLabel {
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
 pub(crate) struct ApplyLabel {
-    pub kind: crate::ApiKind,
+    pub kind: ApiKind,
     /// `unchanged`, `created`, `updated`, `foreign`, `noop` and so on.
     pub result: &'static str,
 }
@@ -247,9 +261,7 @@ impl Metrics {
             name: controller.to_owned(),
             controller: controller.to_owned(),
         };
-        let controller = ControllerLabel {
-            controller: controller.to_owned(),
-        };
+        let controller = ControllerLabel::new(controller);
         Queue {
             depth: self.queue_depth.get_or_create_owned(&label),
             adds: self.queue_adds.get_or_create_owned(&label),
@@ -299,91 +311,37 @@ pub struct ApiMetricsLayer {
     codes: Family<CodeLabel, Counter>,
 }
 
-impl<S> Layer<S> for ApiMetricsLayer {
-    type Service = ApiMetricsService<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        ApiMetricsService {
-            inner,
-            counters: self.clone(),
-        }
-    }
-}
+impl_layer!(ApiMetricsLayer);
 
-/// The service of [`ApiMetricsLayer`].
-#[derive(Clone, Debug)]
-pub struct ApiMetricsService<S> {
-    inner: S,
-    counters: ApiMetricsLayer,
-}
-
-impl<S, B> Service<Request<Body>> for ApiMetricsService<S>
+impl<S, B> Middleware<S, Request<Body>> for ApiMetricsLayer
 where
     S: Service<Request<Body>, Response = Response<B>>,
 {
     type Response = S::Response;
-    type Error = S::Error;
-    type Future = ApiMetricsFuture<S::Future>;
+    type Future = Then<S::Future, (Self, http::Method, &'static str, String), Result<S::Response, S::Error>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, request: Request<Body>) -> Self::Future {
         // kube names the operation in an extension; raw requests have only their method.
-        let verb = request
-            .extensions()
-            .get::<&'static str>()
-            .copied()
-            .unwrap_or_else(|| verb_of(request.method()));
-        ApiMetricsFuture {
-            kind: resource(request.uri().path()).to_owned(),
-            verb,
-            method: request.method().clone(),
-            counters: self.counters.clone(),
-            inner: self.inner.call(request),
-        }
-    }
-}
-
-pin_project! {
-    /// Counts one request when it completes.
-    pub struct ApiMetricsFuture<F> {
-        verb: &'static str,
-        kind: String,
-        method: http::Method,
-        counters: ApiMetricsLayer,
-        #[pin]
-        inner: F,
-    }
-}
-
-impl<F, B, E> Future for ApiMetricsFuture<F>
-where
-    F: Future<Output = Result<Response<B>, E>>,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        let answer = ready!(this.inner.poll(cx));
-        let code = answer.as_ref().ok().map(|response| response.status());
-        let code = code.as_ref().map(http::StatusCode::as_str);
-        this.counters
-            .codes
-            .get_or_create(&CodeLabel {
+        let named = request.extensions().get::<&'static str>().copied();
+        let verb = named.unwrap_or_else(|| verb_of(request.method()));
+        let kind = parse_resource(request.uri().path()).to_owned();
+        let call = (self.clone(), request.method().clone(), verb, kind);
+        Then::new(inner.call(request), call, |answer, (this, method, verb, kind)| {
+            let code = answer.as_ref().ok().map(|response| response.status());
+            let code = code.as_ref().map(http::StatusCode::as_str);
+            let by_code = CodeLabel {
                 code: code.unwrap_or("<error>").to_owned(),
-                method: this.method.as_str().to_owned(),
-            })
-            .inc();
-        this.counters
-            .requests
-            .get_or_create(&RequestLabel {
-                verb: this.verb,
-                kind: std::mem::take(this.kind),
+                method: method.as_str().to_owned(),
+            };
+            this.codes.get_or_create(&by_code).inc();
+            let by_purpose = RequestLabel {
+                verb,
+                kind: std::mem::take(kind),
                 code: code.unwrap_or("error").to_owned(),
-            })
-            .inc();
-        Poll::Ready(answer)
+            };
+            this.requests.get_or_create(&by_purpose).inc();
+            answer
+        })
     }
 }
 
@@ -399,7 +357,7 @@ fn verb_of(method: &http::Method) -> &'static str {
 }
 
 /// The plural resource name in an API path, with its subresource; empty for discovery and the like.
-fn resource(path: &str) -> &str {
+fn parse_resource(path: &str) -> &str {
     let mut parts = path.trim_start_matches('/').split('/');
     match parts.next() {
         Some("api") => {}
@@ -419,6 +377,7 @@ fn resource(path: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tower::Layer;
 
     #[test]
     fn the_resource_is_read_from_the_path() {
@@ -434,7 +393,7 @@ mod tests {
             ("/apis/networking.k8s.io/v1", ""),
             ("/version", ""),
         ] {
-            assert_eq!(resource(path), want, "{path}");
+            assert_eq!(parse_resource(path), want, "{path}");
         }
     }
 

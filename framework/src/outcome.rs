@@ -2,7 +2,8 @@
 
 use std::{fmt, time::Duration};
 
-use crate::{ApiKind, ErrorClass};
+use crate::error::ErrorClass;
+use crate::kind::ApiKind;
 
 /// The end of a reconcile that did not fail.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,5 +1,17 @@
 //! Patches the reconciled object itself, guarded by its resourceVersion: finalizers, annotations and early status fields.
 //! Decides nothing; layers and effects ask for each patch.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")] async fn main() {
+//! # use {std::sync::Arc, reconcile_kit::{OwnerPatch, Request, owner::KubeOwnerWriter}};
+//! # let server = fake_apiserver::ApiServer::new();
+//! # let live = server.create(serde_json::json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "default", "name": "a"}}));
+//! # let request = Request::<k8s_openapi::api::core::v1::Secret>::new(Arc::new(serde_json::from_value(live).unwrap()));
+//! let owner = OwnerPatch::new(&request, "pages".into(), Arc::new(KubeOwnerWriter(server.client())));
+//! owner.annotate("example.org/file", Some("a.html")).await.unwrap();
+//! assert!(request.patches.latest().is_some(), "the status write starts from the new version");
+//! # }
+//! ```
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -7,11 +19,10 @@ use async_trait::async_trait;
 use kube::{Client, Resource, core::ObjectMeta};
 use serde_json::{Map, Value, json};
 
-use crate::{
-    ApiKind, ErrorClass, ReconcileError, Request,
-    api::{self, Target},
-    request::Patches,
-};
+use crate::api::{self, PatchBody, Target};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::kind::ApiKind;
+use crate::request::{Patches, Request};
 
 /// A patch of the owner.
 #[derive(Clone, Debug, PartialEq)]
@@ -85,7 +96,7 @@ impl OwnerWriter for KubeOwnerWriter {
             OwnerWrite::Status(fields) => (Some("status"), json!({"metadata": metadata, "status": fields})),
             _ => (None, json!({"metadata": metadata})),
         };
-        api::merge_patch(&self.0, target, subresource, manager, &patch)
+        api::patch(&self.0, target, subresource, manager, PatchBody::Merge(&patch))
             .await
             .map_err(|error| ReconcileError::from_kube(&format!("patch {target}"), &error))
     }

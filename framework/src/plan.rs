@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use crate::{Child, ChildPlan, Children, HoldReason, children::plan::Barrier};
+use crate::cache::Child;
+use crate::children::plan::Barrier;
+use crate::children::{ChildPlan, Children};
+use crate::outcome::HoldReason;
 
 /// The desired state for one object.
 #[derive(Clone, Debug, PartialEq)]

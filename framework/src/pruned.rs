@@ -2,6 +2,12 @@
 //!
 //! A schema with an open field lets any user store a megabyte of any shape. As a tree that takes up to a hundred times the
 //! memory of its text, and one object that is too deep fails its whole list (decision 46).
+//!
+//! ```
+//! let deep = format!("{}{}", "[".repeat(1_000), "]".repeat(1_000));
+//! assert!(serde_json::from_str::<serde_json::Value>(&deep).is_err());
+//! assert!(serde_json::from_str::<reconcile_kit::pruned::PrunedTree>(&deep).is_ok());
+//! ```
 
 use std::{borrow::Cow, fmt};
 

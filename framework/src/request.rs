@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::{Outcome, PerObject, ReconcileError};
+use crate::error::ReconcileError;
+use crate::outcome::Outcome;
+use crate::per_object::PerObject;
 
 /// One reconcile of one object, as the cache knew it when it began.
 #[derive(Debug)]

@@ -1,32 +1,39 @@
 //! The whole stack of one controller, put together in the one order that compiles. No layer logic here.
+//!
+//! ```
+//! # use {std::time::Duration, reconcile_kit::stack::Timeouts};
+//! // The outer limit of a stack leaves time for the report.
+//! assert_eq!(Timeouts::new(Duration::from_secs(5)).outer, Duration::from_secs(20));
+//! ```
 
 use std::{sync::Arc, time::Duration};
 
 use tower::{Layer, Service, ServiceBuilder, util::BoxCloneSyncService};
 
-use crate::{
-    ApiKind, BoxReconcile, Controller, Effects, ReconcileError, Request, Settled,
-    cache::presence::{ApiState, PresenceSnapshot},
-    children::Applier,
-    layers::{
-        children::{ChildrenLayer, OwnedChildren},
-        effects::EffectsLayer,
-        finalizer::FinalizerLayer,
-        labels::{Labels, LabelsLayer, OperatorMetadata},
-        leader_gate::{LeaderGateLayer, Lease},
-        metrics::MetricsLayer,
-        panic::CatchPanicLayer,
-        plan::PlanService,
-        report::ReportLayer,
-        requirements::{Features, RequirementsLayer, RequirementsService},
-        retry::{FailureCounts, RetryLayer},
-        timeout::TimeoutLayer,
-        trace::TraceLayer,
-    },
-    metrics::Metrics,
-    owner::OwnerWriter,
-    status::Reporter,
-};
+use crate::cache::presence::{ApiState, PresenceSnapshot};
+use crate::children::Applier;
+use crate::controller::{Controller, Effects};
+use crate::error::ReconcileError;
+use crate::kind::ApiKind;
+use crate::layers::children::ChildrenLayer;
+use crate::layers::effects::EffectsLayer;
+use crate::layers::finalizer::FinalizerLayer;
+use crate::layers::labels::{LabelsLayer, OperatorMetadata};
+use crate::layers::leader_gate::{LeaderGateLayer, Lease};
+use crate::layers::metrics::MetricsLayer;
+use crate::layers::panic::CatchPanicLayer;
+use crate::layers::plan::PlanService;
+use crate::layers::report::ReportLayer;
+use crate::layers::requirements::{Features, RequirementsLayer};
+use crate::layers::retry::{FailureCounts, RetryLayer};
+use crate::layers::timeout::TimeoutLayer;
+use crate::layers::trace::TraceLayer;
+use crate::metrics::Metrics;
+use crate::middleware::Layered;
+use crate::owner::OwnerWriter;
+use crate::plan::Settled;
+use crate::request::{BoxReconcile, Request};
+use crate::status::Reporter;
 
 /// The default limit for plan, children and effects. The status reports a reconcile that takes longer.
 pub const INNER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -58,6 +65,8 @@ impl Default for Timeouts {
     }
 }
 
+type Planning<C> = Layered<RequirementsLayer<C>, PlanService<C>>;
+
 /// The parts from which a stack is built.
 pub struct Parts<C: Controller> {
     /// The controller.
@@ -66,7 +75,7 @@ pub struct Parts<C: Controller> {
     pub features: Features,
     /// The kinds that the API server serves.
     pub presence: Arc<dyn PresenceSnapshot>,
-    /// The labels and annotations of every child.
+    /// The labels of every child.
     pub metadata: Arc<OperatorMetadata>,
     /// Writes the children.
     pub applier: Arc<Applier>,
@@ -140,7 +149,7 @@ impl<C: Controller> Parts<C> {
         self.wrap_outer(tower::util::option_layer(finalizer).layer(inner))
     }
 
-    fn build_inner(&self) -> OwnedChildren<Labels<RequirementsService<C, PlanService<C>>>> {
+    fn build_inner(&self) -> Layered<ChildrenLayer, Layered<LabelsLayer, Planning<C>>> {
         let (controller, presence) = (Arc::clone(&self.controller), Arc::clone(&self.presence));
         ServiceBuilder::new()
             .layer(ChildrenLayer(Arc::clone(&self.applier)))
@@ -167,7 +176,7 @@ impl<C: Controller> Parts<C> {
                 .layer(LeaderGateLayer(self.lease))
                 .layer(CatchPanicLayer)
                 .layer(TimeoutLayer(self.timeouts.outer))
-                .layer(ReportLayer::new(self.controller, self.reporter).counting(&self.metrics))
+                .layer(ReportLayer::new(self.controller, self.reporter, &self.metrics))
                 .layer(TimeoutLayer(self.timeouts.inner))
                 .layer(CatchPanicLayer)
                 .service(inner),

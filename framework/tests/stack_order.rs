@@ -191,9 +191,13 @@ impl World {
                 };
                 let reporting = Reporter::new(CONTRACT, Arc::new(self.clone()), Arc::new(self.clone()));
                 Built::Outcome(
-                    ReportLayer::new(Arc::new(Toy(self.clone())), Arc::new(reporting))
-                        .layer(s)
-                        .erased(),
+                    ReportLayer::new(
+                        Arc::new(Toy(self.clone())),
+                        Arc::new(reporting),
+                        &Default::default(),
+                    )
+                    .layer(s)
+                    .erased(),
                 )
             }
             (Finalizer, Built::Settled(s)) => {

@@ -565,7 +565,8 @@ async fn force_takes_over_what_is_ours_by_the_api_and_leaves_the_conditions_of_o
         namespace: "shop",
         name: "s",
     };
-    reconcile_kit::api::apply_status(&client, target, "they", true, &body)
+    let body = reconcile_kit::api::PatchBody::Force(&body);
+    reconcile_kit::api::patch(&client, target, Some("status"), "they", body)
         .await
         .unwrap();
 

@@ -454,7 +454,7 @@ impl GarageClient {
         let Some(site) = self.site.as_ref().filter(|_| arrives) else {
             return self.fail(AdminErrorClass::Connect, call, "connection refused");
         };
-        let fate = site.way.go(&self.listener, call.name(), call.writes()).await;
+        let fate = site.way.go(&self.listener, call.as_str(), call.writes()).await;
         match fate {
             Some(How::Broken) => return self.fail(AdminErrorClass::Connect, call, "connection refused"),
             Some(How::Refused(403)) => return self.fail(AdminErrorClass::Unauthorized, call, "403"),
@@ -477,7 +477,7 @@ impl GarageClient {
             Outside {
                 who: self.who.clone(),
                 place: self.url.clone(),
-                call: call.name().to_owned(),
+                call: call.as_str().to_owned(),
                 about: about.to_owned(),
                 is_foreign: before.is_some_and(|bucket| bucket.global_aliases == [universe::FOREIGN_ALIAS]),
             }
@@ -486,7 +486,7 @@ impl GarageClient {
         if let Some(change) = change.filter(|_| answer.is_ok()) {
             self.listener.heard(change);
             if self.listener.dies() {
-                self.listener.disturbed(call.name(), "killed");
+                self.listener.disturbed(call.as_str(), "killed");
                 return std::future::pending().await;
             }
         }

@@ -8,16 +8,13 @@ use tokio::sync::Notify;
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket::{
-        self, BucketController, BucketEffects,
-        ownership::{Claims, Rivals},
-    },
+    bucket::{self, BucketController, BucketEffects, ownership::Rivals},
     connect_only::{self, ClusterController, Probe, on_target},
     exposure,
     facts::{
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS},
         guards::Guards,
-        triggers::{on_cluster, on_grant, on_namespace},
+        triggers::watch_facts,
     },
 };
 
@@ -68,35 +65,26 @@ pub fn register(mut operator: Operator, options: &Options) -> Operator {
 }
 
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
-    let (context, facts, claims) = (operator.context(), Arc::new(caches.clone()), Claims::default());
-    let queue = context.queue::<BucketController>();
-    let rivals = Rivals::new(
-        facts.clone(),
-        caches.buckets.clone(),
-        claims.clone(),
-        &options.cluster_domain,
-    );
-    let events = Arc::new(context.events::<BucketController>());
-    operator
-        .controller(BucketController::new(facts, rivals.clone()))
+    let events = Arc::new(operator.context().events::<BucketController>());
+    let rivals = Rivals::new(caches, &options.cluster_domain);
+    let builder = operator.controller(BucketController::new(Arc::new(caches.clone()), rivals.clone()));
+    let queue = builder.queue();
+    watch_facts(builder, caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(|_, _| false)
-        .watches_cache(&caches.clusters, on_cluster(caches, &queue))
-        .watches_cache(&caches.grants, on_grant(caches, &queue))
-        .listens(&caches.buckets, claims.listener(&queue))
+        .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
-        .listens(&caches.namespaces, on_namespace(caches, &queue))
         .effects(BucketEffects::new(options.access.clone(), rivals, events))
         .status(bucket::CONTRACT)
 }
 
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
-    let queue = operator.context().queue::<ClusterController>();
-    operator
-        .controller(ClusterController(Arc::new(caches.clone())))
+    let builder = operator.controller(ClusterController(Arc::new(caches.clone())));
+    let on_target = on_target(&builder);
+    builder
         .enabled_by(FEATURE, options.buckets)
         .predicate(|_, _| false)
-        .listens(&caches.clusters, on_target(&caches.clusters, &queue))
+        .listens(&caches.clusters, on_target)
         .effects(Probe {
             access: options.access.clone(),
             cluster_domain: options.cluster_domain.clone(),

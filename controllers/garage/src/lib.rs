@@ -6,15 +6,6 @@
 //! * [`facts`] holds the lookups and checks that these controllers share: clusters, grants, guards.
 //! * [`admin`] is the client of Garage's Admin API v2; `testing` is a Garage in memory.
 //! * [`controllers`] registers the controllers with the framework.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing
-    )
-)]
 
 pub mod admin;
 pub mod bucket;

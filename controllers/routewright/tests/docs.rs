@@ -95,7 +95,7 @@ fn every_call_of_the_admin_api_is_in_the_table_of_scopes() {
         table,
         format!("| call | needed for |\n|---|---|\n{}", rows.concat())
     );
-    let scope = Call::ALL.map(Call::name).join(",");
+    let scope = Call::ALL.map(Call::as_str).join(",");
     assert!(text.contains(&format!("--scope {scope}\n")), "{scope}");
 }
 

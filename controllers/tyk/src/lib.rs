@@ -3,15 +3,6 @@
 //! `objects` decodes, `model` decides, `translate` writes documents. Nothing in these three does I/O, reads a clock or knows
 //! a client; the controllers and `routewright translate` run the same code. `index` feeds the model from watches, `client`
 //! speaks to Tyk, `sync` keeps Tyk in step.
-#![cfg_attr(
-    test,
-    allow(
-        clippy::unwrap_used,
-        clippy::expect_used,
-        clippy::panic,
-        clippy::indexing_slicing
-    )
-)]
 
 pub mod annotation;
 pub mod client;

@@ -23,6 +23,17 @@ pub enum Change<K> {
     Stopped,
 }
 
+impl<K> Change<K> {
+    /// Returns the new or the deleted object. Returns `None` for an update that `is_same(old, new)` calls irrelevant.
+    pub fn find_changed(&self, is_same: impl FnOnce(&K, &K) -> bool) -> Option<&K> {
+        match self {
+            Self::Applied { old: Some(old), new } => (!is_same(old, new)).then_some(new),
+            Self::Applied { new: object, .. } | Self::Deleted { old: object } => Some(object),
+            Self::Ready | Self::Stopped => None,
+        }
+    }
+}
+
 /// A callback that receives changes, see [`Handle::listen`](super::Handle::listen).
 pub type Listener<K> = Box<dyn Fn(&Change<K>) + Send + Sync>;
 

@@ -185,9 +185,6 @@ impl Resource for Child {
     fn version(dt: &Self::DynamicType) -> Cow<'_, str> {
         dt.version.as_str().into()
     }
-    fn api_version(dt: &Self::DynamicType) -> Cow<'_, str> {
-        dt.api_version.as_str().into()
-    }
     fn plural(dt: &Self::DynamicType) -> Cow<'_, str> {
         dt.plural.as_str().into()
     }

@@ -10,7 +10,8 @@ use kube::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::{Child, pruned::read_tree};
+use crate::cache::child::Child;
+use crate::pruned::read_tree;
 
 /// A decoded object, or the identity of an undecodable one.
 #[derive(Clone, Debug)]
@@ -87,9 +88,6 @@ impl<K: Resource> Resource for Decoded<K> {
     }
     fn version(dt: &Self::DynamicType) -> Cow<'_, str> {
         K::version(dt)
-    }
-    fn api_version(dt: &Self::DynamicType) -> Cow<'_, str> {
-        K::api_version(dt)
     }
     fn plural(dt: &Self::DynamicType) -> Cow<'_, str> {
         K::plural(dt)

@@ -69,7 +69,7 @@ impl<K: Cached> Handle<K> {
 
     /// Looks up a cluster-scoped object.
     pub fn find_cluster(&self, name: &str) -> Found<K> {
-        self.store().find_cluster(name)
+        self.find("", name)
     }
 
     /// Returns how far the cache covers this namespace.
@@ -142,14 +142,6 @@ impl<K: Cached> Handle<K> {
             .collect();
         all.sort_by(|a, b| (&a.namespace, &a.name).cmp(&(&b.namespace, &b.name)));
         all
-    }
-
-    /// Whether this object exists and does not fit its type.
-    #[cfg(test)]
-    pub(crate) fn is_undecodable(&self, namespace: &str, name: &str) -> bool {
-        let namespace = Some(namespace).filter(|n| !n.is_empty());
-        let cache = self.0.cache.load_full();
-        cache.is_some_and(|c| c.decode_error(namespace, name).is_some())
     }
 
     /// Returns the health and size of the watch.

@@ -1,6 +1,6 @@
 //! The health of a watch, as plain data for probes, logs and conditions.
 
-use crate::ErrorClass;
+use crate::error::ErrorClass;
 
 /// The health of the watch of one namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -21,10 +21,8 @@ use super::{
     store_writer::StoreWriter,
     watch::{EventGate, SharedWatch},
 };
-use crate::{
-    ApiKind,
-    metrics::{Metrics, WatchLabel},
-};
+use crate::kind::ApiKind;
+use crate::metrics::{Metrics, WatchLabel};
 
 /// How often [`Relister::relist`] checks whether the lists are complete.
 const RELIST_POLL: Duration = Duration::from_millis(20);

@@ -39,6 +39,7 @@ mod watch;
 mod watch_loop;
 
 pub use change::{Change, Listener};
+pub use child::Child;
 pub use handle::{Handle, WatchGuard};
 pub use health::{Problem, SourceStatus, Undecodable, WatchStatus};
 pub(crate) use hub::Relister;

@@ -19,7 +19,8 @@ use tokio::{
 };
 use tower::BoxError;
 
-use crate::{ErrorClass, ReconcileError, backoff::doubled};
+use crate::backoff::doubled;
+use crate::error::{ErrorClass, ReconcileError};
 
 /// The head of an answer must come within this time; the API server answers a watch at once.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);

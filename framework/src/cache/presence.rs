@@ -22,12 +22,10 @@ use super::{
     handle::Handle,
     scope::{Scope, Selector},
 };
-use crate::{
-    ApiKind,
-    backoff::{Backoff, Jitter},
-    error::classify,
-    metrics::{KindLabel, Metrics},
-};
+use crate::backoff::{Backoff, Jitter};
+use crate::error::classify;
+use crate::kind::ApiKind;
+use crate::metrics::{KindLabel, Metrics};
 
 /// Whether the API server serves a kind, as far as is known now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -266,7 +264,7 @@ impl FollowedKind {
 }
 
 /// Signals `listed` at the end of the first list of a CRD, and `changed` at each later change.
-fn crd_listener<K>(changed: Arc<Notify>, listed: Arc<Notify>) -> Listener<K> {
+fn build_crd_listener<K>(changed: Arc<Notify>, listed: Arc<Notify>) -> Listener<K> {
     let first = AtomicBool::new(true);
     Box::new(move |change| match change {
         Change::Ready => {
@@ -287,7 +285,7 @@ async fn follow_group(client: Client, apis: Arc<ApiStates>, mut members: Vec<Fol
     let _guards: Vec<_> = crds
         .map(|crd| {
             (
-                crd.listen(crd_listener(changed.clone(), listed.clone())),
+                crd.listen(build_crd_listener(changed.clone(), listed.clone())),
                 crd.start(),
             )
         })

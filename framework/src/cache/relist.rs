@@ -9,11 +9,8 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-use crate::{
-    ErrorClass,
-    backoff::{Backoff, Jitter},
-    error::classify,
-};
+use crate::backoff::{Backoff, Jitter};
+use crate::error::{ErrorClass, classify};
 
 /// First and longest pause after a list that failed.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));

@@ -95,14 +95,6 @@ impl<K> Found<K> {
             found => found,
         }
     }
-
-    /// The object, if it is in the cache.
-    pub fn present(self) -> Option<Arc<K>> {
-        match self {
-            Self::Present(object) => Some(object),
-            _ => None,
-        }
-    }
 }
 
 /// The extent to which a cache covers one namespace.
@@ -242,11 +234,6 @@ impl<K: Cached> Lookup<K> {
             Coverage::NotPermitted(problem) => Found::NotPermitted(problem),
             Coverage::Unknown => Found::Unknown,
         }
-    }
-
-    /// Looks up a cluster-scoped object.
-    pub fn find_cluster(&self, name: &str) -> Found<K> {
-        self.find("", name)
     }
 
     /// A namespaced object.

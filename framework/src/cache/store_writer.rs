@@ -21,7 +21,7 @@ use super::{
     health::{Problem, SourceStatus},
     store::{Cache, Cached, ObjectName},
 };
-use crate::ErrorClass;
+use crate::error::ErrorClass;
 
 /// After this many consecutive refusals, assume that a permission is missing.
 const REFUSALS_MEAN_FORBIDDEN: u32 = 2;

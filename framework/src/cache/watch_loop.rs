@@ -27,11 +27,8 @@ use super::{
     store_writer::StoreWriter,
     watch::SharedWatch,
 };
-use crate::{
-    ErrorClass,
-    backoff::{Backoff, Jitter},
-    error::{classify, classify_status},
-};
+use crate::backoff::{Backoff, Jitter};
+use crate::error::{ErrorClass, classify, classify_status};
 
 /// First wait after a failed watch or list, and the longest one.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(15));
@@ -69,7 +66,10 @@ impl<K: Cached> WatchLoop<'_, K> {
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, Jitter::random());
         loop {
             let pulse = Pulse::default();
-            let run = self.follow_events(&pulse, self.watcher_factory(namespace.clone(), pulse.clone()));
+            let run = self.follow_events(
+                &pulse,
+                self.build_watcher_factory(namespace.clone(), pulse.clone()),
+            );
             if AssertUnwindSafe(run).catch_unwind().await.is_err() {
                 self.record_failure(ErrorClass::Panic, "the watch loop panicked".to_owned());
             }
@@ -77,7 +77,11 @@ impl<K: Cached> WatchLoop<'_, K> {
         }
     }
 
-    fn watcher_factory(&self, namespace: Option<String>, pulse: Pulse) -> impl Fn() -> Events<Decoded<K>> {
+    fn build_watcher_factory(
+        &self,
+        namespace: Option<String>,
+        pulse: Pulse,
+    ) -> impl Fn() -> Events<Decoded<K>> {
         let client = paced(&self.watch.client, self.watch.metadata_only, &pulse);
         let api: Api<Decoded<K>> = match &namespace {
             None => Api::all_with(client, &self.watch.dyntype),

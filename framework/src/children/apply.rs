@@ -14,7 +14,12 @@ use super::{
     state::{ChildState, Children, SettledChild},
     writer::{ChildWriter, KubeChildWriter, WriteError},
 };
-use crate::{ApiKind, Child, ErrorClass, api::Target, metrics::Metrics, request::ObjectId};
+use crate::api::Target;
+use crate::cache::Child;
+use crate::error::ErrorClass;
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
+use crate::request::ObjectId;
 
 /// Applies and removes the children of one controller.
 #[derive(Clone)]

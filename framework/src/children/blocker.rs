@@ -13,10 +13,8 @@ use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::memory::ChildKey;
-use crate::{
-    Child,
-    cache::pacing::{Pulse, paced},
-};
+use crate::cache::Child;
+use crate::cache::pacing::{Pulse, paced};
 
 /// How many names are watched at the most.
 pub const MAX_WATCHES: usize = 256;
@@ -156,7 +154,7 @@ async fn watch_name(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ApiKind;
+    use crate::kind::ApiKind;
 
     #[tokio::test(start_paused = true)]
     async fn watches_are_bounded_and_end_with_the_wish_for_the_name() {

@@ -2,10 +2,8 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use crate::{
-    ApiKind, Child,
-    cache::{Found, Handle},
-};
+use crate::cache::{Child, Found, Handle};
+use crate::kind::ApiKind;
 
 /// The result of looking a child up.
 #[derive(Clone, Debug)]

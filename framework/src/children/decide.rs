@@ -9,7 +9,9 @@ use super::{
     intent::{ADOPT, HASH, Stamp},
     memory::Remembered,
 };
-use crate::{Child, Desired, hex::hex};
+use crate::cache::Child;
+use crate::children::plan::Desired;
+use crate::hex::hex;
 
 /// The action for a wanted child.
 #[derive(Clone, Debug)]
@@ -253,13 +255,9 @@ impl Ownership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        ApiKind,
-        children::{
-            intent::{Intent, hash_desired},
-            plan::ApplyOptions,
-        },
-    };
+    use crate::children::intent::{Intent, hash_desired};
+    use crate::children::plan::ApplyOptions;
+    use crate::kind::ApiKind;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
     use std::collections::BTreeMap;
 

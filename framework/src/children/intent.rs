@@ -6,7 +6,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde_json::{Map, Value, json};
 
 use super::compare::{Fingerprint, JsonHasher};
-use crate::{ApiKind, Child, Desired, hex::hex};
+use crate::cache::Child;
+use crate::children::plan::Desired;
+use crate::hex::hex;
+use crate::kind::ApiKind;
 
 /// The marks of the owner that the framework adds to every child.
 #[derive(Clone, Debug)]

@@ -6,11 +6,10 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::compare::Fingerprint;
-use crate::{
-    ApiKind, Child, PerObject,
-    cache::{Change, Listener},
-    request::is_older,
-};
+use crate::cache::{Change, Child, Listener};
+use crate::kind::ApiKind;
+use crate::per_object::PerObject;
+use crate::request::is_older;
 
 /// A write that never shows up in the cache is believed for this long.
 const BELIEVED: Duration = Duration::from_secs(30);

@@ -33,4 +33,6 @@ pub use caches::{ChildCache, ChildCaches, ChildLookup};
 pub use decide::Ownership;
 pub use intent::Intent;
 pub use memory::WriteMemory;
+pub use plan::{ChildPlan, Desired};
+pub use state::{ChildState, Children};
 pub use writer::{ChildWriter, KubeChildWriter};

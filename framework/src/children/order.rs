@@ -16,7 +16,9 @@ use super::{
     plan::{Barrier, ChildPlan},
     state::{ChildState, Children, SettledChild},
 };
-use crate::{ApiKind, ErrorClass, ReconcileError, metrics::ApplyLabel};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::kind::ApiKind;
+use crate::metrics::ApplyLabel;
 
 impl Applier {
     /// Applies or removes the children in order, up to the first closed barrier.

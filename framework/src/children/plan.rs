@@ -8,7 +8,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::state::{ChildState, SettledChild};
-use crate::{ApiKind, Child, ErrorClass, ReconcileError};
+use crate::cache::Child;
+use crate::error::{ErrorClass, ReconcileError};
+use crate::kind::ApiKind;
 
 /// One child of a plan.
 #[derive(Clone, Debug, PartialEq)]

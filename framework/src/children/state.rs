@@ -2,7 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use crate::{ApiKind, Child, ErrorClass, HoldReason, Note, Report};
+use crate::cache::Child;
+use crate::error::ErrorClass;
+use crate::events::Note;
+use crate::kind::ApiKind;
+use crate::outcome::HoldReason;
+use crate::status::Report;
 
 /// The requeue for a child that waits for another object, in case no watch reports that object's change.
 pub(crate) const BLOCKED_RETRY: Duration = Duration::from_secs(300);

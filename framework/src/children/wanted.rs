@@ -14,7 +14,8 @@ use super::{
     state::{ChildState, SettledChild},
     writer::WriteError,
 };
-use crate::{Child, HoldReason};
+use crate::cache::Child;
+use crate::outcome::HoldReason;
 
 /// Describes the opponent if the child is gone, and its managedFields with it.
 const DELETER: &str = "another client that deletes it or changes its labels";

@@ -7,7 +7,9 @@ use kube::{Client, core::ObjectMeta};
 use serde_json::{Value, json};
 
 use super::intent::Intent;
-use crate::{Child, ErrorClass, ReconcileError, api, api::Target};
+use crate::api::{self, PatchBody, Target};
+use crate::cache::Child;
+use crate::error::{ErrorClass, ReconcileError};
 
 /// A failed write.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,24 +67,16 @@ impl KubeChildWriter {
         }
     }
 
-    async fn apply(&self, doing: &str, target: Target<'_>, body: &Value) -> Result<Child, WriteError> {
-        let live = api::apply(&self.client, target, &self.manager, true, body)
-            .await
-            .map_err(|error| failed(doing, target, &error))?;
-        decode(doing, target, live)
+    async fn send(&self, doing: &str, target: Target<'_>, body: PatchBody<'_>) -> Result<Child, WriteError> {
+        let answer = api::patch(&self.client, target, None, &self.manager, body).await;
+        Child::from_value(answer.map_err(|error| classify_failure(doing, target, &error))?).map_err(|error| {
+            let text = format!("{doing} {target}: the answer cannot be decoded: {error}");
+            WriteError::Failed(ReconcileError::new(ErrorClass::Transient, text))
+        })
     }
 }
 
-fn decode(doing: &str, target: Target<'_>, live: Value) -> Result<Child, WriteError> {
-    Child::from_value(live).map_err(|error| {
-        WriteError::Failed(ReconcileError::new(
-            ErrorClass::Transient,
-            format!("{doing} {target}: the answer cannot be decoded: {error}"),
-        ))
-    })
-}
-
-fn failed(doing: &str, target: Target<'_>, error: &kube::Error) -> WriteError {
+fn classify_failure(doing: &str, target: Target<'_>, error: &kube::Error) -> WriteError {
     let error = ReconcileError::from_kube(&format!("{doing} {target}"), error);
     if error.class == ErrorClass::Conflict {
         WriteError::Stale
@@ -97,8 +91,8 @@ const NEVER: &str = "1";
 #[async_trait]
 impl ChildWriter for KubeChildWriter {
     async fn create(&self, target: Target<'_>, intent: &Intent) -> Result<Child, WriteError> {
-        self.apply("create", target, &intent.body_with(&[("resourceVersion", NEVER)]))
-            .await
+        let body = intent.body_with(&[("resourceVersion", NEVER)]);
+        self.send("create", target, PatchBody::Force(&body)).await
     }
 
     async fn update(
@@ -109,21 +103,17 @@ impl ChildWriter for KubeChildWriter {
         version: &str,
     ) -> Result<Child, WriteError> {
         let body = intent.body_with(&[("uid", uid), ("resourceVersion", version)]);
-        self.apply("update", target, &body).await
+        self.send("update", target, PatchBody::Force(&body)).await
     }
 
     async fn take_over(&self, target: Target<'_>, meta: &ObjectMeta) -> Result<String, WriteError> {
+        let version = meta.resource_version.as_deref().unwrap_or_default();
         let Some(fields) = rewrite_managed_fields(meta, &self.manager) else {
-            return Ok(meta.resource_version.clone().unwrap_or_default());
+            return Ok(version.to_owned());
         };
-        let operations = json!([
-            {"op": "replace", "path": "/metadata/resourceVersion", "value": meta.resource_version},
-            {"op": "replace", "path": "/metadata/managedFields", "value": fields},
-        ]);
-        let live = api::json_patch(&self.client, target, None, &self.manager, &operations)
-            .await
-            .map_err(|error| failed("take over", target, &error))?;
-        Ok(decode("take over", target, live)?.version().to_owned())
+        let replace = json!({"op": "replace", "path": "/metadata/managedFields", "value": fields});
+        let body = PatchBody::Json(version, vec![replace]);
+        Ok(self.send("take over", target, body).await?.version().to_owned())
     }
 
     async fn patch(
@@ -132,30 +122,26 @@ impl ChildWriter for KubeChildWriter {
         version: &str,
         operations: Vec<Value>,
     ) -> Result<Child, WriteError> {
-        let guard = json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version});
-        let operations = std::iter::once(guard).chain(operations).collect();
-        let live = api::json_patch(&self.client, target, None, &self.manager, &operations)
-            .await
-            .map_err(|error| failed("update", target, &error))?;
-        decode("update", target, live)
+        let body = PatchBody::Json(version, operations);
+        self.send("update", target, body).await
     }
 
     async fn delete(&self, target: Target<'_>, uid: &str, version: &str) -> Result<(), WriteError> {
         api::delete(&self.client, target, uid, version)
             .await
-            .map_err(|error| failed("delete", target, &error))
+            .map_err(|error| classify_failure("delete", target, &error))
     }
 
     async fn metadata(&self, target: Target<'_>) -> Result<Option<ObjectMeta>, WriteError> {
         api::metadata(&self.client, target)
             .await
-            .map_err(|error| failed("get", target, &error))
+            .map_err(|error| classify_failure("get", target, &error))
     }
 
     async fn owner(&self, target: Target<'_>) -> Result<Option<ObjectMeta>, WriteError> {
         api::listed(&self.client, target)
             .await
-            .map_err(|error| failed("list", target, &error))
+            .map_err(|error| classify_failure("list", target, &error))
     }
 }
 

@@ -7,33 +7,22 @@ use std::{
 };
 
 use kube::{Resource, core::ObjectMeta};
-use tower::{Layer, Service};
+use tower::Service;
 
 use super::{labels::Labelled, plan::Boxed};
-use crate::{Applied, Children, Plan, ReconcileError, Request, Settled, Verdict, children::Applier};
-
-/// Layer of [`OwnedChildren`].
-#[derive(Clone)]
-pub struct ChildrenLayer(pub Arc<Applier>);
-
-impl<S> Layer<S> for ChildrenLayer {
-    type Service = OwnedChildren<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        OwnedChildren {
-            inner,
-            applier: Arc::clone(&self.0),
-        }
-    }
-}
+use crate::children::{Applier, Children};
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, impl_layer};
+use crate::plan::{Applied, Plan, Settled, Verdict};
+use crate::request::Request;
 
 /// Applies and removes the children of a plan.
 #[derive(Clone)]
-pub struct OwnedChildren<S> {
-    inner: S,
-    applier: Arc<Applier>,
-}
+pub struct ChildrenLayer(pub Arc<Applier>);
 
-impl<S, K, V> Service<Request<K>> for OwnedChildren<S>
+impl_layer!(ChildrenLayer);
+
+impl<S, K, V> Middleware<S, Request<K>> for ChildrenLayer
 where
     S: Service<Request<K>, Response = Labelled<V>, Error = ReconcileError>,
     S::Future: Send + 'static,
@@ -41,25 +30,20 @@ where
     V: Send + 'static,
 {
     type Response = Settled<V>;
-    type Error = ReconcileError;
     type Future = ChildrenFuture<S::Future, K, V>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<K>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
         ChildrenFuture {
             owner: Arc::clone(&request.object),
-            applier: Arc::clone(&self.applier),
-            plan: self.inner.call(request),
+            applier: Arc::clone(&self.0),
+            plan: inner.call(request),
             applying: None,
         }
     }
 }
 
 pin_project_lite::pin_project! {
-    /// Future of [`OwnedChildren`]. Allocates only for a plan that has children.
+    /// Future of [`ChildrenLayer`]. Allocates only for a plan that has children.
     pub struct ChildrenFuture<F, K, V> {
         #[pin]
         plan: F,
@@ -117,18 +101,22 @@ fn finish_plan<V>(applier: &Applier, owner: &ObjectMeta, plan: Plan<V>, children
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Child, ChildPlan, ChildState, Desired, ErrorClass, HoldReason,
-        api::Target,
-        children::{ChildCache, ChildLookup, ChildWriter, Intent, WriteMemory, writer::WriteError},
-        layers::tests::{TOY_API, children_of, desired, object},
-        metrics::Metrics,
+    use crate::api::Target;
+    use crate::cache::Child;
+    use crate::children::writer::WriteError;
+    use crate::children::{
+        ChildCache, ChildLookup, ChildPlan, ChildState, ChildWriter, Desired, Intent, WriteMemory,
     };
+    use crate::error::ErrorClass;
+    use crate::layers::tests::{TOY_API, children_of, desired, object};
+    use crate::metrics::Metrics;
+    use crate::outcome::HoldReason;
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::ConfigMap;
     use kube::core::ObjectMeta;
     use serde_json::{Value, json};
     use std::sync::Mutex;
+    use tower::Layer;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     /// A cache that shows `cached`, a server that holds `stands`, and a log of the calls.

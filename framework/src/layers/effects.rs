@@ -1,21 +1,23 @@
 //! Calls a controller's effects after the children are settled. Knows nothing of the external system.
 
-use std::{
-    marker::PhantomData,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::{marker::PhantomData, sync::Arc};
 
-use tower::{Layer, Service};
+use tower::Service;
 
 use super::plan::Boxed;
-use crate::{
-    Controller, Effects, ReconcileError, Request, Settled, Undone,
-    owner::{OwnerPatch, OwnerWriter},
-};
+use crate::controller::{Controller, Effects, Undone};
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, impl_layer};
+use crate::owner::{OwnerPatch, OwnerWriter};
+use crate::plan::Settled;
+use crate::request::Request;
 
-/// Layer of [`EffectsService`].
-pub struct EffectsLayer<C, E> {
+/// Runs a controller's effects on external systems after the children are settled.
+pub struct EffectsLayer<C, E>(Arc<EffectsParts<C, E>>);
+
+impl_layer!(EffectsLayer<C, E>);
+
+struct EffectsParts<C, E> {
     controller: PhantomData<fn() -> C>,
     effects: Arc<E>,
     writer: Arc<dyn OwnerWriter>,
@@ -25,38 +27,16 @@ pub struct EffectsLayer<C, E> {
 impl<C, E> EffectsLayer<C, E> {
     /// Owner patches are written as `manager`.
     pub fn new(effects: Arc<E>, writer: Arc<dyn OwnerWriter>, manager: &str) -> Self {
-        Self {
+        Self(Arc::new(EffectsParts {
             controller: PhantomData,
             effects,
             writer,
             manager: manager.into(),
-        }
+        }))
     }
 }
 
-impl<C, E, S> Layer<S> for EffectsLayer<C, E> {
-    type Service = EffectsService<C, E, S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        let shared = Self {
-            controller: PhantomData,
-            effects: Arc::clone(&self.effects),
-            writer: Arc::clone(&self.writer),
-            manager: Arc::clone(&self.manager),
-        };
-        EffectsService(inner, Arc::new(shared))
-    }
-}
-
-/// Runs a controller's effects on external systems after the children are settled.
-pub struct EffectsService<C, E, S>(S, Arc<EffectsLayer<C, E>>);
-
-impl<C, E, S: Clone> Clone for EffectsService<C, E, S> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), Arc::clone(&self.1))
-    }
-}
-
-impl<C, E, S> Service<Request<C::Object>> for EffectsService<C, E, S>
+impl<C, E, S> Middleware<S, Request<C::Object>> for EffectsLayer<C, E>
 where
     C: Controller,
     E: Effects<C>,
@@ -64,17 +44,12 @@ where
     S::Future: Send + 'static,
 {
     type Response = Settled<C::Plan, C::Done>;
-    type Error = ReconcileError;
     type Future = Boxed<Self::Response>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<C::Object>) -> Self::Future {
-        let inner = self.0.call(request.clone());
-        let effects = Arc::clone(&self.1.effects);
-        let owner = OwnerPatch::new(&request, Arc::clone(&self.1.manager), Arc::clone(&self.1.writer));
+    fn wrap_call(&self, inner: &mut S, request: Request<C::Object>) -> Self::Future {
+        let inner = inner.call(request.clone());
+        let effects = Arc::clone(&self.0.effects);
+        let owner = OwnerPatch::new(&request, Arc::clone(&self.0.manager), Arc::clone(&self.0.writer));
         Box::pin(async move {
             let applied = match inner.await? {
                 Settled::Applied(applied, ()) => applied,
@@ -96,12 +71,14 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        End, ErrorClass, Outcome, Plan, Report,
-        layers::tests::{OwnerLog, applied, object},
-        owner::OwnerWrite,
-        request::Patched,
-    };
+    use crate::controller::End;
+    use crate::error::ErrorClass;
+    use crate::layers::tests::{OwnerLog, applied, object};
+    use crate::outcome::Outcome;
+    use crate::owner::OwnerWrite;
+    use crate::plan::Plan;
+    use crate::request::Patched;
+    use crate::status::Report;
     use k8s_openapi::api::core::v1::ConfigMap;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 

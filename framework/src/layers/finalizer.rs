@@ -1,23 +1,25 @@
 //! Puts a finalizer on the object before the first external effect, marks requests of deleted objects, and takes the
 //! finalizer off once the effects report that nothing is left. Knows nothing of what the effects are.
 
-use std::{
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::sync::Arc;
 
 use kube::Resource;
 use serde::de::DeserializeOwned;
-use tower::{Layer, Service};
+use tower::Service;
 
 use super::plan::Boxed;
-use crate::{
-    ErrorClass, ReconcileError, Request, Settled,
-    owner::{OwnerPatch, OwnerWrite, OwnerWriter},
-};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::middleware::{Middleware, impl_layer};
+use crate::owner::{OwnerPatch, OwnerWrite, OwnerWriter};
+use crate::plan::Settled;
+use crate::request::Request;
 
-/// Layer of [`Finalizer`].
-pub struct FinalizerLayer<K> {
+/// Adds a finalizer before the first external effect, and removes it once the effects have cleaned up.
+pub struct FinalizerLayer<K>(Arc<FinalizerParts<K>>);
+
+impl_layer!(FinalizerLayer<K>);
+
+struct FinalizerParts<K> {
     name: Arc<str>,
     wanted: fn(&K) -> bool,
     writer: Arc<dyn OwnerWriter>,
@@ -26,44 +28,17 @@ pub struct FinalizerLayer<K> {
 
 impl<K> FinalizerLayer<K> {
     /// The finalizer `name` is added to objects for which `wanted` says so; removal does not ask.
-    pub fn new(
-        name: impl Into<Arc<str>>,
-        wanted: fn(&K) -> bool,
-        writer: Arc<dyn OwnerWriter>,
-        manager: &str,
-    ) -> Self {
-        Self {
+    pub fn new(name: &str, wanted: fn(&K) -> bool, writer: Arc<dyn OwnerWriter>, manager: &str) -> Self {
+        Self(Arc::new(FinalizerParts {
             name: name.into(),
             wanted,
             writer,
             manager: manager.into(),
-        }
+        }))
     }
 }
 
-impl<K, S> Layer<S> for FinalizerLayer<K> {
-    type Service = Finalizer<K, S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        let shared = Self {
-            name: Arc::clone(&self.name),
-            wanted: self.wanted,
-            writer: Arc::clone(&self.writer),
-            manager: Arc::clone(&self.manager),
-        };
-        Finalizer(inner, Arc::new(shared))
-    }
-}
-
-/// Adds a finalizer before the first external effect, and removes it once the effects have cleaned up.
-pub struct Finalizer<K, S>(S, Arc<FinalizerLayer<K>>);
-
-impl<K, S: Clone> Clone for Finalizer<K, S> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), Arc::clone(&self.1))
-    }
-}
-
-impl<S, K, V, D> Service<Request<K>> for Finalizer<K, S>
+impl<S, K, V, D> Middleware<S, Request<K>> for FinalizerLayer<K>
 where
     S: Service<Request<K>, Response = Settled<V, D>, Error = ReconcileError> + Clone + Send + 'static,
     S::Future: Send + 'static,
@@ -72,29 +47,24 @@ where
     D: Send + 'static,
 {
     type Response = Settled<V, D>;
-    type Error = ReconcileError;
     type Future = Boxed<Settled<V, D>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
-    }
-
-    fn call(&mut self, mut request: Request<K>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, mut request: Request<K>) -> Self::Future {
         let meta = request.object.meta();
         let list = meta.finalizers.clone().unwrap_or_default();
-        let has = list.iter().any(|f| **f == *self.1.name);
+        let has = list.iter().any(|f| **f == *self.0.name);
         let deleting = meta.deletion_timestamp.is_some();
         if deleting && !has {
             // We have nothing to clean up; the remaining finalizers belong to other controllers.
             return Box::pin(std::future::ready(Ok(Settled::Released)));
         }
-        let add = !deleting && !has && (self.1.wanted)(&request.object);
+        let add = !deleting && !has && (self.0.wanted)(&request.object);
         request.deleting = deleting;
         // The clone takes part in the await below; the ready one is the one that is called.
-        let clone = self.0.clone();
-        let mut inner = std::mem::replace(&mut self.0, clone);
-        let owner = OwnerPatch::new(&request, Arc::clone(&self.1.manager), Arc::clone(&self.1.writer));
-        let name = Arc::clone(&self.1.name);
+        let clone = inner.clone();
+        let mut inner = std::mem::replace(inner, clone);
+        let owner = OwnerPatch::new(&request, Arc::clone(&self.0.manager), Arc::clone(&self.0.writer));
+        let name = Arc::clone(&self.0.name);
         Box::pin(async move {
             if add {
                 let finalizers = list.iter().cloned().chain([name.to_string()]).collect();

@@ -1,25 +1,21 @@
-//! Merges labels and annotations on every wanted child: the operator's keys win over the plan's. This layer ignores foreign
+//! Merges labels on every wanted child: the operator's keys win over the plan's. This layer ignores foreign
 //! keys on the live object; server-side apply leaves them alone.
 
-use std::{
-    collections::BTreeMap,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, ready},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use pin_project_lite::pin_project;
-use tower::{Layer, Service};
+use tower::Service;
 
-use crate::{ChildPlan, Plan, ReconcileError, Request};
+use crate::children::ChildPlan;
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, Then, impl_layer};
+use crate::plan::Plan;
+use crate::request::Request;
 
-/// The labels and annotations on every child of one controller.
+/// The labels on every child of one controller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorMetadata {
     /// Labels that win over the plan's.
     pub labels: BTreeMap<String, String>,
-    /// Annotations that win over the plan's.
-    pub annotations: BTreeMap<String, String>,
 }
 
 impl OperatorMetadata {
@@ -34,7 +30,6 @@ impl OperatorMetadata {
             labels: labels
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .into(),
-            annotations: BTreeMap::new(),
         }
     }
 }
@@ -44,77 +39,35 @@ impl OperatorMetadata {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Labelled<V>(pub Plan<V>);
 
-/// Layer of [`Labels`].
+/// Merges the operator's labels into every wanted child.
 #[derive(Clone, Debug)]
 pub struct LabelsLayer(pub Arc<OperatorMetadata>);
 
-impl<S> Layer<S> for LabelsLayer {
-    type Service = Labels<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        Labels {
-            inner,
-            operator: Arc::clone(&self.0),
-        }
-    }
-}
+impl_layer!(LabelsLayer);
 
-/// Merges the operator's labels and annotations into every wanted child.
-#[derive(Clone, Debug)]
-pub struct Labels<S> {
-    inner: S,
-    operator: Arc<OperatorMetadata>,
-}
-
-impl<S, K, V> Service<Request<K>> for Labels<S>
+impl<S, K, V> Middleware<S, Request<K>> for LabelsLayer
 where
     S: Service<Request<K>, Response = Plan<V>, Error = ReconcileError>,
 {
     type Response = Labelled<V>;
-    type Error = ReconcileError;
-    type Future = LabelsFuture<S::Future>;
+    type Future = Then<S::Future, Self, Result<Labelled<V>, ReconcileError>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<K>) -> Self::Future {
-        LabelsFuture {
-            inner: self.inner.call(request),
-            operator: Arc::clone(&self.operator),
-        }
-    }
-}
-
-pin_project! {
-    /// Future of [`Labels`].
-    pub struct LabelsFuture<F> {
-        #[pin]
-        inner: F,
-        operator: Arc<OperatorMetadata>,
-    }
-}
-
-impl<F, V> Future for LabelsFuture<F>
-where
-    F: Future<Output = Result<Plan<V>, ReconcileError>>,
-{
-    type Output = Result<Labelled<V>, ReconcileError>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        let mut plan = ready!(this.inner.poll(cx))?;
-        for child in &mut plan.children {
-            if let ChildPlan::Want(desired) = child {
-                overlay(&mut desired.labels, &this.operator.labels);
-                overlay(&mut desired.annotations, &this.operator.annotations);
+    fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
+        Then::new(inner.call(request), self.clone(), |plan, Self(operator)| {
+            let mut plan = plan?;
+            for child in &mut plan.children {
+                if let ChildPlan::Want(desired) = child {
+                    desired.labels.extend(
+                        operator
+                            .labels
+                            .iter()
+                            .map(|(key, value)| (key.clone(), value.clone())),
+                    );
+                }
             }
-        }
-        Poll::Ready(Ok(Labelled(plan)))
+            Ok(Labelled(plan))
+        })
     }
-}
-
-fn overlay(base: &mut BTreeMap<String, String>, top: &BTreeMap<String, String>) {
-    base.extend(top.iter().map(|(key, value)| (key.clone(), value.clone())));
 }
 
 #[cfg(test)]

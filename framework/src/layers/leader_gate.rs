@@ -3,13 +3,15 @@
 use std::{
     future::{Ready, ready},
     sync::Arc,
-    task::{Context, Poll},
 };
 
 use futures::future::Either;
-use tower::{Layer, Service};
+use tower::Service;
 
-use crate::{Outcome, ReconcileError, Request};
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, impl_layer};
+use crate::outcome::Outcome;
+use crate::request::Request;
 
 /// Whether this process may act now. Cheap: asked before every reconcile.
 pub trait Lease: Send + Sync + 'static {
@@ -25,42 +27,22 @@ impl<F: Fn() -> bool + Send + Sync + 'static> Lease for F {
     }
 }
 
-/// Layer of [`LeaderGate`].
+/// Runs the inner service only while this replica holds a recently renewed lease.
 #[derive(Clone)]
 pub struct LeaderGateLayer(pub Arc<dyn Lease>);
 
-impl<S> Layer<S> for LeaderGateLayer {
-    type Service = LeaderGate<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        LeaderGate {
-            inner,
-            lease: Arc::clone(&self.0),
-        }
-    }
-}
+impl_layer!(LeaderGateLayer);
 
-/// Runs the inner service only while this replica holds a recently renewed lease.
-#[derive(Clone)]
-pub struct LeaderGate<S> {
-    inner: S,
-    lease: Arc<dyn Lease>,
-}
-
-impl<S, K> Service<Request<K>> for LeaderGate<S>
+impl<S, K> Middleware<S, Request<K>> for LeaderGateLayer
 where
     S: Service<Request<K>, Response = Outcome, Error = ReconcileError>,
 {
     type Response = Outcome;
-    type Error = ReconcileError;
     type Future = Either<Ready<Result<Outcome, ReconcileError>>, S::Future>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<K>) -> Self::Future {
-        if self.lease.held() {
-            Either::Right(self.inner.call(request))
+    fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
+        if self.0.held() {
+            Either::Right(inner.call(request))
         } else {
             Either::Left(ready(Ok(Outcome::Skipped("not the leader"))))
         }

@@ -1,27 +1,25 @@
 //! Active reconciles, durations, outcomes, error classes, panics: counted under names that users of controllers know.
 //! A reconcile that is dropped half-way leaves `active` too. No object names as labels.
 
-use std::{
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll, ready},
-};
+use std::sync::Arc;
 
-use pin_project_lite::pin_project;
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge, histogram::Histogram};
 use tokio::time::Instant;
-use tower::{Layer, Service};
+use tower::Service;
 
-use crate::{
-    ErrorClass, Outcome, ReconcileError, Request,
-    metrics::{ClassLabel, ControllerLabel, Metrics, ResultLabel},
-};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::metrics::{ClassLabel, ControllerLabel, Metrics, ResultLabel};
+use crate::middleware::{Middleware, Then, impl_layer};
+use crate::outcome::Outcome;
+use crate::request::Request;
 
 const ERROR: &str = "error";
 
-/// Layer of [`MetricsService`].
+/// Records active reconciles, durations, outcomes, error classes and panics.
 #[derive(Clone)]
 pub struct MetricsLayer(Arc<Counters>);
+
+impl_layer!(MetricsLayer);
 
 /// The counters of one controller; those of every no-op are looked up once.
 struct Counters {
@@ -37,9 +35,7 @@ struct Counters {
 impl MetricsLayer {
     /// Counts under the label `controller`.
     pub fn new(controller: &'static str, metrics: &Metrics) -> Self {
-        let label = ControllerLabel {
-            controller: controller.to_owned(),
-        };
+        let label = ControllerLabel::new(controller);
         let result = |result| {
             metrics.reconciles.get_or_create_owned(&ResultLabel {
                 controller: controller.to_owned(),
@@ -57,23 +53,6 @@ impl MetricsLayer {
             all: metrics.clone(),
         }))
     }
-}
-
-impl<S> Layer<S> for MetricsLayer {
-    type Service = MetricsService<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        MetricsService {
-            inner,
-            counters: Arc::clone(&self.0),
-        }
-    }
-}
-
-/// Records active reconciles, durations, outcomes, error classes and panics.
-#[derive(Clone)]
-pub struct MetricsService<S> {
-    inner: S,
-    counters: Arc<Counters>,
 }
 
 impl Counters {
@@ -102,18 +81,14 @@ impl Counters {
         };
         self.all.reconcile_errors.get_or_create(&label).inc();
         if class == ErrorClass::Panic {
-            self.all
-                .reconcile_panics
-                .get_or_create(&ControllerLabel {
-                    controller: controller(),
-                })
-                .inc();
+            let label = ControllerLabel::new(self.controller);
+            self.all.reconcile_panics.get_or_create(&label).inc();
         }
     }
 }
 
-/// In `active` for as long as it lives.
-struct Active(Arc<Counters>);
+/// A running reconcile and its start. It counts as active until it is dropped.
+pub struct Active(Arc<Counters>, Instant);
 
 impl Drop for Active {
     fn drop(&mut self) {
@@ -121,54 +96,25 @@ impl Drop for Active {
     }
 }
 
-impl<S, K> Service<Request<K>> for MetricsService<S>
+impl<S, K> Middleware<S, Request<K>> for MetricsLayer
 where
     S: Service<Request<K>, Response = Outcome, Error = ReconcileError>,
 {
     type Response = Outcome;
-    type Error = ReconcileError;
-    type Future = MetricsFuture<S::Future>;
+    type Future = Then<S::Future, Active, Result<Outcome, ReconcileError>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<K>) -> Self::Future {
-        self.counters.active.inc();
-        let active = Active(Arc::clone(&self.counters));
-        MetricsFuture {
-            inner: self.inner.call(request),
+    fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
+        self.0.active.inc();
+        let active = Active(Arc::clone(&self.0), Instant::now());
+        Then::new(
+            inner.call(request),
             active,
-            started: Instant::now(),
-        }
-    }
-}
-
-pin_project! {
-    /// Future of [`MetricsService`].
-    pub struct MetricsFuture<F> {
-        #[pin]
-        inner: F,
-        active: Active,
-        started: Instant,
-    }
-}
-
-impl<F> Future for MetricsFuture<F>
-where
-    F: Future<Output = Result<Outcome, ReconcileError>>,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        let result = ready!(this.inner.poll(cx));
-        this.active
-            .0
-            .duration
-            .observe(this.started.elapsed().as_secs_f64());
-        this.active.0.count(&result);
-        Poll::Ready(result)
+            |result, Active(counters, started)| {
+                counters.duration.observe(started.elapsed().as_secs_f64());
+                counters.count(&result);
+                result
+            },
+        )
     }
 }
 

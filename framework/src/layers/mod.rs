@@ -3,7 +3,7 @@
 //!
 //! Each layer also works alone:
 //!
-//! ```no_run
+//! ```
 #![doc = include_str!("../../examples/bare_layers.rs")]
 //! ```
 

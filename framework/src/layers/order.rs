@@ -3,11 +3,11 @@
 //! Documentation only; there is no code here.
 //!
 //! Stages have types of their own: a controller returns a [`Plan`](crate::Plan), `Labels` turns it into
-//! [`Labelled`](super::labels::Labelled), `OwnedChildren` into [`Settled`](crate::Settled), `Report` into
+//! [`Labelled`](super::labels::Labelled), `Children` into [`Settled`](crate::Settled), `Report` into
 //! [`Outcome`](crate::Outcome). This order compiles:
 #![doc = story!("", "Outcome", "
     .layer(RetryLayer(FailureCounts::default()))
-    .layer(ReportLayer::new(controller.clone(), reporting))
+    .layer(ReportLayer::new(controller.clone(), reporting, &Default::default()))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
@@ -20,9 +20,9 @@
     .layer(ChildrenLayer(owned))
     .layer(LabelsLayer(metadata))
     .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
-//! Without `OwnedChildren` nothing is settled:
+//! Without `Children` nothing is settled:
 #![doc = story!("compile_fail", "Outcome", "
-    .layer(ReportLayer::new(controller.clone(), reporting))
+    .layer(ReportLayer::new(controller.clone(), reporting, &Default::default()))
     .layer(LabelsLayer(metadata))
     .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! Without `Labels` children would be created without labels, never seen by the cache, and created again:
@@ -31,12 +31,12 @@
     .layer(RequirementsLayer::new(controller.clone(), presence, features))")]
 //! # Swapped
 //!
-//! `OwnedChildren` outside `Effects`: effects work on what was settled, and children are applied before:
+//! `Children` outside `Effects`: effects work on what was settled, and children are applied before:
 #![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(ChildrenLayer(owned))
     .layer(EffectsLayer::<P, E>::new(effects, writer, \"m\"))
     .layer(LabelsLayer(metadata))")]
-//! `Labels` outside `OwnedChildren`: what is applied cannot be labelled afterwards:
+//! `Labels` outside `Children`: what is applied cannot be labelled afterwards:
 #![doc = story!("compile_fail", "Settled<P::Plan>", "
     .layer(LabelsLayer(metadata))
     .layer(ChildrenLayer(owned))")]

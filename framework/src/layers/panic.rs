@@ -1,82 +1,42 @@
 //! A panic below becomes an error of class Panic. Catches building the future and polling it; decides nothing else.
 
 use std::{
+    future::{Ready, ready},
     panic::{AssertUnwindSafe, catch_unwind},
-    pin::Pin,
-    task::{Context, Poll, ready},
+    thread,
 };
 
-use futures::{FutureExt, future::CatchUnwind};
-use pin_project_lite::pin_project;
-use tower::{Layer, Service};
+use futures::{
+    FutureExt,
+    future::{CatchUnwind, Either, Map},
+};
+use tower::Service;
 
-use crate::{ErrorClass, ReconcileError};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::middleware::{Middleware, impl_layer};
 
-/// Layer of [`CatchPanic`].
+/// Turns a panic in the inner service into an error of class Panic.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CatchPanicLayer;
 
-impl<S> Layer<S> for CatchPanicLayer {
-    type Service = CatchPanic<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        CatchPanic(inner)
-    }
-}
+impl_layer!(CatchPanicLayer);
 
-/// Turns a panic in the inner service into an error of class Panic.
-#[derive(Clone, Debug)]
-pub struct CatchPanic<S>(S);
+type Guarded<F, T> = Map<CatchUnwind<AssertUnwindSafe<F>>, fn(thread::Result<T>) -> T>;
 
-impl<S, R> Service<R> for CatchPanic<S>
+impl<S, R> Middleware<S, R> for CatchPanicLayer
 where
     S: Service<R, Error = ReconcileError>,
 {
     type Response = S::Response;
-    type Error = ReconcileError;
-    type Future = CatchPanicFuture<S::Future>;
+    type Future =
+        Either<Guarded<S::Future, Result<S::Response, S::Error>>, Ready<Result<S::Response, S::Error>>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: R) -> Self::Future {
-        match catch_unwind(AssertUnwindSafe(|| self.0.call(request))) {
-            Ok(inner) => CatchPanicFuture::Running {
-                inner: AssertUnwindSafe(inner).catch_unwind(),
-            },
-            Err(_) => CatchPanicFuture::Panicked,
-        }
-    }
-}
-
-pin_project! {
-    /// Future of [`CatchPanic`].
-    #[project = Projected]
-    #[allow(missing_docs)] // the macro takes no docs on fields of variants
-    pub enum CatchPanicFuture<F> {
-        /// The inner future.
-        Running {
-            #[pin]
-            inner: CatchUnwind<AssertUnwindSafe<F>>,
-        },
-        /// The call itself panicked.
-        Panicked,
-    }
-}
-
-impl<F, T> Future for CatchPanicFuture<F>
-where
-    F: Future<Output = Result<T, ReconcileError>>,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Poll::Ready(match self.project() {
-            Projected::Running { inner } => {
-                ready!(inner.poll(cx)).unwrap_or_else(|_| Err(build_panic_error()))
-            }
-            Projected::Panicked => Err(build_panic_error()),
-        })
+    fn wrap_call(&self, inner: &mut S, request: R) -> Self::Future {
+        let Ok(running) = catch_unwind(AssertUnwindSafe(|| inner.call(request))) else {
+            return Either::Right(ready(Err(build_panic_error())));
+        };
+        let caught = AssertUnwindSafe(running).catch_unwind();
+        Either::Left(caught.map(|result| result.unwrap_or_else(|_| Err(build_panic_error()))))
     }
 }
 

@@ -8,7 +8,10 @@ use std::{
 
 use tower::Service;
 
-use crate::{Controller, Plan, ReconcileError, Request};
+use crate::controller::Controller;
+use crate::error::ReconcileError;
+use crate::plan::Plan;
+use crate::request::Request;
 
 /// A controller as a service from [`Request`] to [`Plan`].
 pub struct PlanService<C>(Arc<C>);

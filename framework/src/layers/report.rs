@@ -1,69 +1,44 @@
 //! Turns a settled plan or an error into an outcome: asks the controller for its report and hands it to the [`Reporter`].
 //! A failure appears on the object and then passes on to the retry layer. No status logic lives here.
 
-use std::{
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::Instant;
-use tower::{Layer, Service};
+use tower::Service;
 
 use super::{plan::Boxed, retry::delay};
-use crate::{
-    ChildState, Children, Controller, End, ErrorClass, Outcome, ReconcileError, Request, Settled,
-    metrics::{ControllerLabel, Metrics},
-    status::Reporter,
-};
+use crate::children::{ChildState, Children};
+use crate::controller::{Controller, End};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::metrics::{ControllerLabel, Metrics};
+use crate::middleware::{Middleware, impl_layer};
+use crate::outcome::Outcome;
+use crate::plan::Settled;
+use crate::request::Request;
+use crate::status::Reporter;
 
-/// Layer of [`ReportService`].
-pub struct ReportLayer<C> {
+/// Writes the controller's report to the object's status and publishes events on transitions.
+pub struct ReportLayer<C>(Arc<ReportParts<C>>);
+
+impl_layer!(ReportLayer<C>);
+
+struct ReportParts<C> {
     reporter: Arc<Reporter>,
     rewrites: Counter,
     controller: Arc<C>,
 }
 
 impl<C: Controller> ReportLayer<C> {
-    /// Creates a layer that writes the controller's reports through `reporter`.
-    pub fn new(controller: Arc<C>, reporter: Arc<Reporter>) -> Self {
-        Self {
+    /// Creates a layer that writes the controller's reports through `reporter`. `metrics` counts how often a status is
+    /// rewritten because another client changed it.
+    pub fn new(controller: Arc<C>, reporter: Arc<Reporter>, metrics: &Metrics) -> Self {
+        let label = ControllerLabel::new(C::NAME);
+        Self(Arc::new(ReportParts {
             reporter,
-            rewrites: Counter::default(),
+            rewrites: metrics.status_rewrites.get_or_create_owned(&label),
             controller,
-        }
-    }
-
-    /// Counts in `metrics` how often a status is rewritten because another client changed it.
-    #[must_use]
-    pub fn counting(mut self, metrics: &Metrics) -> Self {
-        let label = ControllerLabel {
-            controller: C::NAME.to_owned(),
-        };
-        self.rewrites = metrics.status_rewrites.get_or_create_owned(&label);
-        self
-    }
-}
-
-impl<C, S> Layer<S> for ReportLayer<C> {
-    type Service = ReportService<C, S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        let shared = Self {
-            reporter: Arc::clone(&self.reporter),
-            rewrites: self.rewrites.clone(),
-            controller: Arc::clone(&self.controller),
-        };
-        ReportService(inner, Arc::new(shared))
-    }
-}
-
-/// Writes the controller's report to the object's status and publishes events on transitions.
-pub struct ReportService<C, S>(S, Arc<ReportLayer<C>>);
-
-impl<C, S: Clone> Clone for ReportService<C, S> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), Arc::clone(&self.1))
+        }))
     }
 }
 
@@ -73,26 +48,21 @@ const QUIET_CONFLICTS: u32 = 3;
 /// event and no alert, least of all while the server is overloaded.
 const QUIET_FOR: Duration = Duration::from_secs(10);
 
-impl<C, S> Service<Request<C::Object>> for ReportService<C, S>
+impl<C, S> Middleware<S, Request<C::Object>> for ReportLayer<C>
 where
     C: Controller,
     S: Service<Request<C::Object>, Response = Settled<C::Plan, C::Done>, Error = ReconcileError>,
     S::Future: Send + 'static,
 {
     type Response = Outcome;
-    type Error = ReconcileError;
     type Future = Boxed<Outcome>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<C::Object>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, request: Request<C::Object>) -> Self::Future {
         let object = Arc::clone(&request.object);
         let (attempt, patches) = (request.attempt, request.patches.clone());
         let since = request.failing_since.unwrap_or_else(Instant::now);
-        let inner = self.0.call(request);
-        let shared = Arc::clone(&self.1);
+        let inner = inner.call(request);
+        let shared = Arc::clone(&self.0);
         Box::pin(async move {
             let (controller, reporter) = (&shared.controller, &shared.reporter);
             let (report, failure, of_api_server) = match inner.await {
@@ -170,26 +140,21 @@ fn find_deciding_failure(children: &Children) -> Option<ReconcileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Applied, Effects, Note, Report, Undone,
-        api::Target,
-        children::state::{BLOCKED_RETRY, SettledChild},
-        events::EventSink,
-        layers::{
-            effects::EffectsLayer,
-            panic::CatchPanicLayer,
-            tests::{OwnerLog, TOY_API, Toy, applied, object},
-            timeout::TimeoutLayer,
-        },
-        owner::OwnerPatch,
-        status::{
-            StatusContract, StatusMode,
-            change::StatusChange,
-            leftovers::find_leftovers,
-            reporter::{MAX_CUTS, REFUSED_RETRY},
-            writer::{StatusAnswer, StatusError, StatusWriter},
-        },
-    };
+    use crate::api::Target;
+    use crate::children::state::{BLOCKED_RETRY, SettledChild};
+    use crate::controller::{Effects, Undone};
+    use crate::events::{EventSink, Note};
+    use crate::layers::effects::EffectsLayer;
+    use crate::layers::panic::CatchPanicLayer;
+    use crate::layers::tests::{OwnerLog, TOY_API, Toy, applied, object};
+    use crate::layers::timeout::TimeoutLayer;
+    use crate::owner::OwnerPatch;
+    use crate::plan::Applied;
+    use crate::status::change::StatusChange;
+    use crate::status::leftovers::find_leftovers;
+    use crate::status::reporter::{MAX_CUTS, REFUSED_RETRY};
+    use crate::status::writer::{StatusAnswer, StatusError, StatusWriter};
+    use crate::status::{Report, StatusContract, StatusMode};
     use async_trait::async_trait;
     use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference};
     use k8s_openapi::{
@@ -198,6 +163,7 @@ mod tests {
     };
     use serde_json::{Map, Value, json};
     use std::{collections::VecDeque, sync::Mutex};
+    use tower::Layer;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     /// Answers with `answers` in turn, then with success; records bodies and events.
@@ -304,7 +270,11 @@ mod tests {
         let reporter = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
         Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporter)))
+                .layer(ReportLayer::new(
+                    Arc::new(Toy),
+                    Arc::new(reporter),
+                    &Default::default(),
+                ))
                 .service(service_fn(move |_| {
                     let answer = answer();
                     async move { answer.map(|applied| Settled::Applied(applied, ())) }
@@ -363,7 +333,7 @@ mod tests {
             // when a report names only Ready, then a failure keeps the other condition and a success drops it
             let inner =
                 service_fn(|_| std::future::ready(answer.clone().map(|n| Settled::Applied(applied(n), ()))));
-            let _ = ReportLayer::new(Arc::new(Toy), Arc::new(reporter))
+            let _ = ReportLayer::new(Arc::new(Toy), Arc::new(reporter), &Default::default())
                 .layer(inner)
                 .oneshot(object("n"))
                 .await;
@@ -406,7 +376,11 @@ mod tests {
             let seam = Seam::default();
             let reporter = Reporter::new(CONTRACT, Arc::new(seam.clone()), Arc::new(seam.clone()));
             let stack = ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), Arc::new(reporter)))
+                .layer(ReportLayer::new(
+                    Arc::new(Toy),
+                    Arc::new(reporter),
+                    &Default::default(),
+                ))
                 .layer(TimeoutLayer(Duration::from_secs(60)))
                 .layer(CatchPanicLayer)
                 .layer(EffectsLayer::<Toy, _>::new(
@@ -612,7 +586,7 @@ mod tests {
         ));
         let stack = Stack::new(
             ServiceBuilder::new()
-                .layer(ReportLayer::new(Arc::new(Toy), reporter))
+                .layer(ReportLayer::new(Arc::new(Toy), reporter, &Default::default()))
                 .service(service_fn(|_| async { Ok(Settled::Applied(applied(7), ())) })),
         );
         for _ in 0..3 {

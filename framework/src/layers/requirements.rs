@@ -3,16 +3,18 @@
 use std::{
     future::{Ready, ready},
     sync::Arc,
-    task::{Context, Poll},
 };
 
 use futures::future::Either;
-use tower::{Layer, Service};
+use tower::Service;
 
-use crate::{
-    Controller, HoldReason, Plan, ReconcileError, Request,
-    cache::presence::{ApiState, PresenceSnapshot},
-};
+use crate::cache::presence::{ApiState, PresenceSnapshot};
+use crate::controller::Controller;
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, impl_layer};
+use crate::outcome::HoldReason;
+use crate::plan::Plan;
+use crate::request::Request;
 
 /// The names of the enabled features.
 pub type Features = Arc<[&'static str]>;
@@ -42,8 +44,10 @@ impl<C: Controller> Available<C> {
     }
 }
 
-/// Applies [`RequirementsService`].
+/// Holds the plan while a requirement of the object is missing.
 pub struct RequirementsLayer<C>(Arc<Available<C>>);
+
+impl_layer!(RequirementsLayer<C>);
 
 impl<C> RequirementsLayer<C> {
     /// Checks the controller's requirements against these APIs and features.
@@ -56,40 +60,19 @@ impl<C> RequirementsLayer<C> {
     }
 }
 
-impl<C, S> Layer<S> for RequirementsLayer<C> {
-    type Service = RequirementsService<C, S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        RequirementsService(inner, Arc::clone(&self.0))
-    }
-}
-
-/// Holds the plan while a requirement of the object is missing.
-pub struct RequirementsService<C, S>(S, Arc<Available<C>>);
-
-impl<C, S: Clone> Clone for RequirementsService<C, S> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone(), Arc::clone(&self.1))
-    }
-}
-
-impl<C, S> Service<Request<C::Object>> for RequirementsService<C, S>
+impl<C, S> Middleware<S, Request<C::Object>> for RequirementsLayer<C>
 where
     C: Controller,
     S: Service<Request<C::Object>, Response = Plan<C::Plan>, Error = ReconcileError>,
 {
     type Response = Plan<C::Plan>;
-    type Error = ReconcileError;
     type Future = Either<Ready<Result<Self::Response, ReconcileError>>, S::Future>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.0.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<C::Object>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, request: Request<C::Object>) -> Self::Future {
         // A removed CRD or a disabled feature must not keep a finalizer.
-        match self.1.find_missing(&request.object).filter(|_| !request.deleting) {
+        match self.0.find_missing(&request.object).filter(|_| !request.deleting) {
             Some(reason) => Either::Left(ready(Ok(Plan::hold(reason)))),
-            None => Either::Right(self.0.call(request)),
+            None => Either::Right(inner.call(request)),
         }
     }
 }
@@ -97,10 +80,8 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        ApiKind,
-        layers::tests::{TOY_API, Toy, object},
-    };
+    use crate::kind::ApiKind;
+    use crate::layers::tests::{TOY_API, Toy, object};
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     async fn run(presence: ApiState, on: &[&'static str]) -> Plan<u32> {

@@ -9,13 +9,18 @@ use async_trait::async_trait;
 use k8s_openapi::{api::core::v1::ConfigMap, apimachinery::pkg::apis::meta::v1::Condition as MetaCondition};
 use serde_json::{Value, json};
 
-use crate::{
-    ApiKind, Applied, Children, Condition, Controller, Desired, End, Object, Outcome, Plan, ReconcileError,
-    Report, Request, Requirements, Settled,
-    api::Target,
-    children::plan::ApplyOptions,
-    owner::{OwnerWrite, OwnerWriter},
-};
+use crate::api::Target;
+use crate::children::plan::ApplyOptions;
+use crate::children::{Children, Desired};
+use crate::controller::{Controller, End, Requirements};
+use crate::error::ReconcileError;
+use crate::kind::ApiKind;
+use crate::object::Object;
+use crate::outcome::Outcome;
+use crate::owner::{OwnerWrite, OwnerWriter};
+use crate::plan::{Applied, Plan, Settled};
+use crate::request::Request;
+use crate::status::{Condition, Report};
 
 /// The API that toys need.
 pub(crate) const TOY_API: ApiKind = ApiKind::new("toys.example.org", "v1", "Toy", "toys");

@@ -1,77 +1,33 @@
 //! Ends a call after a fixed time with an error of class Timeout. The inner future must be safe to drop at any await.
 
-use std::{
-    pin::Pin,
-    task::{Context, Poll, ready},
-    time::Duration,
-};
+use std::time::Duration;
 
-use pin_project_lite::pin_project;
-use tower::{Layer, Service};
+use tokio::time::{Timeout, timeout};
+use tower::Service;
 
-use crate::{ErrorClass, ReconcileError};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::middleware::{Middleware, Then, impl_layer};
 
-/// Layer of [`Timeout`].
+/// Ends the inner service's call after a fixed time with an error of class Timeout.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeoutLayer(pub Duration);
 
-impl<S> Layer<S> for TimeoutLayer {
-    type Service = Timeout<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        Timeout { inner, limit: self.0 }
-    }
-}
+impl_layer!(TimeoutLayer);
 
-/// Ends the inner service's call after a fixed time with an error of class Timeout.
-#[derive(Clone, Debug)]
-pub struct Timeout<S> {
-    inner: S,
-    limit: Duration,
-}
-
-impl<S, R> Service<R> for Timeout<S>
+impl<S, R> Middleware<S, R> for TimeoutLayer
 where
     S: Service<R, Error = ReconcileError>,
 {
     type Response = S::Response;
-    type Error = ReconcileError;
-    type Future = TimeoutFuture<S::Future>;
+    type Future = Then<Timeout<S::Future>, Duration, Result<S::Response, ReconcileError>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: R) -> Self::Future {
-        TimeoutFuture {
-            inner: tokio::time::timeout(self.limit, self.inner.call(request)),
-            limit: self.limit,
-        }
-    }
-}
-
-pin_project! {
-    /// Future of [`Timeout`].
-    pub struct TimeoutFuture<F> {
-        #[pin]
-        inner: tokio::time::Timeout<F>,
-        limit: Duration,
-    }
-}
-
-impl<F, T> Future for TimeoutFuture<F>
-where
-    F: Future<Output = Result<T, ReconcileError>>,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        Poll::Ready(ready!(this.inner.poll(cx)).unwrap_or_else(|_| {
-            Err(ReconcileError::new(
-                ErrorClass::Timeout,
-                format!("the reconcile did not end within {} s", this.limit.as_secs()),
-            ))
-        }))
+    fn wrap_call(&self, inner: &mut S, request: R) -> Self::Future {
+        Then::new(timeout(self.0, inner.call(request)), self.0, |result, limit| {
+            result.unwrap_or_else(|_| {
+                let text = format!("the reconcile did not end within {} s", limit.as_secs());
+                Err(ReconcileError::new(ErrorClass::Timeout, text))
+            })
+        })
     }
 }
 

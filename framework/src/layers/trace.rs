@@ -1,59 +1,38 @@
 //! One root span per reconcile, with the attributes that traces of controllers share. Costs next to nothing when off.
 
-use std::{
-    pin::Pin,
-    task::{Context, Poll, ready},
+use kube::Resource;
+use tower::Service;
+use tracing::{
+    Instrument, Span, field::Empty, info_span, instrument::Instrumented, level_filters::LevelFilter,
 };
 
-use kube::Resource;
-use pin_project_lite::pin_project;
-use tower::{Layer, Service};
-use tracing::{Span, field::Empty, info_span, level_filters::LevelFilter};
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, Then, impl_layer};
+use crate::outcome::Outcome;
+use crate::request::Request;
 
-use crate::{Outcome, ReconcileError, Request};
-
-/// Layer of [`Trace`]; the name of the controller.
+/// Opens one root span per reconcile, for the controller with this name.
 #[derive(Clone, Copy, Debug)]
 pub struct TraceLayer(pub &'static str);
 
-impl<S> Layer<S> for TraceLayer {
-    type Service = Trace<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        Trace {
-            inner,
-            controller: self.0,
-        }
-    }
-}
+impl_layer!(TraceLayer);
 
-/// Opens one root span per reconcile.
-#[derive(Clone, Debug)]
-pub struct Trace<S> {
-    inner: S,
-    controller: &'static str,
-}
-
-impl<S, K> Service<Request<K>> for Trace<S>
+impl<S, K> Middleware<S, Request<K>> for TraceLayer
 where
     S: Service<Request<K>, Response = Outcome, Error = ReconcileError>,
     K: Resource<DynamicType = ()>,
 {
     type Response = Outcome;
-    type Error = ReconcileError;
-    type Future = TraceFuture<S::Future>;
+    type Future = Then<Instrumented<S::Future>, Span, Result<Outcome, ReconcileError>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, request: Request<K>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
         let meta = request.object.meta();
         // `kind` allocates for some types, and the macro evaluates its fields even without a subscriber.
         let kind = (LevelFilter::current() >= LevelFilter::INFO).then(|| K::kind(&()));
         // A root of its own: the runner's span lives as long as the controller.
         let span = info_span!(
             parent: None, "reconcile",
-            controller = self.controller,
+            controller = self.0,
             "k8s.namespace.name" = meta.namespace.as_deref().unwrap_or_default(),
             "object.kind" = kind.as_deref(),
             "object.name" = meta.name.as_deref().unwrap_or_default(),
@@ -61,50 +40,27 @@ where
             generation = meta.generation.unwrap_or_default(),
             attempt = Empty, outcome = Empty, "error.class" = Empty, "otel.status_code" = Empty,
         );
-        let inner = span.in_scope(|| self.inner.call(request));
-        TraceFuture { inner, span }
-    }
-}
-
-pin_project! {
-    /// Future of [`Trace`].
-    pub struct TraceFuture<F> {
-        #[pin]
-        inner: F,
-        span: Span,
-    }
-}
-
-impl<F> Future for TraceFuture<F>
-where
-    F: Future<Output = Result<Outcome, ReconcileError>>,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        let result = {
-            let _entered = this.span.enter();
-            ready!(this.inner.poll(cx))
-        };
-        let (outcome, class) = match &result {
-            Ok(Outcome::Failed { class, .. }) => ("error", Some(*class)),
-            Ok(outcome) => (outcome.label(), None),
-            Err(error) => ("error", Some(error.class)),
-        };
-        this.span.record("outcome", outcome);
-        if let Some(class) = class {
-            this.span.record("error.class", class.label());
-            this.span.record("otel.status_code", "ERROR");
-        }
-        Poll::Ready(result)
+        let running = span.in_scope(|| inner.call(request)).instrument(span.clone());
+        Then::new(running, span, |result, span| {
+            let (outcome, class) = match &result {
+                Ok(Outcome::Failed { class, .. }) => ("error", Some(*class)),
+                Ok(outcome) => (outcome.label(), None),
+                Err(error) => ("error", Some(error.class)),
+            };
+            span.record("outcome", outcome);
+            if let Some(class) = class {
+                span.record("error.class", class.label());
+                span.record("otel.status_code", "ERROR");
+            }
+            result
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ErrorClass;
+    use crate::error::ErrorClass;
     use k8s_openapi::api::core::v1::ConfigMap;
     use std::{
         fmt::Debug,

@@ -9,12 +9,12 @@ use super::{
     manager::Operator,
     registration::{BuildStack, Dependency, Registration},
 };
-use crate::{
-    ApiKind, Child, Controller, Effects, StatusContract,
-    cache::{Cached, Change, Handle, Listener},
-    run::workqueue::{map, on_change_of_child},
-    stack::Timeouts,
-};
+use crate::cache::{Cached, Change, Child, Handle, Listener};
+use crate::controller::{Controller, Effects};
+use crate::kind::ApiKind;
+use crate::run::workqueue::{WorkQueue, map, on_change_of_child};
+use crate::stack::Timeouts;
+use crate::status::StatusContract;
 
 /// Marks a [`ControllerBuilder`] without [`effects`](ControllerBuilder::effects).
 #[derive(Debug)]
@@ -102,7 +102,7 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
         self.watches_cache(&cache, listener)
     }
 
-    /// Like [`watches`](Self::watches), with any cache. The listener fills [`Context::queue`](super::Context::queue).
+    /// Like [`watches`](Self::watches), with any cache. The listener fills the [`queue`](Self::queue).
     pub fn watches_cache<K: Cached + Resource<DynamicType = ()>>(
         mut self,
         cache: &Handle<K>,
@@ -112,6 +112,32 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
             .dependencies
             .push(Dependency::new(ApiKind::of::<K>(), cache));
         self.listens(cache, listener)
+    }
+
+    /// Builds a listener for another kind. Unless `is_same(old, new)`, a change enqueues each object that it `affects`.
+    pub fn enqueue_affected<K: Cached>(
+        &self,
+        is_same: fn(&K, &K) -> bool,
+        affects: fn(&K, &C::Object) -> bool,
+    ) -> Listener<K> {
+        let (objects, queue) = (self.registration.objects.clone(), self.queue());
+        Box::new(move |change| {
+            if let Some(changed) = change.find_changed(is_same) {
+                queue.push_matching(&objects.store(), |object| affects(changed, object));
+            }
+        })
+    }
+
+    /// Returns the controller's work queue, for a listener to fill.
+    pub fn queue(&self) -> WorkQueue<C::Object> {
+        self.registration.queue.clone()
+    }
+
+    /// Reconciles all objects when one of these kinds comes or goes, for plans that read
+    /// [`Context::presence`](super::Context::presence). Owned, watched and required kinds need no such call.
+    pub fn watches_presence(mut self, kinds: &[ApiKind]) -> Self {
+        self.registration.presence_read.extend(kinds);
+        self
     }
 
     /// Listens to a cache that another part of the operator starts. The controller does not wait for that cache.

@@ -10,13 +10,14 @@ use std::{
 use kube::{Client, Resource};
 use parking_lot::Mutex;
 
-use crate::{
-    ApiKind, Child, Controller, PerObject,
-    cache::{Cached, Handle, Presence, Scope, Selector, WatchHub},
-    events::KubeEvents,
-    metrics::Metrics,
-    run::{Leadership, WorkQueue, worker::Forget},
-};
+use crate::cache::{Cached, Child, Handle, Presence, Scope, Selector, WatchHub};
+use crate::controller::Controller;
+use crate::events::KubeEvents;
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
+use crate::per_object::PerObject;
+use crate::run::worker::Forget;
+use crate::run::{Leadership, WorkQueue};
 
 /// The settings of the process. [`OperatorBuilder`](super::OperatorBuilder) documents each.
 #[derive(Debug)]

@@ -1,6 +1,7 @@
 //! The reasons why an operator does not start. Errors of a reconcile live in `crate::error`.
 
-use crate::{ApiKind, run::leadership::InvalidLease};
+use crate::kind::ApiKind;
+use crate::run::leadership::InvalidLease;
 
 /// A mistake in the configuration or the wiring of an operator.
 #[derive(Debug, thiserror::Error)]

@@ -9,13 +9,11 @@ use tokio::{
 };
 
 use super::{context::Context, error::StartError};
-use crate::{
-    ApiKind, StatusContract,
-    cache::{Cached, Handle, Listener, Origin, WatchGuard},
-    dns::is_dns_label,
-    run::{Supervisor, Unit},
-    status::StatusMemory,
-};
+use crate::cache::{Cached, Handle, Listener, Origin, WatchGuard};
+use crate::dns::is_dns_label;
+use crate::kind::ApiKind;
+use crate::run::{Supervisor, Unit};
+use crate::status::{StatusContract, StatusMemory};
 
 #[derive(Clone, Copy, Debug, Default)]
 #[cfg_attr(not(feature = "server"), allow(dead_code))]

@@ -5,8 +5,12 @@
 //!
 //! An operator whose child kind is a CRD that can come and go:
 //!
-//! ```no_run
+//! ```
+//! # mod example {
 #![doc = include_str!("../../examples/optional_kind.rs")]
+//! # }
+//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/in_docs.rs"));
+//! # fn main() { assert_eq!(run_with_page(|api, stop| example::run(api, stop))["conditions"][0]["reason"], "KindNotServed"); }
 //! ```
 
 mod builder;
@@ -15,6 +19,7 @@ mod context;
 mod endpoints;
 mod error;
 mod manager;
+mod presence_trigger;
 mod registration;
 mod settings;
 

@@ -1,28 +1,27 @@
 //! Wires the description of one controller into a supervised unit: listeners, layers, watches and waits.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 
-use super::{context::Context, error::StartError, manager::Operator};
-use crate::{
-    ApiKind, BoxReconcile, Child, Controller, Object, StatusContract,
-    cache::{ApiState, Cached, Change, Handle, Presence, PresenceSnapshot, SourceStatus, WatchGuard},
-    children::{Applier, KubeChildWriter, WriteMemory, blocker::Blockers, caches::ChildCaches},
-    concurrency_limit::ConcurrencyLimit,
-    layers::labels::OperatorMetadata,
-    owner::{KubeOwnerWriter, OwnerWriter},
-    run::{ControllerSpec, Supervisor, Unit, WorkQueue, run_controller, workqueue::on_change_of_self},
-    stack::{Parts, Timeouts},
-    status::{Reporter, StatusMemory, writer::KubeStatusWriter},
-};
+use super::{context::Context, error::StartError, manager::Operator, presence_trigger::PresenceTrigger};
+use crate::cache::{ApiState, Cached, Change, Child, Handle, SourceStatus, WatchGuard};
+use crate::children::blocker::Blockers;
+use crate::children::caches::ChildCaches;
+use crate::children::{Applier, WriteMemory};
+use crate::concurrency_limit::ConcurrencyLimit;
+use crate::controller::Controller;
+use crate::kind::ApiKind;
+use crate::layers::labels::OperatorMetadata;
+use crate::object::Object;
+use crate::owner::{KubeOwnerWriter, OwnerWriter};
+use crate::request::BoxReconcile;
+use crate::run::workqueue::on_change_of_self;
+use crate::run::{ControllerSpec, Supervisor, Unit, WorkQueue, run_controller};
+use crate::stack::{Parts, Timeouts};
+use crate::status::writer::KubeStatusWriter;
+use crate::status::{Reporter, StatusContract, StatusMemory};
 
 pub(super) type BuildStack<C> =
     Box<dyn FnOnce(Parts<C>, Arc<dyn OwnerWriter>) -> BoxReconcile<<C as Controller>::Object> + Send>;
@@ -76,6 +75,7 @@ pub(super) struct Registration<C: Controller> {
     pub features: Vec<(&'static str, bool)>,
     pub is_enabled: bool,
     pub requires: Vec<ApiKind>,
+    pub presence_read: Vec<ApiKind>,
     pub concurrency: u16,
     pub resync: Option<Duration>,
     pub timeouts: Timeouts,
@@ -97,6 +97,7 @@ impl<C: Controller> Registration<C> {
             features: Vec::new(),
             is_enabled: true,
             requires: Vec::new(),
+            presence_read: Vec::new(),
             concurrency: context.concurrency(),
             resync: None,
             timeouts: Timeouts::default(),
@@ -112,17 +113,19 @@ impl<C: Controller> Registration<C> {
     ) -> Result<Unit, StartError> {
         let (kind, context) = (ApiKind::of::<C::Object>(), operator.context());
         let written = operator.share_status(kind, contract)?;
-        let parts = self.build_parts(operator, contract, &written);
-        context.on_gone::<C>(Arc::new(parts.forget()));
-        let stack = build(
-            parts,
-            self.limit_writes(&context, KubeOwnerWriter(context.client.clone())),
-        );
-        let mut watches = Vec::new();
-        if self.is_enabled {
-            operator.listeners.extend(self.attach_listeners(&written));
-            watches = self.resolve_dependencies(operator);
+        let features: Vec<_> = self.features.iter().map(|(name, _)| *name).collect();
+        if !self.is_enabled {
+            return Ok(Unit::new(C::NAME, |_| async {}.boxed())
+                .features(&features)
+                .enabled(false));
         }
+        let trigger = self.build_presence_trigger(operator);
+        let parts = self.build_parts(operator, contract, &written, Arc::clone(&trigger));
+        context.on_gone::<C>(Arc::new(parts.forget()));
+        let writer = self.limit_writes(&context, KubeOwnerWriter(context.client.clone()));
+        let stack = build(parts, writer);
+        operator.listeners.extend(self.attach_listeners(&written));
+        let watches = self.resolve_dependencies(operator, &trigger);
         if operator.is_followed(&kind) && !self.requires.contains(&kind) {
             self.requires.push(kind);
         }
@@ -140,10 +143,8 @@ impl<C: Controller> Registration<C> {
                 .map(drop)
                 .boxed()
         });
-        let features: Vec<_> = self.features.iter().map(|(name, _)| *name).collect();
         Ok(unit
             .features(&features)
-            .enabled(self.is_enabled)
             .requires(&self.requires)
             .drain(drain)
             .warm(move || watches.iter().map(|start| start()).collect()))
@@ -160,88 +161,74 @@ impl<C: Controller> Registration<C> {
     }
 
     /// Returns the watches that run as long as the controller's own. The watch of a followed kind runs while it is served.
-    fn resolve_dependencies(&mut self, operator: &mut Operator) -> Vec<StartWatch> {
+    fn resolve_dependencies(
+        &mut self,
+        operator: &mut Operator,
+        trigger: &Arc<PresenceTrigger>,
+    ) -> Vec<StartWatch> {
         let objects = self.objects.clone();
         let mut watches: Vec<StartWatch> = vec![Box::new(move || objects.start())];
         for dependency in std::mem::take(&mut self.dependencies) {
-            // A cache that syncs late also proves objects absent, and no event reports that.
-            operator
-                .listeners
-                .push((dependency.on_ready)(self.build_enqueue_all()));
             let (kind, synced) = (dependency.kind, dependency.synced);
+            let [heard, supervised, started] = std::array::from_fn(|_| Arc::clone(trigger));
+            let listener = (dependency.on_ready)(Box::new(move || heard.on_synced(kind)));
+            operator.listeners.push(listener);
             if !operator.is_followed(&kind) {
                 watches.push(dependency.start);
                 self.waits.push(synced);
                 continue;
             }
-            // A start enqueues all objects by itself. The state that it waited for must not enqueue them a second time.
-            let handled = Arc::new(Mutex::new(ApiState::Unknown));
-            let (enqueue_all, last) = (self.build_enqueue_all(), Arc::clone(&handled));
-            let on_change = move |state| {
-                if std::mem::replace(&mut *last.lock(), state) != state {
-                    enqueue_all();
-                }
-            };
-            (dependency.supervise)(&operator.supervisor, Box::new(on_change));
-            let presence = operator.context.presence.clone();
+            let on_state = move |state| supervised.on_state(kind, state);
+            (dependency.supervise)(&operator.supervisor, Box::new(on_state));
             self.waits.push(Arc::new(move || {
-                let handled = Arc::clone(&handled);
-                let settled = await_absent_or(presence.clone(), kind, Arc::clone(&synced));
-                settled.map(move |state| *handled.lock() = state).boxed()
+                await_absent_or(Arc::clone(&started), kind, Arc::clone(&synced)).boxed()
             }));
         }
         watches
     }
 
-    fn build_enqueue_all(&self) -> Box<dyn Fn() + Send + Sync> {
+    fn build_presence_trigger(&self, operator: &mut Operator) -> Arc<PresenceTrigger> {
         let (queue, objects) = (self.queue.clone(), self.objects.clone());
-        Box::new(move || queue.push_all(&objects.store()))
-    }
-
-    /// Answers the requirements. Once they name a followed kind that has no watch here, each change of presence enqueues all.
-    fn follow_requirements(&self, operator: &mut Operator) -> Arc<dyn PresenceSnapshot> {
-        let followed: Vec<_> = operator.followed.iter().map(|(kind, _)| *kind).collect();
-        let watched: Vec<_> = self.dependencies.iter().map(|cache| cache.kind).collect();
-        let (presence, is_needed) = (
-            operator.context.presence.clone(),
-            Arc::new(AtomicBool::new(false)),
-        );
-        let (mut changed, enqueue_all, was_needed) =
-            (presence.changed(), self.build_enqueue_all(), is_needed.clone());
-        operator.tasks.push(Box::pin(async move {
-            while changed.changed().await.is_ok() {
-                if was_needed.load(Ordering::SeqCst) {
-                    enqueue_all();
-                }
-            }
-        }));
-        Arc::new(move |kind: &ApiKind| {
-            if !followed.contains(kind) {
-                return ApiState::Served;
-            }
-            is_needed.fetch_or(!watched.contains(kind), Ordering::SeqCst);
-            presence.get(kind)
-        })
+        let trigger = Arc::new(PresenceTrigger {
+            presence: operator.context.presence.clone(),
+            enqueue_all: Box::new(move || queue.push_all(&objects.store())),
+            uncached: Mutex::new(self.presence_read.iter().copied().collect()),
+            handled: Mutex::default(),
+        });
+        operator
+            .tasks
+            .push(Arc::clone(&trigger).follow_uncached().boxed());
+        trigger
     }
 
     fn build_parts(
         &self,
-        operator: &mut Operator,
+        operator: &Operator,
         contract: StatusContract,
         written: &StatusMemory,
+        trigger: Arc<PresenceTrigger>,
     ) -> Parts<C> {
-        let presence = self.follow_requirements(operator);
+        let followed: Vec<_> = operator.followed.iter().map(|(kind, _)| *kind).collect();
+        let cached: Vec<_> = self.dependencies.iter().map(|cache| cache.kind).collect();
+        let presence = Arc::new(move |kind: &ApiKind| {
+            if !followed.contains(kind) {
+                return ApiState::Served;
+            }
+            // Before the read, so that no later change is missed.
+            if !cached.contains(kind) {
+                trigger.uncached.lock().insert(*kind);
+            }
+            trigger.presence.get(kind)
+        });
         let (context, settings) = (&operator.context, &operator.context.settings);
         let (manager, queue) = (context.manager::<C>(), self.queue.clone());
         let enqueue = Arc::new(move |namespace: &str, owner: &str| queue.push_name(Some(namespace), owner));
+        let caches = Arc::new(ChildCaches::new(self.children.clone()));
+        let client = context.client.clone();
         let applier = Applier {
-            manager: manager.as_str().into(),
-            prefix: settings.domain.as_str().into(),
-            cache: Arc::new(ChildCaches::new(self.children.clone())),
-            writer: Arc::new(KubeChildWriter::new(context.client.clone(), &manager)),
             memory: self.memory.clone(),
-            metrics: context.metrics.clone(),
             blockers: Some(Blockers::new(context.watch_client.clone(), enqueue)),
+            ..Applier::new(client, &manager, &settings.domain, caches, &context.metrics)
         };
         let writer = self.limit_writes(context, KubeStatusWriter(context.client.clone()));
         let mut reporter = Reporter::new(contract, writer, Arc::new(context.events::<C>())).sharing(written);
@@ -292,13 +279,17 @@ async fn await_synced_or_refused<K: Cached>(cache: Handle<K>) {
 }
 
 /// Completes when the kind is known to be absent, or is served and `synced`.
-async fn await_absent_or(presence: Presence, kind: ApiKind, synced: Readiness) -> ApiState {
-    let mut changed = presence.changed();
-    while presence.get(&kind) != ApiState::Absent {
+async fn await_absent_or(trigger: Arc<PresenceTrigger>, kind: ApiKind, synced: Readiness) {
+    let mut changed = trigger.presence.changed();
+    let state = loop {
+        let state = trigger.presence.get(&kind);
+        if state == ApiState::Absent {
+            break state;
+        }
         tokio::select! {
-            () = synced(), if presence.get(&kind) == ApiState::Served => return ApiState::Served,
+            () = synced(), if state == ApiState::Served => break state,
             _ = changed.changed() => {}
         }
-    }
-    ApiState::Absent
+    };
+    trigger.record_state(kind, state);
 }

@@ -57,17 +57,14 @@ impl Clients {
         config.connect_timeout = Some(CONNECT_LIMIT);
         config.write_timeout = Some(WRITE_LIMIT);
         config.read_timeout = None;
-        let counted = metrics.api_layer();
-        let watch = ClientBuilder::try_from(config.clone())?
-            .with_layer(&counted)
-            .with_layer(&guard.layer())
-            .build();
-        config.read_timeout = Some(READ_LIMIT);
-        let api = ClientBuilder::try_from(config)?
-            .with_layer(&counted)
+        let build = |config: Config| {
+            let counted = ClientBuilder::try_from(config)?.with_layer(&metrics.api_layer());
             // Outermost, so that a refused write is not counted.
-            .with_layer(&guard.layer())
-            .build();
+            Ok::<_, kube::Error>(counted.with_layer(&guard.layer()).build())
+        };
+        let watch = build(config.clone())?;
+        config.read_timeout = Some(READ_LIMIT);
+        let api = build(config)?;
         Ok(Self { watch, api })
     }
 }

@@ -26,7 +26,7 @@ use super::{
     lease_config::LeaseConfig,
 };
 use crate::backoff::{Backoff, Jitter};
-use crate::{ErrorClass, error::classify};
+use crate::error::{ErrorClass, classify};
 
 /// No answer to a request within this time counts as a failure, or earlier if the fence leaves less room for another try.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
@@ -412,10 +412,7 @@ async fn await_answer<T>(
 /// A field manager of this process alone. The end of the identity tells processes apart, so its beginning is cut.
 fn build_manager_name(prefix: &str, identity: &str) -> String {
     let room = MANAGER_LIMIT.saturating_sub(prefix.len() + 1);
-    let mut from = identity.len().saturating_sub(room);
-    while !identity.is_char_boundary(from) {
-        from += 1;
-    }
+    let from = identity.ceil_char_boundary(identity.len().saturating_sub(room));
     format!("{prefix}-{}", identity.get(from..).unwrap_or_default())
 }
 

@@ -158,9 +158,7 @@ async fn wait_for_restart(handle: &UnitHandle, backoff: &mut Backoff, stop: &Can
         history.restarts += 1;
         history.in_a_row = history.in_a_row.saturating_add(1);
     }
-    let label = ControllerLabel {
-        controller: handle.unit.name.clone(),
-    };
+    let label = ControllerLabel::new(&handle.unit.name);
     handle.metrics.controller_restarts.get_or_create(&label).inc();
     tokio::select! {
         () = stop.cancelled() => {}

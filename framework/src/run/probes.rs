@@ -18,7 +18,9 @@ use super::{
     supervisor::Supervisor,
     unit::{UnitState, UnitStatus},
 };
-use crate::{ErrorClass, cache::WatchHub, metrics::Metrics};
+use crate::cache::WatchHub;
+use crate::error::ErrorClass;
+use crate::metrics::Metrics;
 
 /// After this many consecutive restarts of a controller, the liveness probe fails.
 const RESTARTS_MEAN_DEAD: u32 = 10;
@@ -178,7 +180,7 @@ async fn readyz(State(probes): State<Arc<Probes>>, RawQuery(query): RawQuery) ->
     // Writing to a String cannot fail.
     let _ = writeln!(text, "leader: {}", probes.leadership.is_leader());
     for unit in &units {
-        let _ = write!(text, "controller {}: {}", unit.name, unit.state.label());
+        let _ = write!(text, "controller {}: {}", unit.name, unit.state);
         for kind in &unit.missing {
             let _ = write!(text, ", missing {kind}");
         }

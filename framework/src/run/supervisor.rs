@@ -13,12 +13,10 @@ use super::{
     lifecycle::{RESTART, StartConditions, supervise_unit},
     unit::{Unit, UnitHandle, UnitHistory, UnitState, UnitStatus},
 };
-use crate::{
-    ApiKind,
-    backoff::{Backoff, Jitter},
-    cache::{ApiState, Cached, Handle, Presence, WatchGuard},
-    metrics::Metrics,
-};
+use crate::backoff::{Backoff, Jitter};
+use crate::cache::{ApiState, Cached, Handle, Presence, WatchGuard};
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
 
 /// How long the cache of a kind that appeared may take before its owners are enqueued anyway.
 const WARM_LIMIT: Duration = Duration::from_secs(10);

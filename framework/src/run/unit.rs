@@ -8,57 +8,31 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::worker::DRAIN;
-use crate::{
-    ApiKind,
-    cache::WatchGuard,
-    metrics::{Metrics, StateLabel},
-};
+use crate::cache::WatchGuard;
+use crate::kind::ApiKind;
+use crate::metrics::{Metrics, StateLabel};
 
 /// A controller that ran for this long starts its back-off anew.
 pub(super) const STABLE: Duration = Duration::from_secs(120);
 
-/// The lifecycle state of a controller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum UnitState {
-    /// The controller's feature is off.
-    Disabled,
-    /// An API that it requires is not served (or not known to be). Not an error.
-    WaitingForApi,
-    /// Its caches are warm or warming; another process leads.
-    WaitingForLease,
-    /// The controller waits for its caches to sync.
-    Syncing,
-    /// The controller reconciles.
-    Running,
-    /// The controller finishes its running reconciles.
-    Stopping,
-    /// The controller ended or panicked, and restarts after a back-off.
-    Restarting,
-}
-
-impl UnitState {
-    /// All states, for gauges.
-    pub const ALL: [Self; 7] = [
-        Self::Disabled,
-        Self::WaitingForApi,
-        Self::WaitingForLease,
-        Self::Syncing,
-        Self::Running,
-        Self::Stopping,
-        Self::Restarting,
-    ];
-
-    /// Stable name.
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::Disabled => "Disabled",
-            Self::WaitingForApi => "WaitingForApi",
-            Self::WaitingForLease => "WaitingForLease",
-            Self::Syncing => "Syncing",
-            Self::Running => "Running",
-            Self::Stopping => "Stopping",
-            Self::Restarting => "Restarting",
-        }
+named_enum! {
+    /// The lifecycle state of a controller.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum UnitState {
+        /// The controller's feature is off.
+        Disabled,
+        /// An API that it requires is not served (or not known to be). Not an error.
+        WaitingForApi,
+        /// Its caches are warm or warming; another process leads.
+        WaitingForLease,
+        /// The controller waits for its caches to sync.
+        Syncing,
+        /// The controller reconciles.
+        Running,
+        /// The controller finishes its running reconciles.
+        Stopping,
+        /// The controller ended or panicked, and restarts after a back-off.
+        Restarting,
     }
 }
 
@@ -217,7 +191,7 @@ impl UnitHandle {
         for each in UnitState::ALL {
             let label = StateLabel {
                 controller: self.unit.name.clone(),
-                state: each.label(),
+                state: each.as_str(),
             };
             self.metrics
                 .controller_state
@@ -225,7 +199,7 @@ impl UnitHandle {
                 .set(i64::from(each == state));
         }
         if old != state {
-            tracing::info!(controller = %self.unit.name, from = old.label(), to = state.label(), "the controller changed its state");
+            tracing::info!(controller = %self.unit.name, from = old.as_str(), to = state.as_str(), "the controller changed its state");
         }
     }
 }

@@ -17,12 +17,13 @@ use super::{
     queue::{Ran, ReadyQueue},
     workqueue::{RunningQueue, WorkQueue, object_ref},
 };
-use crate::{
-    BoxReconcile, ErrorClass, Outcome, PerObject, ReconcileError, Request,
-    backoff::{Jitter, doubled},
-    cache::{Cached, Handle},
-    metrics::Queue,
-};
+use crate::backoff::{Jitter, doubled};
+use crate::cache::{Cached, Handle};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::metrics::Queue;
+use crate::outcome::Outcome;
+use crate::per_object::PerObject;
+use crate::request::{BoxReconcile, Request};
 
 /// Reconciles at once per controller by default; more buys only latency.
 pub const CONCURRENCY: u16 = 16;

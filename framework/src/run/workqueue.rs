@@ -151,7 +151,15 @@ impl<K: Resource<DynamicType = ()>> WorkQueue<K> {
     where
         K: Cached,
     {
-        for object in objects.all() {
+        self.push_matching(objects, |_| true);
+    }
+
+    /// Enqueues the objects of the cache that match. `is_affected` runs under a lock and must be quick.
+    pub fn push_matching(&self, objects: &Lookup<K>, is_affected: impl Fn(&K) -> bool)
+    where
+        K: Cached,
+    {
+        for object in objects.filter(is_affected) {
             self.push_object(object.meta());
         }
     }

@@ -10,7 +10,8 @@ use super::{
     contract::{StatusContract, StatusMode},
     shared_list::{EntryTransition, patch_of},
 };
-use crate::{Object, Report, StatusField};
+use crate::object::Object;
+use crate::status::report::{Report, StatusField};
 
 /// The part of an object's status that a contract covers, as the cache (or a later own write) knows it.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -258,7 +259,8 @@ fn find_transition(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Condition, Outcome};
+    use crate::outcome::Outcome;
+    use crate::status::condition::Condition;
     use k8s_openapi::jiff::Timestamp;
 
     const CONTRACT: StatusContract = StatusContract {

@@ -4,25 +4,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition as MetaCondition,
 
 use crate::error::condition_text;
 
-/// `True`, `False` or `Unknown`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ConditionStatus {
-    /// The condition holds.
-    True,
-    /// The condition does not hold.
-    False,
-    /// Not known yet.
-    Unknown,
-}
-
-impl ConditionStatus {
-    /// The API's spelling.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::True => "True",
-            Self::False => "False",
-            Self::Unknown => "Unknown",
-        }
+named_enum! {
+    /// `True`, `False` or `Unknown`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum ConditionStatus {
+        /// The condition holds.
+        True,
+        /// The condition does not hold.
+        False,
+        /// Not known yet.
+        Unknown,
     }
 }
 

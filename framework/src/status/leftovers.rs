@@ -9,7 +9,7 @@ use super::{
     contract::{StatusContract, StatusMode},
     writer::StatusAnswer,
 };
-use crate::Report;
+use crate::status::report::Report;
 
 /// Returns the paths that remain after our write. Later list items come first, so that removing one moves no other.
 pub(crate) fn find_leftovers(

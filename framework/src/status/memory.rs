@@ -8,11 +8,9 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{change::LiveStatus, overwrites::Overwrites};
-use crate::{
-    PerObject,
-    cache::{Change, Listener},
-    request::{ObjectId, is_older},
-};
+use crate::cache::{Change, Listener};
+use crate::per_object::PerObject;
+use crate::request::{ObjectId, is_older};
 
 /// The status writes that the cache does not show yet. Controllers with the same contract share one memory.
 #[derive(Clone, Debug, Default)]

@@ -5,8 +5,12 @@
 //!
 //! A controller that keeps one entry of a shared list:
 //!
-//! ```no_run
+//! ```
+//! # mod example {
 #![doc = include_str!("../../examples/shared_status.rs")]
+//! # }
+//! # include!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/in_docs.rs"));
+//! # fn main() { assert_eq!(run_with_page(|api, stop| example::run(api, stop))["reviews"][0]["topic"], "length"); }
 //! ```
 
 pub(crate) mod change;
@@ -22,6 +26,8 @@ mod shared_list;
 mod undeclared;
 pub mod writer;
 
+pub use condition::{Condition, ConditionStatus};
 pub use contract::{StatusContract, StatusMode};
 pub use memory::StatusMemory;
+pub use report::{Entries, Entry, Limits, Note, Report, StatusField};
 pub use reporter::Reporter;

@@ -9,7 +9,13 @@ use super::{
     condition::{Transition, find},
     overwrites::hash,
 };
-use crate::{Note, Object, Outcome, PerObject, Report, api::Target, events::EventSink, request::ObjectId};
+use crate::api::Target;
+use crate::events::{EventSink, Note};
+use crate::object::Object;
+use crate::outcome::Outcome;
+use crate::per_object::PerObject;
+use crate::request::ObjectId;
+use crate::status::report::Report;
 
 /// Publishes the notes that the previous report about an object did not have.
 pub(crate) struct Publisher {

@@ -16,7 +16,10 @@ use super::{
     condition::{Transition, find},
     contract::StatusContract,
 };
-use crate::{PerObject, Report, StatusField, backoff::doubled, request::ObjectId};
+use crate::backoff::doubled;
+use crate::per_object::PerObject;
+use crate::request::ObjectId;
+use crate::status::report::{Report, StatusField};
 
 /// The number of overwrites that are corrected without delay, because they may be a mistake by a user or a tool.
 const FREE_REWRITES: u32 = 2;
@@ -93,7 +96,7 @@ pub(super) fn hash(value: impl Hash) -> u64 {
 }
 
 /// The delay before the next rewrite, given the number of rewrites so far.
-fn pause(rewrites: u32) -> Duration {
+fn compute_pause(rewrites: u32) -> Duration {
     match rewrites.checked_sub(FREE_REWRITES) {
         None => Duration::ZERO,
         Some(n) => doubled(FIRST_PAUSE, LONGEST_PAUSE, n),
@@ -191,17 +194,17 @@ impl WriteHistory {
                 ..Permit::default()
             };
         }
-        let due = self.written + pause(self.rewrites);
+        let due = self.written + compute_pause(self.rewrites);
         // An old overwrite that we never had to correct was undone by its author.
         let seen = self
             .seen
             .filter(|seen| now <= due.max(*seen) + CALM)
             .unwrap_or(now);
         self.seen = Some(seen);
-        if seen.duration_since(self.written) >= CALM.max(2 * pause(self.rewrites)) {
+        if seen.duration_since(self.written) >= CALM.max(2 * compute_pause(self.rewrites)) {
             self.reset_backoff();
         }
-        let wait = (self.written + pause(self.rewrites)).saturating_duration_since(now);
+        let wait = (self.written + compute_pause(self.rewrites)).saturating_duration_since(now);
         let should_warn = self.rewrites >= FREE_REWRITES && !self.has_warned;
         self.has_warned |= should_warn;
         Permit {

@@ -3,7 +3,8 @@
 use serde_json::{Map, Value};
 
 pub use crate::events::Note;
-use crate::{Condition, Outcome};
+use crate::outcome::Outcome;
+use crate::status::condition::Condition;
 
 /// The status, the events and the requeue after one reconcile.
 #[derive(Clone, Debug, PartialEq)]

@@ -19,12 +19,14 @@ use super::{
     undeclared::{RefusedPaths, omit_paths},
     writer::{KubeStatusWriter, StatusAnswer, StatusError, StatusWriter},
 };
-use crate::{
-    ApiKind, ErrorClass, Note, Object, PerObject, ReconcileError, Report,
-    api::Target,
-    events::{EventSink, KubeEvents},
-    request::{ObjectId, Patched},
-};
+use crate::api::Target;
+use crate::error::{ErrorClass, ReconcileError};
+use crate::events::{EventSink, KubeEvents, Note};
+use crate::kind::ApiKind;
+use crate::object::Object;
+use crate::per_object::PerObject;
+use crate::request::{ObjectId, Patched};
+use crate::status::report::Report;
 
 /// The requeue for a status that another field manager owns. The write is repeated only if the object changed.
 pub(crate) const REFUSED_RETRY: Duration = Duration::from_secs(300);

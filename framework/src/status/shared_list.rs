@@ -33,7 +33,7 @@ pub(crate) struct EntryTransition {
     pub condition: Transition,
 }
 
-fn items(live: Option<&Value>) -> &[Value] {
+fn read_items(live: Option<&Value>) -> &[Value] {
     live.and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
@@ -45,7 +45,7 @@ impl Entries {
     }
 
     /// The first entry of this identity; a second one in a report counts for nothing.
-    fn named(&self, identity: Option<&Value>) -> Option<&Entry> {
+    fn find_entry(&self, identity: Option<&Value>) -> Option<&Entry> {
         self.entries.iter().find(|e| Some(&e.identity) == identity)
     }
 
@@ -58,21 +58,21 @@ impl Entries {
         generation: Option<i64>,
         now: &Time,
     ) -> Merged {
-        let live = items(live);
+        let live = read_items(live);
         let mut merged = Merged::default();
         let mut seen: Vec<&Value> = Vec::new();
-        let mut room = self.room(live);
+        let mut room = self.count_room(live);
         for before in live {
             if !self.is_ours(before) {
                 merged.list.push(before.clone());
                 continue;
             }
             let identity = before.get(self.identity);
-            match (self.named(identity), identity) {
+            match (self.find_entry(identity), identity) {
                 (Some(entry), Some(identity)) if room > 0 && !seen.contains(&identity) => {
                     room -= 1;
                     seen.push(identity);
-                    let after = self.entry(Some(before), entry, types, generation, now);
+                    let after = self.build_entry(Some(before), entry, types, generation, now);
                     merged.record_transitions(field, identity, Some(before), Some(&after));
                     merged.changed |= after != *before;
                     merged.list.push(after);
@@ -96,7 +96,7 @@ impl Entries {
             }
             room -= 1;
             seen.push(&entry.identity);
-            let after = self.entry(None, entry, types, generation, now);
+            let after = self.build_entry(None, entry, types, generation, now);
             merged.record_transitions(field, &entry.identity, None, Some(&after));
             merged.changed = true;
             merged.list.push(after);
@@ -105,7 +105,7 @@ impl Entries {
     }
 
     /// How many own entries the list takes.
-    fn room(&self, live: &[Value]) -> usize {
+    fn count_room(&self, live: &[Value]) -> usize {
         let theirs = live.iter().filter(|entry| !self.is_ours(entry)).count();
         self.limits.entries.saturating_sub(theirs)
     }
@@ -115,7 +115,7 @@ impl Entries {
         if self.limits == Limits::default() {
             return None;
         }
-        let live = items(live);
+        let live = read_items(live);
         let named =
             |at: usize, entry: &Entry| !self.entries.iter().take(at).any(|e| e.identity == entry.identity);
         let wanted = self
@@ -124,7 +124,7 @@ impl Entries {
             .enumerate()
             .filter(|(at, entry)| named(*at, entry))
             .count();
-        let excess = wanted.saturating_sub(self.room(live));
+        let excess = wanted.saturating_sub(self.count_room(live));
         if excess > 0 {
             return Some(format!(
                 "status.{field} takes {} entries: {excess} of {wanted} of this controller are left out, as other \
@@ -136,8 +136,13 @@ impl Entries {
             let stored = live
                 .iter()
                 .find(|l| self.is_ours(l) && l.get(self.identity) == Some(&entry.identity));
-            let theirs = items(stored.and_then(|s| s.get(CONDITIONS))).iter();
-            let theirs = theirs.filter(|c| entry.conditions.iter().all(|own| own.type_ != text(c, "type")));
+            let theirs = read_items(stored.and_then(|s| s.get(CONDITIONS))).iter();
+            let theirs = theirs.filter(|c| {
+                entry
+                    .conditions
+                    .iter()
+                    .all(|own| own.type_ != read_text(c, "type"))
+            });
             theirs.count().saturating_add(entry.conditions.len()) > self.limits.conditions
         })?;
         Some(format!(
@@ -148,14 +153,14 @@ impl Entries {
 
     /// Whether an own entry was reported at a later generation than the known one.
     pub(crate) fn is_newer(&self, live: Option<&Value>, generation: i64) -> bool {
-        let ours = items(live).iter().filter(|entry| self.is_ours(entry));
-        let conditions = ours.flat_map(|entry| items(entry.get(CONDITIONS)));
+        let ours = read_items(live).iter().filter(|entry| self.is_ours(entry));
+        let conditions = ours.flat_map(|entry| read_items(entry.get(CONDITIONS)));
         let observed = conditions.filter_map(|c| c.get("observedGeneration")?.as_i64());
         observed.into_iter().any(|observed| observed > generation)
     }
 
     /// Builds our entry from the report, keeping the conditions of other controllers.
-    fn entry(
+    fn build_entry(
         &self,
         live: Option<&Value>,
         entry: &Entry,
@@ -171,13 +176,13 @@ impl Entries {
         let live = live.and_then(|l| l.get(CONDITIONS));
         let mut seen: Vec<&str> = Vec::new();
         let mut conditions = Vec::new();
-        for before in items(live) {
-            let type_ = text(before, "type");
+        for before in read_items(live) {
+            let type_ = read_text(before, "type");
             match entry.conditions.iter().find(|c| c.type_ == type_) {
                 Some(_) if seen.contains(&type_) => {}
                 Some(condition) => {
                     seen.push(type_);
-                    conditions.push(stamped(condition, Some(before), generation, now));
+                    conditions.push(stamp_condition(condition, Some(before), generation, now));
                 }
                 None if types.contains(&type_) => {}
                 None => conditions.push(before.clone()),
@@ -186,7 +191,7 @@ impl Entries {
         for condition in &entry.conditions {
             if !seen.contains(&condition.type_) && conditions.len() < self.limits.conditions {
                 seen.push(condition.type_);
-                conditions.push(stamped(condition, None, generation, now));
+                conditions.push(stamp_condition(condition, None, generation, now));
             }
         }
         out.remove(CONDITIONS);
@@ -200,9 +205,9 @@ impl Entries {
     pub(crate) fn share(&self, merged: &[Value], types: &[&str]) -> Value {
         let own = merged.iter().filter(|entry| self.is_ours(entry));
         let own = own.map(|entry| {
-            let named = self.named(entry.get(self.identity));
+            let named = self.find_entry(entry.get(self.identity));
             let ours = |c: &Value| {
-                let type_ = text(c, "type");
+                let type_ = read_text(c, "type");
                 types.contains(&type_)
                     || named.is_some_and(|entry| entry.conditions.iter().any(|c| c.type_ == type_))
             };
@@ -218,7 +223,7 @@ impl Entries {
     /// Finds our obsolete items that remain in the API server's response because an older field manager shares them. Later
     /// items come first, so that removing one moves no other.
     pub(crate) fn leftovers(&self, field: &str, answered: &Value, types: &[&str]) -> Vec<String> {
-        let list = items(Some(answered));
+        let list = read_items(Some(answered));
         let mut excess = Vec::new();
         for (index, entry) in list.iter().enumerate().rev().filter(|(_, e)| self.is_ours(e)) {
             let identity = entry.get(self.identity);
@@ -226,15 +231,15 @@ impl Entries {
             let twice = before
                 .filter(|e| self.is_ours(e))
                 .any(|e| e.get(self.identity) == identity);
-            let Some(named) = self.named(identity).filter(|_| !twice) else {
+            let Some(named) = self.find_entry(identity).filter(|_| !twice) else {
                 excess.push(format!("{field}/{index}"));
                 continue;
             };
             let is_obsolete = |c: &Value| {
-                let type_ = text(c, "type");
+                let type_ = read_text(c, "type");
                 types.contains(&type_) && named.conditions.iter().all(|c| c.type_ != type_)
             };
-            let conditions = items(entry.get(CONDITIONS)).iter().enumerate().rev();
+            let conditions = read_items(entry.get(CONDITIONS)).iter().enumerate().rev();
             excess.extend(
                 conditions
                     .filter(|(_, c)| is_obsolete(c))
@@ -245,19 +250,24 @@ impl Entries {
     }
 }
 
-fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+fn read_text<'a>(value: &'a Value, key: &str) -> &'a str {
     value.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Returns the desired condition, or exactly the live one if it matches.
-fn stamped(condition: &Condition, live: Option<&Value>, generation: Option<i64>, now: &Time) -> Value {
+fn stamp_condition(
+    condition: &Condition,
+    live: Option<&Value>,
+    generation: Option<i64>,
+    now: &Time,
+) -> Value {
     let fresh = condition.stamped(None, generation, now);
     let Some(live) = live else { return json!(fresh) };
-    let status = text(live, "status") == fresh.status;
+    let status = read_text(live, "status") == fresh.status;
     let observed = live.get("observedGeneration").and_then(Value::as_i64);
     if status
-        && text(live, "reason") == fresh.reason
-        && text(live, "message") == fresh.message
+        && read_text(live, "reason") == fresh.reason
+        && read_text(live, "message") == fresh.message
         && observed == generation
     {
         return live.clone();
@@ -280,7 +290,7 @@ impl Merged {
         before: Option<&Value>,
         after: Option<&Value>,
     ) {
-        let [before, after] = [before, after].map(|entry| items(entry.and_then(|e| e.get(CONDITIONS))));
+        let [before, after] = [before, after].map(|entry| read_items(entry.and_then(|e| e.get(CONDITIONS))));
         let entry = || match identity {
             Value::String(name) => name.clone(),
             other => other.to_string(),
@@ -293,22 +303,28 @@ impl Merged {
             });
         };
         for now in after {
-            let was = before.iter().find(|c| text(c, "type") == text(now, "type"));
+            let was = before
+                .iter()
+                .find(|c| read_text(c, "type") == read_text(now, "type"));
             let same = was.is_some_and(|was| {
-                text(was, "status") == text(now, "status") && text(was, "reason") == text(now, "reason")
+                read_text(was, "status") == read_text(now, "status")
+                    && read_text(was, "reason") == read_text(now, "reason")
             });
             if !same {
                 push(Transition {
-                    type_: text(now, "type").to_owned(),
-                    status: Some(text(now, "status").to_owned()),
-                    reason: text(now, "reason").to_owned(),
-                    message: text(now, "message").to_owned(),
+                    type_: read_text(now, "type").to_owned(),
+                    status: Some(read_text(now, "status").to_owned()),
+                    reason: read_text(now, "reason").to_owned(),
+                    message: read_text(now, "message").to_owned(),
                 });
             }
         }
         for was in before {
-            if after.iter().all(|c| text(c, "type") != text(was, "type")) {
-                push(Transition::removal(text(was, "type")));
+            if after
+                .iter()
+                .all(|c| read_text(c, "type") != read_text(was, "type"))
+            {
+                push(Transition::removal(read_text(was, "type")));
             }
         }
     }

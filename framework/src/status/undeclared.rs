@@ -7,7 +7,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::overwrites::hash;
-use crate::{Entry, Report, StatusField};
+use crate::status::report::{Entry, Report, StatusField};
 
 /// How long a path is left out.
 pub(crate) const OMIT_FOR: Duration = Duration::from_secs(3_600);
@@ -73,13 +73,13 @@ impl RefusedPaths {
 pub(crate) fn omit_paths(report: &Report, paths: &[(String, Instant)]) -> Report {
     let mut report = report.clone();
     for (path, _) in paths {
-        remove_path(&mut report, &names(path));
+        remove_path(&mut report, &split_path(path));
     }
     report
 }
 
 fn field_of<'a>(report: &'a Report, path: &str) -> Option<&'a StatusField> {
-    let names = names(path);
+    let names = split_path(path);
     let first = names.first()?;
     report
         .fields
@@ -93,7 +93,7 @@ fn value_of(report: &Report, path: &str) -> u64 {
 }
 
 /// The names in `.status.a.b[key="x.y"].c`, without `status` and without what selects list items.
-fn names(path: &str) -> Vec<&str> {
+fn split_path(path: &str) -> Vec<&str> {
     let mut depth = 0_i32;
     let split = |c: char| {
         match c {
@@ -156,7 +156,7 @@ fn remove(value: &mut Value, path: &[&str]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Outcome;
+    use crate::outcome::Outcome;
     use serde_json::json;
 
     fn report(value: Value) -> Report {
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn names_of_a_path_do_not_stumble_over_what_selects_list_items() {
-        assert_eq!(names(".status.a[name=\"x.y\"].b[0].c"), ["a", "b", "c"]);
-        assert_eq!(names(".status"), [""; 0]);
+        assert_eq!(split_path(".status.a[name=\"x.y\"].b[0].c"), ["a", "b", "c"]);
+        assert_eq!(split_path(".status"), [""; 0]);
     }
 }

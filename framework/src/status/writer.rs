@@ -10,12 +10,11 @@ use kube::{Client, core::Status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::{
-    ErrorClass, ReconcileError,
-    api::{self, Target},
-    error::is_undeclared_field,
-    status::{StatusContract, StatusMode},
-};
+use crate::api::{self, PatchBody, Target};
+use crate::error::{ErrorClass, ReconcileError, is_undeclared_field};
+use crate::status::{StatusContract, StatusMode};
+
+const STATUS: Option<&str> = Some("status");
 
 /// A status write that did not happen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,7 +120,7 @@ fn classify_answer(
             });
         }
         Err(kube::Error::Api(status)) => status,
-        Err(error) => return Err(failed(target, &error)),
+        Err(error) => return Err(classify_failure(target, &error)),
     };
     let causes = status.details.as_ref().map_or(&[][..], |d| d.causes.as_slice());
     Err(match status.code {
@@ -130,16 +129,16 @@ fn classify_answer(
         }
         409 => StatusError::Stale,
         404 if api::is_object_missing(&status) => StatusError::Gone,
-        500 if is_undeclared_field(&status) => match refused_paths(&status.message) {
+        500 if is_undeclared_field(&status) => match parse_refused_paths(&status.message) {
             (unknown, _) if !unknown.is_empty() => StatusError::Undeclared(unknown),
             (_, mistyped) if !mistyped.is_empty() => StatusError::Mistyped(mistyped),
-            _ => failed(target, &kube::Error::Api(status)),
+            _ => classify_failure(target, &kube::Error::Api(status)),
         },
-        _ => failed(target, &kube::Error::Api(status)),
+        _ => classify_failure(target, &kube::Error::Api(status)),
     })
 }
 
-fn failed(target: Target<'_>, error: &kube::Error) -> StatusError {
+fn classify_failure(target: Target<'_>, error: &kube::Error) -> StatusError {
     StatusError::Failed(ReconcileError::from_kube(
         &format!("write status of {target}"),
         error,
@@ -159,7 +158,7 @@ fn is_own_conflict(status: &Status, manager: &str) -> bool {
 
 /// The paths below `.status` of which a "failed to create typed patch object" answer complains: fields that the schema
 /// does not have, and those that it has with another type.
-fn refused_paths(message: &str) -> (Vec<String>, Vec<String>) {
+fn parse_refused_paths(message: &str) -> (Vec<String>, Vec<String>) {
     let (mut unknown, mut mistyped) = (Vec::new(), Vec::new());
     let mut rest = message;
     while let Some((before, after)) = rest.split_once(": ") {
@@ -202,9 +201,10 @@ impl StatusWriter for KubeStatusWriter {
         version: &str,
         body: &Value,
     ) -> Result<StatusAnswer, StatusError> {
+        let manager = contract.manager;
         if contract.mode == StatusMode::Patch {
             let patch = json!({"metadata": {"resourceVersion": version}, "status": body});
-            let answer = api::merge_patch(&self.0, target, Some("status"), contract.manager, &patch).await;
+            let answer = api::patch(&self.0, target, STATUS, manager, PatchBody::Merge(&patch)).await;
             return self.confirm_gone(target, classify_answer(target, answer)).await;
         }
         let mut body = json!({
@@ -218,9 +218,15 @@ impl StatusWriter for KubeStatusWriter {
         ) {
             metadata.insert("namespace".into(), target.namespace.into());
         }
-        let apply = |force| api::apply_status(&self.0, target, contract.manager, force, &body);
-        let answer = match apply(contract.mode == StatusMode::Force).await {
-            Err(kube::Error::Api(status)) if is_own_conflict(&status, contract.manager) => apply(true).await,
+        let send = |body| api::patch(&self.0, target, STATUS, manager, body);
+        let first = match contract.mode {
+            StatusMode::Force => PatchBody::Force(&body),
+            _ => PatchBody::Apply(&body),
+        };
+        let answer = match send(first).await {
+            Err(kube::Error::Api(status)) if is_own_conflict(&status, manager) => {
+                send(PatchBody::Force(&body)).await
+            }
             answer => answer,
         };
         self.confirm_gone(target, classify_answer(target, answer)).await
@@ -233,12 +239,9 @@ impl StatusWriter for KubeStatusWriter {
         version: &str,
         paths: &[String],
     ) -> Result<StatusAnswer, StatusError> {
-        let guard = json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version});
-        let removals = paths
-            .iter()
-            .map(|path| json!({"op": "remove", "path": format!("/status/{path}")}));
-        let operations = Value::Array(std::iter::once(guard).chain(removals).collect());
-        let answer = api::json_patch(&self.0, target, Some("status"), contract.manager, &operations).await;
+        let remove = |path| json!({"op": "remove", "path": format!("/status/{path}")});
+        let body = PatchBody::Json(version, paths.iter().map(remove).collect());
+        let answer = api::patch(&self.0, target, STATUS, contract.manager, body).await;
         classify_answer(target, answer)
     }
 }
@@ -272,20 +275,20 @@ mod tests {
         let text = "failed to create typed patch object (ns/n; g/v1, Kind=K): errors:\n  .status.a.b: field not \
                     declared in schema\n  .status.c: field not declared in schema";
         let none: [&str; 0] = [];
-        let (unknown, mistyped) = refused_paths(text);
+        let (unknown, mistyped) = parse_refused_paths(text);
         assert_eq!(unknown, [".status.a.b", ".status.c"]);
         assert_eq!(mistyped, none);
         for text in [
             "failed to create typed patch object: .spec.x: field not declared in schema",
             "something else",
         ] {
-            assert_eq!(refused_paths(text), (vec![], vec![]));
+            assert_eq!(parse_refused_paths(text), (vec![], vec![]));
         }
         // Another type than the schema has: what an old CRD says of a list of texts, in either kind of list.
         let text = "failed to create typed patch object (/n; g/v1, Kind=K): errors:\n  .status.list[0]: expected string, \
                     got &{map[name:a]}\n  .status.other: element 0: associative list without keys has an element that's a map type\n  \
                     .status.new: field not declared in schema";
-        let (unknown, mistyped) = refused_paths(text);
+        let (unknown, mistyped) = parse_refused_paths(text);
         assert_eq!(unknown, [".status.new"]);
         assert_eq!(mistyped, [".status.list[0]", ".status.other"]);
     }

@@ -248,3 +248,42 @@ async fn a_start_reconciles_once_although_a_followed_kind_syncs_with_it() {
         assert_eq!(count_reconciles(second.unwrap()).await, Some(1));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_disabled_controller_builds_no_stack_and_starts_no_task() {
+    let (_server, operator) = prepare();
+    let count_tasks = || tokio::runtime::Handle::current().metrics().num_alive_tasks();
+    let before = count_tasks();
+    let builder = operator.controller(Counting::<0>::default());
+    let running = builder.enabled_by("sites", false).status(READY).start().unwrap();
+    assert_eq!(count_tasks(), before);
+    let metrics = running.context.metrics.encode();
+    assert!(!metrics.contains("reconcile_total{"), "{metrics}");
+    assert_eq!(running.supervisor.status()[0].features, ["sites"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kind_that_appears_enqueues_every_object_once() {
+    type Builder = reconcile_kit::operator::ControllerBuilder<Counting<0>>;
+    type Follow = fn(Builder) -> Builder;
+    let ways: [(Follow, u32); 3] = [
+        (|builder| builder.owns_kind(TOYS, |_, _| true), 1),
+        (|builder| builder.watches_presence(&[TOYS]), 1),
+        (|builder| builder, 0),
+    ];
+    // The order in which tokio wakes the waiters of a cache is random.
+    for (follow, expected) in [ways; 10].into_iter().flatten() {
+        let ((server, operator), counts) = (prepare(), PerObject::default());
+        let operator = operator.presence(Origin::Builtin, &[TOYS]);
+        let builder = operator.controller(Counting::<0>(counts.clone()));
+        let _running = follow(builder.owns::<ConfigMap>()).status(READY).start();
+        assert_eq!(settle(&server).await["reason"], "Fine");
+        counts.remove("default", "home");
+        server.serve(fake_apiserver::ResourceDef::custom(
+            TOYS.group, "v1", "Toy", "toys",
+        ));
+        settle(&server).await;
+        settle(&server).await;
+        assert_eq!(counts.update("default", "home", "", |count| *count), expected);
+    }
+}

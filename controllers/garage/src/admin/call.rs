@@ -1,52 +1,27 @@
 //! The names of the calls, for URLs, errors and token scopes. Sends nothing.
 
-use std::fmt;
-
-/// The calls of the Admin API that this product makes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Call {
-    /// `GET /v2/GetClusterHealth`
-    GetClusterHealth,
-    /// `GET /v2/GetBucketInfo`
-    GetBucketInfo,
-    /// `POST /v2/CreateBucket`
-    CreateBucket,
-    /// `POST /v2/UpdateBucket`
-    UpdateBucket,
-    /// `POST /v2/AddBucketAlias`
-    AddBucketAlias,
-    /// `POST /v2/RemoveBucketAlias`
-    RemoveBucketAlias,
-    /// `POST /v2/DeleteBucket`
-    DeleteBucket,
+reconcile_kit::named_enum! {
+    /// The calls of the Admin API that this product makes.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum Call {
+        /// `GET /v2/GetClusterHealth`
+        GetClusterHealth,
+        /// `GET /v2/GetBucketInfo`
+        GetBucketInfo,
+        /// `POST /v2/CreateBucket`
+        CreateBucket,
+        /// `POST /v2/UpdateBucket`
+        UpdateBucket,
+        /// `POST /v2/AddBucketAlias`
+        AddBucketAlias,
+        /// `POST /v2/RemoveBucketAlias`
+        RemoveBucketAlias,
+        /// `POST /v2/DeleteBucket`
+        DeleteBucket,
+    }
 }
 
 impl Call {
-    /// Every call, for tests that sweep over them.
-    pub const ALL: [Self; 7] = [
-        Self::GetClusterHealth,
-        Self::GetBucketInfo,
-        Self::CreateBucket,
-        Self::UpdateBucket,
-        Self::AddBucketAlias,
-        Self::RemoveBucketAlias,
-        Self::DeleteBucket,
-    ];
-
-    /// The name in the URL.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::GetClusterHealth => "GetClusterHealth",
-            Self::GetBucketInfo => "GetBucketInfo",
-            Self::CreateBucket => "CreateBucket",
-            Self::UpdateBucket => "UpdateBucket",
-            Self::AddBucketAlias => "AddBucketAlias",
-            Self::RemoveBucketAlias => "RemoveBucketAlias",
-            Self::DeleteBucket => "DeleteBucket",
-        }
-    }
-
     /// The use of the call, for users who limit the scope of a token.
     #[must_use]
     pub fn purpose(self) -> &'static str {
@@ -71,11 +46,5 @@ impl Call {
     #[must_use]
     pub fn writes(self) -> bool {
         !matches!(self, Self::GetClusterHealth | Self::GetBucketInfo)
-    }
-}
-
-impl fmt::Display for Call {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }

@@ -109,7 +109,7 @@ impl AdminClient {
         // The name of the call and nothing of its query, body or headers: a trace is read by more people than a Secret.
         let span = tracing::info_span!(
             "garage",
-            otel.name = call.name(),
+            otel.name = call.as_str(),
             otel.kind = "client",
             http.request.method = method.as_str(),
             server.address = self.endpoint.0.host_str().unwrap_or_default(),
@@ -129,10 +129,10 @@ impl AdminClient {
         let exchange = self.exchange(call, request).instrument(span.clone());
         let answer = timeout(self.http.timeout, exchange).await.unwrap_or_else(|_| {
             let detail = format!("no whole answer within {} ms", self.http.timeout.as_millis());
-            Err(self.error(AdminErrorClass::Timeout, call, &detail))
+            Err(self.build_error(AdminErrorClass::Timeout, call, &detail))
         });
         if let Err(error) = &answer {
-            span.record("error.class", error.class().label());
+            span.record("error.class", error.class().as_str());
             // A lookup that finds no bucket is not a failure.
             if error.class() != AdminErrorClass::NotFound {
                 span.record("otel.status_code", "ERROR");
@@ -142,7 +142,10 @@ impl AdminClient {
     }
 
     async fn exchange(&self, call: Call, request: RequestBuilder) -> Result<Vec<u8>, AdminError> {
-        let response = request.send().await.map_err(|e| self.transport_error(call, &e))?;
+        let response = request
+            .send()
+            .await
+            .map_err(|e| self.build_transport_error(call, &e))?;
         let status = response.status();
         tracing::Span::current().record("http.response.status_code", status.as_u16());
         if status.is_redirection() {
@@ -151,13 +154,13 @@ impl AdminClient {
                 "answers {status} with a redirect to {target}; redirects are not followed, give the address \
                  itself as endpoint"
             );
-            return Err(self.error(AdminErrorClass::Redirect, call, &detail));
+            return Err(self.build_error(AdminErrorClass::Redirect, call, &detail));
         }
         match LimitedBody::new(response, self.http.body_cap).read_all().await {
             Ok(bytes) if status.is_success() => Ok(bytes),
-            Ok(bytes) => Err(self.status_error(call, status, &bytes)),
-            Err(BodyError::Transport(error)) => Err(self.transport_error(call, &error)),
-            Err(too_large) => Err(self.error(AdminErrorClass::TooLarge, call, &too_large.to_string())),
+            Ok(bytes) => Err(self.build_status_error(call, status, &bytes)),
+            Err(BodyError::Transport(error)) => Err(self.build_transport_error(call, &error)),
+            Err(too_large) => Err(self.build_error(AdminErrorClass::TooLarge, call, &too_large.to_string())),
         }
     }
 
@@ -182,7 +185,7 @@ impl AdminClient {
             };
             let detail =
                 format!("the answer is not what Garage's Admin API v2 sends: {what}{at}; check the endpoint");
-            self.error(AdminErrorClass::Garbage, call, &detail)
+            self.build_error(AdminErrorClass::Garbage, call, &detail)
         })
     }
 
@@ -199,10 +202,10 @@ impl AdminClient {
             return Ok(info);
         }
         let detail = "the answer is about another bucket than asked";
-        Err(self.error(AdminErrorClass::Garbage, call, detail))
+        Err(self.build_error(AdminErrorClass::Garbage, call, detail))
     }
 
-    fn status_error(&self, call: Call, status: StatusCode, bytes: &[u8]) -> AdminError {
+    fn build_status_error(&self, call: Call, status: StatusCode, bytes: &[u8]) -> AdminError {
         let document: Option<ErrorDocument> = serde_json::from_slice(bytes).ok();
         let class = classify(call, status, document.as_ref().map(|d| d.code.as_str()));
         let scrubbed = document.map(|document| ErrorDocument {
@@ -223,19 +226,19 @@ impl AdminClient {
             }
             _ => String::new(),
         };
-        self.error(class, call, &(text + &hint))
+        self.build_error(class, call, &(text + &hint))
     }
 
-    fn transport_error(&self, call: Call, error: &reqwest::Error) -> AdminError {
+    fn build_transport_error(&self, call: Call, error: &reqwest::Error) -> AdminError {
         let class = if error.is_timeout() {
             AdminErrorClass::Timeout
         } else {
             AdminErrorClass::Connect
         };
-        self.error(class, call, &describe_error(error))
+        self.build_error(class, call, &describe_error(error))
     }
 
-    fn error(&self, class: AdminErrorClass, call: Call, detail: &str) -> AdminError {
+    fn build_error(&self, class: AdminErrorClass, call: Call, detail: &str) -> AdminError {
         AdminError::new(class, call, &self.endpoint, &self.authorization.scrub(detail))
     }
 }

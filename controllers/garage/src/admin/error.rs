@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use reconcile_kit::{ErrorClass, ReconcileError, http::one_line};
+use reconcile_kit::{ErrorClass, ReconcileError, error::bounded, http::one_line};
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 
@@ -21,62 +21,36 @@ pub(super) struct ErrorDocument {
     pub message: String,
 }
 
-/// The kind of a failure. The labels are stable: they appear in metrics and conditions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum AdminErrorClass {
-    /// Garage itself says that the bucket does not exist. A 404 of anything else is [`Self::Garbage`].
-    NotFound,
-    /// The name is taken (creating).
-    Conflict,
-    /// The alias belongs to another bucket (adding an alias).
-    AliasTaken,
-    /// The bucket still holds objects (deleting).
-    NotEmpty,
-    /// The token is missing, wrong, expired or not allowed to make this call.
-    Unauthorized,
-    /// Garage refuses the request as wrong.
-    Invalid,
-    /// Garage cannot answer now: 5xx, 429, quorum lost, layout not ready.
-    Unavailable,
-    /// No whole answer in time. The call may have taken effect.
-    Timeout,
-    /// An answer that is not Garage's.
-    Garbage,
-    /// An answer over the size limit.
-    TooLarge,
-    /// A redirect. The client follows none, because that would forward the token.
-    Redirect,
-    /// No connection, or it broke. The call may have taken effect.
-    Connect,
-    /// Not sent: this process may not write now.
-    Fenced,
-}
-
-impl AdminErrorClass {
-    /// The stable label.
-    #[must_use]
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::NotFound => "not_found",
-            Self::Conflict => "conflict",
-            Self::AliasTaken => "alias_taken",
-            Self::NotEmpty => "not_empty",
-            Self::Unauthorized => "unauthorized",
-            Self::Invalid => "invalid",
-            Self::Unavailable => "unavailable",
-            Self::Timeout => "timeout",
-            Self::Garbage => "garbage",
-            Self::TooLarge => "too_large",
-            Self::Redirect => "redirect",
-            Self::Connect => "connect",
-            Self::Fenced => "fenced",
-        }
-    }
-}
-
-impl fmt::Display for AdminErrorClass {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.label())
+reconcile_kit::named_enum! {
+    /// The kind of a failure. The labels are stable: they appear in metrics and conditions.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum AdminErrorClass {
+        /// Garage itself says that the bucket does not exist. A 404 of anything else is [`Self::Garbage`].
+        NotFound = "not_found",
+        /// The name is taken (creating).
+        Conflict = "conflict",
+        /// The alias belongs to another bucket (adding an alias).
+        AliasTaken = "alias_taken",
+        /// The bucket still holds objects (deleting).
+        NotEmpty = "not_empty",
+        /// The token is missing, wrong, expired or not allowed to make this call.
+        Unauthorized = "unauthorized",
+        /// Garage refuses the request as wrong.
+        Invalid = "invalid",
+        /// Garage cannot answer now: 5xx, 429, quorum lost, layout not ready.
+        Unavailable = "unavailable",
+        /// No whole answer in time. The call may have taken effect.
+        Timeout = "timeout",
+        /// An answer that is not Garage's.
+        Garbage = "garbage",
+        /// An answer over the size limit.
+        TooLarge = "too_large",
+        /// A redirect. The client follows none, because that would forward the token.
+        Redirect = "redirect",
+        /// No connection, or it broke. The call may have taken effect.
+        Connect = "connect",
+        /// Not sent: this process may not write now.
+        Fenced = "fenced",
     }
 }
 
@@ -123,17 +97,7 @@ impl AdminError {
 
 /// One line of at most [`ERROR_TEXT_CAP`] bytes.
 fn make_printable(text: &str) -> String {
-    cut(one_line(text, ERROR_TEXT_CAP), ERROR_TEXT_CAP)
-}
-
-/// At most `room` bytes, ending in an ellipsis if any are missing.
-fn cut(mut text: String, room: usize) -> String {
-    if text.len() <= room {
-        return text;
-    }
-    text.truncate(text.floor_char_boundary(room.saturating_sub('…'.len_utf8())));
-    text.push('…');
-    text
+    bounded(&one_line(text, ERROR_TEXT_CAP), ERROR_TEXT_CAP).into_owned()
 }
 
 /// The error codes of Garage's Admin API. Messages with other codes are not quoted: a tenant chooses the endpoint, and
@@ -161,8 +125,8 @@ pub(super) fn describe_failure(status: StatusCode, document: Option<&ErrorDocume
             if status.is_server_error() || document.message.is_empty() {
                 return format!("{status} {code}");
             }
-            let message = cut(make_printable(&document.message), QUOTE_CAP);
-            format!("{status} {code}: {message}")
+            let message = make_printable(&document.message);
+            format!("{status} {code}: {}", bounded(&message, QUOTE_CAP))
         }
         _ => status.to_string(),
     }

@@ -632,7 +632,7 @@ fn labels_are_stable_and_retries_follow_the_class() {
         (E::Connect, "connect", ErrorClass::Transient),
         (E::Fenced, "fenced", ErrorClass::Shutdown),
     ] {
-        assert_eq!(class.label(), label);
+        assert_eq!(class.as_str(), label);
         let error = AdminError::new(class, Call::CreateBucket, "http://garage", "why");
         let reconcile = ReconcileError::from(&error);
         assert_eq!(

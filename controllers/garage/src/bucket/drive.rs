@@ -96,12 +96,12 @@ async fn perform_step(
 ) -> Result<Option<End>, DriveError> {
     match step {
         Step::End(end) => return Ok(Some(end)),
-        Step::Look(Question::Id(id)) => observed.by_id = lookup(admin.bucket_by_id(&id).await)?,
+        Step::Look(Question::Id(id)) => observed.by_id = classify_lookup(admin.bucket_by_id(&id).await)?,
         Step::Look(Question::Reservation(alias)) => {
-            observed.by_reservation = lookup(admin.bucket_by_alias(&alias).await)?;
+            observed.by_reservation = classify_lookup(admin.bucket_by_alias(&alias).await)?;
         }
         Step::Look(Question::Alias(alias)) => {
-            observed.by_alias = lookup(admin.bucket_by_alias(&alias).await)?;
+            observed.by_alias = classify_lookup(admin.bucket_by_alias(&alias).await)?;
         }
         Step::PersistReservation(alias) => {
             owner
@@ -137,22 +137,22 @@ async fn perform_step(
         },
         Step::AddAlias(id, alias) => match admin.add_alias(&id, &alias).await {
             Err(e) if e.class() == AdminErrorClass::AliasTaken => observed.alias_taken = true,
-            answer => observed.by_id = lookup(answer)?,
+            answer => observed.by_id = classify_lookup(answer)?,
         },
         Step::DropReservation(id, alias) | Step::RemoveOldAlias(id, alias) => {
-            observed.by_id = lookup(admin.remove_alias(&id, &alias).await)?;
+            observed.by_id = classify_lookup(admin.remove_alias(&id, &alias).await)?;
         }
         Step::Update(id, update) => {
-            observed.by_id = lookup(admin.update_bucket(&id, &update).await)?;
+            observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
         }
         Step::DiscardReserved(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
-            answer => observed.by_reservation = gone(answer)?,
+            answer => observed.by_reservation = classify_deletion(answer)?,
         },
         Step::Delete(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
             answer => {
-                let absent = gone(answer)?;
+                let absent = classify_deletion(answer)?;
                 if known.bucket_id.as_deref() == Some(id.as_str()) {
                     observed.by_id = absent;
                 } else {
@@ -164,7 +164,7 @@ async fn perform_step(
     Ok(None)
 }
 
-fn lookup(answer: Result<BucketInfo, AdminError>) -> Result<Lookup, AdminError> {
+fn classify_lookup(answer: Result<BucketInfo, AdminError>) -> Result<Lookup, AdminError> {
     match answer {
         Ok(info) => Ok(Lookup::Found(info)),
         Err(e) if e.class() == AdminErrorClass::NotFound => Ok(Lookup::Absent),
@@ -172,10 +172,6 @@ fn lookup(answer: Result<BucketInfo, AdminError>) -> Result<Lookup, AdminError> 
     }
 }
 
-fn gone(answer: Result<(), AdminError>) -> Result<Lookup, AdminError> {
-    match answer {
-        Ok(()) => Ok(Lookup::Absent),
-        Err(e) if e.class() == AdminErrorClass::NotFound => Ok(Lookup::Absent),
-        Err(e) => Err(e),
-    }
+fn classify_deletion(answer: Result<(), AdminError>) -> Result<Lookup, AdminError> {
+    answer.map_or_else(|error| classify_lookup(Err(error)), |()| Ok(Lookup::Absent))
 }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use kube::ResourceExt;
+use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone,
-    events::{EventSink, reference as event_reference},
+    Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone, events::EventSink,
 };
 use routewright_crds::GarageBucket;
 use serde_json::json;
@@ -73,14 +72,8 @@ impl BucketEffects {
         work: &Work,
         owner: &OwnerPatch,
     ) -> Result<Option<BucketState>, ReconcileError> {
-        let (
-            bucket,
-            Work {
-                target,
-                wanted,
-                known,
-            },
-        ) = (request.object.as_ref(), work);
+        let (bucket, target, wanted) = (request.object.as_ref(), &work.target, &work.wanted);
+        let mut known = work.known.clone();
         let admin = match self.access.admin(&target.cluster, false).await {
             Ok(admin) => admin,
             Err(HandleVerdict { message, .. }) => {
@@ -93,7 +86,7 @@ impl BucketEffects {
             // The object was deleted during its creation, and the creating process may have crashed.
             self.creates.presume(wanted);
         }
-        let mut known = known.clone();
+
         known.creation = self.creates.state_of(wanted);
         let recorder = ObjectRecorder {
             effects: self,
@@ -145,7 +138,7 @@ impl BucketEffects {
             "{}",
             note.message
         );
-        self.events.publish(&event_reference(bucket), &note).await;
+        self.events.publish(&bucket.object_ref(&()), &note).await;
     }
 
     /// Chooses the figures for the status: not every byte is worth a write.

@@ -40,39 +40,22 @@ pub enum BucketPlan {
     Abandon(String),
 }
 
-/// A failed precondition. The bucket in Garage stays unchanged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BlockReason {
-    /// The spec cannot be acted upon.
-    InvalidSpec,
-    /// No grant lets this bucket use its cluster.
-    GrantDenied,
-    /// The cluster is missing, not Running, or its Admin API cannot be used.
-    ClusterNotReady,
-    /// The cluster may exist, and this installation cannot see it.
-    ClusterNotVisible,
+reconcile_kit::named_enum! {
+    /// A failed precondition. The bucket in Garage stays unchanged.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum BlockReason {
+        /// The spec cannot be acted upon.
+        InvalidSpec,
+        /// No grant lets this bucket use its cluster.
+        GrantDenied,
+        /// The cluster is missing, not Running, or its Admin API cannot be used.
+        ClusterNotReady,
+        /// The cluster may exist, and this installation cannot see it.
+        ClusterNotVisible,
+    }
 }
 
 impl BlockReason {
-    /// Every reason, for tests and documentation.
-    pub const ALL: [Self; 4] = [
-        Self::InvalidSpec,
-        Self::GrantDenied,
-        Self::ClusterNotReady,
-        Self::ClusterNotVisible,
-    ];
-
-    /// The published spelling.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::InvalidSpec => "InvalidSpec",
-            Self::GrantDenied => "GrantDenied",
-            Self::ClusterNotReady => "ClusterNotReady",
-            Self::ClusterNotVisible => "ClusterNotVisible",
-        }
-    }
-
     /// Returns the phase of a bucket that is not being deleted; `None` keeps the phase.
     pub(super) fn phase(self, recorded: bool) -> Option<Phase> {
         match self {

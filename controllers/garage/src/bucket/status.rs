@@ -8,31 +8,20 @@ use serde_json::Value;
 
 use crate::admin::{BucketId, BucketInfo, WebsiteDocuments};
 
-/// status.phase of a GarageBucket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Phase {
-    /// Its cluster cannot be used yet.
-    Pending,
-    /// Not in Garage yet.
-    Creating,
-    /// The bucket matches the spec.
-    Ready,
-    /// Being deleted.
-    Deleting,
-    /// Refused until the user changes something.
-    Failed,
-}
-
-impl Phase {
-    /// The published spelling.
-    pub(super) fn as_str(self) -> &'static str {
-        match self {
-            Self::Pending => "Pending",
-            Self::Creating => "Creating",
-            Self::Ready => "Ready",
-            Self::Deleting => "Deleting",
-            Self::Failed => "Failed",
-        }
+reconcile_kit::named_enum! {
+    /// status.phase of a GarageBucket.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Phase {
+        /// Its cluster cannot be used yet.
+        Pending,
+        /// Not in Garage yet.
+        Creating,
+        /// The bucket matches the spec.
+        Ready,
+        /// Being deleted.
+        Deleting,
+        /// Refused until the user changes something.
+        Failed,
     }
 }
 
@@ -60,7 +49,7 @@ pub struct StatusProjection {
 impl StatusProjection {
     /// Returns the top-level fields of `status`.
     pub(super) fn fields(&self) -> Vec<(&'static str, StatusField)> {
-        let created_at = self.created_at.as_deref().and_then(whole_seconds);
+        let created_at = self.created_at.as_deref().and_then(truncate_to_seconds);
         let text = |text: &str| match text {
             "" => StatusField::Clear,
             text => StatusField::Set(Value::from(text)),
@@ -76,21 +65,21 @@ impl StatusProjection {
             ("createdAt", text(&created_at.unwrap_or_default())),
             ("websiteEnabled", StatusField::Set(self.website_enabled.into())),
             ("websiteUrl", text(&self.website_url)),
-            ("websiteConfig", object(config.as_ref())),
-            ("quotaUsage", object(Some(&self.usage.to_status()))),
+            ("websiteConfig", to_field(config.as_ref())),
+            ("quotaUsage", to_field(Some(&self.usage.to_status()))),
             ("size", text(&self.usage.size())),
         ]
     }
 }
 
-fn object<T: serde::Serialize>(value: Option<&T>) -> StatusField {
+fn to_field<T: serde::Serialize>(value: Option<&T>) -> StatusField {
     value
         .and_then(|v| serde_json::to_value(v).ok())
         .map_or(StatusField::Clear, StatusField::Set)
 }
 
 /// Drops the milliseconds of Garage's times, as Kubernetes does.
-fn whole_seconds(time: &str) -> Option<String> {
+fn truncate_to_seconds(time: &str) -> Option<String> {
     let time: jiff::Timestamp = time.parse().ok()?;
     Some(time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string())
 }
@@ -120,12 +109,14 @@ impl Usage {
 
     /// Share of the size limit in per cent, rounded down.
     pub(super) fn size_percent(&self) -> Option<u32> {
-        self.size_limit.map(|limit| percent(self.size_bytes, limit))
+        self.size_limit
+            .map(|limit| compute_percent(self.size_bytes, limit))
     }
 
     /// Share of the object limit in per cent, rounded down.
     pub(super) fn object_percent(&self) -> Option<u32> {
-        self.object_limit.map(|limit| percent(self.object_count, limit))
+        self.object_limit
+            .map(|limit| compute_percent(self.object_count, limit))
     }
 
     /// Converts to the status type. Figures that do not fit saturate.
@@ -172,7 +163,7 @@ impl Usage {
     }
 }
 
-fn percent(used: u64, limit: u64) -> u32 {
+fn compute_percent(used: u64, limit: u64) -> u32 {
     if limit == 0 {
         // Nothing is allowed, so whatever there is fills it.
         return 100;

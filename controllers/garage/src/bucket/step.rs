@@ -100,64 +100,31 @@ impl Refusal {
     }
 }
 
-/// The reason of a refusal in the condition `Ready`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum RefusalReason {
-    /// Garage does not accept the wanted alias.
-    InvalidAlias,
-    /// Another bucket has the wanted alias.
-    AliasTaken,
-    /// An id that is no bucket id.
-    InvalidBucketId,
-    /// spec.bucketId names another bucket than the recorded one.
-    BucketIdChanged,
-    /// The bucket to adopt does not exist.
-    BucketNotFound,
-    /// The recorded bucket no longer exists.
-    BucketLost,
-    /// Another GarageBucket has the bucket to adopt.
-    BucketClaimed,
-    /// A quota that is no size or is negative.
-    InvalidQuota,
-    /// The bucket still holds objects.
-    BucketNotEmpty,
-    /// A creation was not answered, and its bucket may still appear.
-    CreationUnanswered,
-    /// The spec has an unsupported field.
-    Unsupported,
-}
-
-impl RefusalReason {
-    /// Every reason, for tests and documentation.
-    pub const ALL: [Self; 11] = [
-        Self::InvalidAlias,
-        Self::AliasTaken,
-        Self::InvalidBucketId,
-        Self::BucketIdChanged,
-        Self::BucketNotFound,
-        Self::BucketLost,
-        Self::BucketClaimed,
-        Self::InvalidQuota,
-        Self::BucketNotEmpty,
-        Self::CreationUnanswered,
-        Self::Unsupported,
-    ];
-
-    /// The published spelling.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::InvalidAlias => "InvalidAlias",
-            Self::AliasTaken => "AliasTaken",
-            Self::InvalidBucketId => "InvalidBucketId",
-            Self::BucketIdChanged => "BucketIdChanged",
-            Self::BucketNotFound => "BucketNotFound",
-            Self::BucketLost => "BucketLost",
-            Self::BucketClaimed => "BucketClaimed",
-            Self::InvalidQuota => "InvalidQuota",
-            Self::BucketNotEmpty => "BucketNotEmpty",
-            Self::CreationUnanswered => "CreationUnanswered",
-            Self::Unsupported => "Unsupported",
-        }
+reconcile_kit::named_enum! {
+    /// The reason of a refusal in the condition `Ready`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum RefusalReason {
+        /// Garage does not accept the wanted alias.
+        InvalidAlias,
+        /// Another bucket has the wanted alias.
+        AliasTaken,
+        /// An id that is no bucket id.
+        InvalidBucketId,
+        /// spec.bucketId names another bucket than the recorded one.
+        BucketIdChanged,
+        /// The bucket to adopt does not exist.
+        BucketNotFound,
+        /// The recorded bucket no longer exists.
+        BucketLost,
+        /// Another GarageBucket has the bucket to adopt.
+        BucketClaimed,
+        /// A quota that is no size or is negative.
+        InvalidQuota,
+        /// The bucket still holds objects.
+        BucketNotEmpty,
+        /// A creation was not answered, and its bucket may still appear.
+        CreationUnanswered,
+        /// The spec has an unsupported field.
+        Unsupported,
     }
 }

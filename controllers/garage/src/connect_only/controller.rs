@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
-use kube::runtime::reflector::ObjectRef;
 use reconcile_kit::{
     Condition, Controller, Effects, End, Outcome, Plan, ReconcileError, Report, Request, StatusField, Undone,
-    cache::{Change, Handle, Listener},
+    cache::Listener,
+    operator::ControllerBuilder,
     owner::OwnerPatch,
-    run::WorkQueue,
     status::{StatusContract, StatusMode},
 };
 use routewright_crds::GarageCluster;
@@ -162,26 +161,12 @@ impl Effects<ClusterController> for Probe {
 }
 
 /// Requeues the handles that refer to a changed cluster. Their own changes then requeue the next link of a chain.
-pub(crate) fn on_target(
-    clusters: &Handle<GarageCluster>,
-    queue: &WorkQueue<GarageCluster>,
-) -> Listener<GarageCluster> {
-    let (clusters, queue) = (clusters.clone(), queue.clone());
-    Box::new(move |change| {
-        let target = match change {
-            Change::Applied { old: Some(old), new } if old.spec == new.spec && phase(old) == phase(new) => {
-                return;
-            }
-            Change::Applied { new, .. } => new,
-            Change::Deleted { old } => old,
-            Change::Ready | Change::Stopped => return,
-        };
-        let refers = |handle: &GarageCluster| {
+pub(crate) fn on_target(builder: &ControllerBuilder<ClusterController>) -> Listener<GarageCluster> {
+    builder.enqueue_affected(
+        |old, new| old.spec == new.spec && phase(old) == phase(new),
+        |target, handle| {
             handle.metadata.namespace == target.metadata.namespace
                 && reference_of(handle).is_some_and(|r| Some(&r.name) == target.metadata.name.as_ref())
-        };
-        for handle in clusters.store().filter(refers) {
-            queue.push(ObjectRef::from_obj(&handle));
-        }
-    })
+        },
+    )
 }

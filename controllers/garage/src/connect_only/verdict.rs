@@ -7,77 +7,39 @@ use crate::admin::{AdminError, AdminErrorClass, ClusterHealth, Endpoint};
 /// The interval between probes, in every phase.
 pub const HANDLE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Whether the handle can be used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HandlePhase {
-    /// The Admin API answers and takes the token.
-    Running,
-    /// It cannot be used yet; the reason says why.
-    Pending,
-}
-
-impl HandlePhase {
-    /// The published spelling.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "Running",
-            Self::Pending => "Pending",
-        }
+reconcile_kit::named_enum! {
+    /// Whether the handle can be used.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum HandlePhase {
+        /// The Admin API answers and takes the token.
+        Running,
+        /// It cannot be used yet; the reason says why.
+        Pending,
     }
 }
 
-/// The reason in a handle's condition `Ready`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum HandleReason {
-    /// The Admin API answers and takes the token.
-    AdminAPIReachable,
-    /// A field of the spec is missing or wrong.
-    InvalidSpec,
-    /// The GarageCluster that the handle refers to does not exist.
-    ClusterNotFound,
-    /// The Secret or its key does not exist.
-    TokenNotFound,
-    /// The Secret could not be read.
-    TokenUnreadable,
-    /// The value in the Secret is not a token.
-    InvalidToken,
-    /// Garage does not take the token.
-    Unauthorized,
-    /// No usable answer.
-    AdminAPIUnreachable,
-    /// Something answers that is not Garage's Admin API v2.
-    NotGarage,
-}
-
-impl HandleReason {
-    /// Every reason, for tests and documentation.
-    pub const ALL: [Self; 9] = [
-        Self::AdminAPIReachable,
-        Self::InvalidSpec,
-        Self::ClusterNotFound,
-        Self::TokenNotFound,
-        Self::TokenUnreadable,
-        Self::InvalidToken,
-        Self::Unauthorized,
-        Self::AdminAPIUnreachable,
-        Self::NotGarage,
-    ];
-
-    /// The published spelling.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::AdminAPIReachable => "AdminAPIReachable",
-            Self::InvalidSpec => "InvalidSpec",
-            Self::ClusterNotFound => "ClusterNotFound",
-            Self::TokenNotFound => "TokenNotFound",
-            Self::TokenUnreadable => "TokenUnreadable",
-            Self::InvalidToken => "InvalidToken",
-            Self::Unauthorized => "Unauthorized",
-            Self::AdminAPIUnreachable => "AdminAPIUnreachable",
-            Self::NotGarage => "NotGarage",
-        }
+reconcile_kit::named_enum! {
+    /// The reason in a handle's condition `Ready`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+    pub enum HandleReason {
+        /// The Admin API answers and takes the token.
+        AdminAPIReachable,
+        /// A field of the spec is missing or wrong.
+        InvalidSpec,
+        /// The GarageCluster that the handle refers to does not exist.
+        ClusterNotFound,
+        /// The Secret or its key does not exist.
+        TokenNotFound,
+        /// The Secret could not be read.
+        TokenUnreadable,
+        /// The value in the Secret is not a token.
+        InvalidToken,
+        /// Garage does not take the token.
+        Unauthorized,
+        /// No usable answer.
+        AdminAPIUnreachable,
+        /// Something answers that is not Garage's Admin API v2.
+        NotGarage,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The causes that block an exposure, their messages, and their effect on condition, child and status. No check lives here.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use routewright_crds::{GarageBucket, GarageCluster};
@@ -18,7 +18,8 @@ pub(super) const RECONCILE_ANNOTATION: &str = "routewright.dev/reconcile";
 pub(super) const RECONCILE_PAUSED: &str = "paused";
 
 /// A field with an unusable value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{object}: {field} {reason}")]
 pub struct InvalidField {
     /// The object that holds it, `Kind ns/name`.
     pub object: String,
@@ -27,80 +28,52 @@ pub struct InvalidField {
     pub reason: String,
 }
 
-impl fmt::Display for InvalidField {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {} {}", self.object, self.field, self.reason)
-    }
-}
-
 /// Why nothing can be exposed: one variant for each row of the table of conditions that needs no flag and no live child.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Blocked {
     /// The bucket is being deleted. Garbage collection takes the object.
+    #[error("the bucket is being deleted")]
     Deleting,
     /// `status.bucketId` is empty: there is no bucket yet.
+    #[error("status.bucketId is empty: waiting for the bucket to be created in Garage")]
     NoBucket,
+    #[error(
+        "paused: remove the annotation {RECONCILE_ANNOTATION}: {RECONCILE_PAUSED} from the bucket to go on"
+    )]
     Paused,
     /// The bucket asks for no exposure.
+    #[error("spec.websiteExposure is not set")]
     Unset,
-    Ambiguous {
-        both: bool,
-    },
+    #[error("spec.websiteExposure sets {}: set exactly one", if *both { "both ingress and gateway" } else { "neither ingress nor gateway" })]
+    Ambiguous { both: bool },
+    #[error(
+        "spec.websiteExposure needs spec.website.enabled: true: switch the website on or remove the exposure"
+    )]
     WebsiteOff,
     /// A field has an unusable value.
+    #[error("{0}")]
     Invalid(InvalidField),
     /// The bucket may not use the cluster.
-    GrantDenied(Box<Denied>),
+    #[error("{0}")]
+    GrantDenied(Denied),
     /// The cluster cannot be used now.
+    #[error("GarageCluster {namespace}/{name}: {problem}")]
     ClusterUnavailable {
         namespace: String,
         name: String,
         problem: String,
     },
     /// `spec.webApi.enabled` of the cluster is false.
-    WebApiOff {
-        namespace: String,
-        name: String,
-    },
+    #[error(
+        "GarageCluster {namespace}/{name}: spec.webApi.enabled is false, so it serves no websites: switch it \
+         on or remove spec.websiteExposure"
+    )]
+    WebApiOff { namespace: String, name: String },
     /// Garage has recorded no alias yet, or only a reservation.
+    #[error(
+        "status.globalAlias holds no alias of the bucket yet: the hostnames that Garage resolves are not known"
+    )]
     WaitingForAlias,
-}
-
-impl fmt::Display for Blocked {
-    /// Stable: the same inputs give the same text.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Deleting => f.write_str("the bucket is being deleted"),
-            Self::NoBucket => f.write_str("status.bucketId is empty: waiting for the bucket to be created in Garage"),
-            Self::Paused => write!(
-                f,
-                "paused: remove the annotation {RECONCILE_ANNOTATION}: {RECONCILE_PAUSED} from the bucket to go on"
-            ),
-            Self::Unset => f.write_str("spec.websiteExposure is not set"),
-            Self::Ambiguous { both } => write!(
-                f,
-                "spec.websiteExposure sets {} ingress {} gateway: set exactly one",
-                if *both { "both" } else { "neither" },
-                if *both { "and" } else { "nor" },
-            ),
-            Self::WebsiteOff => {
-                f.write_str("spec.websiteExposure needs spec.website.enabled: true: switch the website on or remove the exposure")
-            }
-            Self::Invalid(invalid) => invalid.fmt(f),
-            Self::GrantDenied(denied) => denied.fmt(f),
-            Self::ClusterUnavailable { namespace, name, problem } => {
-                write!(f, "GarageCluster {namespace}/{name}: {problem}")
-            }
-            Self::WebApiOff { namespace, name } => write!(
-                f,
-                "GarageCluster {namespace}/{name}: spec.webApi.enabled is false, so it serves no websites: switch it \
-                 on or remove spec.websiteExposure"
-            ),
-            Self::WaitingForAlias => f.write_str(
-                "status.globalAlias holds no alias of the bucket yet: the hostnames that Garage resolves are not known",
-            ),
-        }
-    }
 }
 
 /// The effect of a block on the condition `WebsiteExposed`.

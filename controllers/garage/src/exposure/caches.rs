@@ -18,7 +18,7 @@ use super::{
     lookup::ExposureFacts,
     sharing::{SharedHostname, SharedIndex},
 };
-use crate::facts::{Facts, caches::Caches, triggers::enqueue_buckets};
+use crate::facts::{Facts, caches::Caches};
 
 pub(super) struct ExposureCaches {
     pub garage: Caches,
@@ -106,15 +106,12 @@ pub(super) fn status_matters(old: &GarageBucket, new: &GarageBucket) -> bool {
 }
 
 /// Enqueues the buckets exposed by an Ingress, when the classes change: a class that appears or goes, or becomes the default.
-pub(super) fn on_class(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<IngressClass> {
-    let (buckets, queue) = (caches.buckets.clone(), queue.clone());
+pub(super) fn on_class(caches: &Caches, queue: WorkQueue<GarageBucket>) -> Listener<IngressClass> {
+    let buckets = caches.buckets.clone();
     Box::new(move |change| {
-        match change {
-            Change::Applied { old: Some(old), new } if is_default_class(old) == is_default_class(new) => {
-                return;
-            }
-            Change::Stopped => return,
-            _ => {}
+        let changed = change.find_changed(|old, new| is_default_class(old) == is_default_class(new));
+        if changed.is_none() && !matches!(change, Change::Ready) {
+            return;
         }
         let by_ingress = |b: &GarageBucket| {
             b.spec
@@ -122,6 +119,6 @@ pub(super) fn on_class(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> List
                 .as_ref()
                 .is_some_and(|exposure| exposure.ingress.is_some())
         };
-        enqueue_buckets(&buckets, &queue, by_ingress);
+        queue.push_matching(&buckets.store(), by_ingress);
     })
 }

@@ -1,6 +1,6 @@
 //! The parts of a bucket's status that exposure owns, and their readers. `status` decides their values.
 
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use reconcile_kit::status::{StatusContract, StatusMode, condition::find};
@@ -25,54 +25,28 @@ pub const CONTRACT: StatusContract = StatusContract {
 pub(super) const SHORT_RETRY: Duration = Duration::from_secs(60);
 pub(super) const LONG_RETRY: Duration = Duration::from_secs(300);
 
-/// Reasons of `WebsiteExposed`, in their published spelling.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Reason {
-    /// The object exists; for an HTTPRoute every parent serves it too.
-    Exposed,
-    /// The object waits for its Gateway, or is being deleted.
-    NotReady,
-    /// Garage has not recorded the bucket's alias yet.
-    WaitingForAlias,
-    /// An Ingress is wanted and `--enable-ingress` is off.
-    IngressDisabled,
-    /// An HTTPRoute is wanted and `--enable-gateway-api` is off or the Gateway API is not served.
-    GatewayAPIUnavailable,
-    /// Anything else; the message says what.
-    ReconcileFailed,
+reconcile_kit::named_enum! {
+    /// Reasons of `WebsiteExposed`, in their published spelling.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+    pub enum Reason {
+        /// The object exists; for an HTTPRoute every parent serves it too.
+        Exposed,
+        /// The object waits for its Gateway, or is being deleted.
+        NotReady,
+        /// Garage has not recorded the bucket's alias yet.
+        WaitingForAlias,
+        /// An Ingress is wanted and `--enable-ingress` is off.
+        IngressDisabled,
+        /// An HTTPRoute is wanted and `--enable-gateway-api` is off or the Gateway API is not served.
+        GatewayAPIUnavailable,
+        /// Anything else; the message says what.
+        ReconcileFailed,
+    }
 }
 
 impl Reason {
-    /// All reasons, for docs and tests.
-    pub const ALL: [Self; 6] = [
-        Self::Exposed,
-        Self::NotReady,
-        Self::WaitingForAlias,
-        Self::IngressDisabled,
-        Self::GatewayAPIUnavailable,
-        Self::ReconcileFailed,
-    ];
-
-    /// The published spelling.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Exposed => "Exposed",
-            Self::NotReady => "NotReady",
-            Self::WaitingForAlias => "WaitingForAlias",
-            Self::IngressDisabled => "IngressDisabled",
-            Self::GatewayAPIUnavailable => "GatewayAPIUnavailable",
-            Self::ReconcileFailed => "ReconcileFailed",
-        }
-    }
-
     pub(super) fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|reason| reason.as_str() == text)
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 

@@ -22,10 +22,7 @@ use super::{
     selection::Selection,
     status,
 };
-use crate::facts::{
-    caches::Caches,
-    triggers::{on_cluster, on_grant, on_namespace},
-};
+use crate::facts::{caches::Caches, triggers::watch_facts};
 
 /// One of the two exposure controllers.
 pub trait Exposer: Send + Sync + 'static {
@@ -166,20 +163,14 @@ pub fn register(mut operator: Operator, caches: &Caches, ingress: bool, gateway_
 
 fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_enabled: bool) -> Operator {
     let context = operator.context();
-    let queue = context.queue::<ExposureController<E>>();
     let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
-    let (caches, presence) = (&own.garage, Arc::new(context.presence.clone()));
-    let controller = ExposureController::<E>::new(own.clone(), is_enabled, presence, pace);
-    operator
-        .controller(controller)
-        .feature(E::FEATURE, is_enabled)
+    let controller = ExposureController::<E>::new(own.clone(), is_enabled, Arc::new(context.presence), pace);
+    let builder = operator.controller(controller).feature(E::FEATURE, is_enabled);
+    let on_class = on_class(&own.garage, builder.queue());
+    let watches_classes = E::KIND == ExposureKind::Ingress && own.watches_classes;
+    let builder = builder
         .predicate(status_matters)
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
-        .when(E::KIND == ExposureKind::Ingress && own.watches_classes, |c| {
-            c.watches_cache(&own.classes, on_class(caches, &queue))
-        })
-        .watches_cache(&caches.clusters, on_cluster(caches, &queue))
-        .watches_cache(&caches.grants, on_grant(caches, &queue))
-        .listens(&caches.namespaces, on_namespace(caches, &queue))
-        .status(CONTRACT)
+        .when(watches_classes, |c| c.watches_cache(&own.classes, on_class));
+    watch_facts(builder, &own.garage).status(CONTRACT)
 }

@@ -65,8 +65,8 @@ impl Exposures {
         let this = self.clone();
         Box::new(move |change| {
             let (old, new) = match change {
-                Change::Applied { old, new } => (old.as_deref().and_then(label), label(new)),
-                Change::Deleted { old } => (label(old), None),
+                Change::Applied { old, new } => (old.as_deref().and_then(find_series), find_series(new)),
+                Change::Deleted { old } => (find_series(old), None),
                 Change::Ready => return,
                 Change::Stopped => return this.reset(),
             };
@@ -84,7 +84,7 @@ impl Exposures {
 }
 
 /// Returns the series that counts a bucket, if the bucket asks for exactly one kind.
-fn label(bucket: &GarageBucket) -> Option<Label> {
+fn find_series(bucket: &GarageBucket) -> Option<Label> {
     let kind = Selection::of(bucket).kind?;
     // A reason that another controller wrote must not become a label.
     let reason = find_condition(bucket).map_or(PENDING, |live| {

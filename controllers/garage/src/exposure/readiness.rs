@@ -177,8 +177,8 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
     let accepted = find("Accepted")?;
     let resolved_refs = find("ResolvedRefs");
     let (is_accepted, is_resolved) = (
-        state(Some(accepted), generation),
-        state(resolved_refs, generation),
+        judge_condition(Some(accepted), generation),
+        judge_condition(resolved_refs, generation),
     );
 
     let mut missing = Vec::new();
@@ -224,7 +224,7 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
     })
 }
 
-fn state(condition: Option<&Value>, generation: Option<i64>) -> ConditionState {
+fn judge_condition(condition: Option<&Value>, generation: Option<i64>) -> ConditionState {
     let Some(condition) = condition else {
         return ConditionState::Absent;
     };

@@ -242,11 +242,10 @@ fn replace_message(
     live: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition,
     message: String,
 ) -> Condition {
-    let status = match live.status.as_str() {
-        "True" => ConditionStatus::True,
-        "False" => ConditionStatus::False,
-        _ => ConditionStatus::Unknown,
-    };
+    let known = ConditionStatus::ALL
+        .into_iter()
+        .find(|status| status.as_str() == live.status);
+    let status = known.unwrap_or(ConditionStatus::Unknown);
     let reason = Reason::parse(&live.reason).unwrap_or(Reason::ReconcileFailed);
     Condition::new(CONDITION, status, reason.as_str(), message)
 }

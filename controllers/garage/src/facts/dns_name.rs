@@ -1,39 +1,30 @@
 //! Validates hostnames and root domains. Knows no Kubernetes object.
 
-use std::{fmt, net::IpAddr};
+use std::net::IpAddr;
 
 use reconcile_kit::dns::is_dns_label;
 
 const MAX_HOSTNAME: usize = 253;
 
 /// The defect of an invalid hostname.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum HostnameProblem {
+    #[error("is empty")]
     Empty,
     /// More than 253 characters.
+    #[error("is longer than 253 characters")]
     TooLong,
+    #[error("has a wildcard; list each hostname")]
     Wildcard,
+    #[error("is an IP address; use a DNS name")]
     IpAddress,
+    #[error("has upper-case letters; write it in lower case")]
     UpperCase,
+    #[error("ends with a dot; leave it out")]
     TrailingDot,
     /// Some label is empty, longer than 63 characters, starts or ends with a dash, or has other characters.
+    #[error("is not a DNS name: labels have 1 to 63 of a-z, 0-9 and -, and no - at either end")]
     InvalidLabel,
-}
-
-impl fmt::Display for HostnameProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Empty => "is empty",
-            Self::TooLong => "is longer than 253 characters",
-            Self::Wildcard => "has a wildcard; list each hostname",
-            Self::IpAddress => "is an IP address; use a DNS name",
-            Self::UpperCase => "has upper-case letters; write it in lower case",
-            Self::TrailingDot => "ends with a dot; leave it out",
-            Self::InvalidLabel => {
-                "is not a DNS name: labels have 1 to 63 of a-z, 0-9 and -, and no - at either end"
-            }
-        })
-    }
 }
 
 /// Checks that this is a lower-case DNS name that both Ingress and HTTPRoute take.

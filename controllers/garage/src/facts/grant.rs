@@ -1,6 +1,6 @@
 //! Whether an object may refer to one in another namespace: GarageReferenceGrant, read fail-closed.
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt};
@@ -22,59 +22,51 @@ pub struct Reference<'a> {
 }
 
 /// No grant permits a reference. The message names the grant to create.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
 pub struct Denied {
-    from_kind: String,
-    from_namespace: String,
-    to_kind: String,
+    message: String,
     to_namespace: String,
-    to_name: String,
     /// A grant selects namespaces by label, and the labels were not known.
     labels_unknown: bool,
-    /// Why some grants of the target's namespace cannot be seen, if so.
-    unseen: Option<Unseen>,
 }
 
 impl Denied {
-    /// Adds why some grants of the target's namespace cannot be seen.
-    #[must_use]
-    pub fn where_unseen(mut self: Box<Self>, unseen: Option<Unseen>) -> Box<Self> {
-        self.unseen = unseen;
-        self
-    }
-}
-
-impl fmt::Display for Denied {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
+    fn new(reference: Reference<'_>, labels_unknown: bool) -> Self {
+        let Reference {
             from_kind,
             from_namespace,
             to_kind,
             to_namespace,
             to_name,
-            labels_unknown,
-            unseen,
-        } = self;
-        write!(
-            f,
+        } = reference;
+        let mut message = format!(
             "{from_kind}s of namespace {from_namespace} may not use {to_kind} {to_namespace}/{to_name}: create a \
              GarageReferenceGrant in namespace {to_namespace} with spec.from \
              [{{kind: {from_kind}, namespace: {from_namespace}}}] and spec.to [{{kind: {to_kind}, name: {to_name}}}]"
-        )?;
-        if *labels_unknown {
-            write!(
-                f,
+        );
+        if labels_unknown {
+            message += &format!(
                 " (a grant there selects namespaces by label, but the labels of namespace {from_namespace} are not known: it \
                  was not found, or this installation may not read namespaces; name it in the grant)"
-            )?;
+            );
         }
+        Self {
+            message,
+            to_namespace: to_namespace.to_owned(),
+            labels_unknown,
+        }
+    }
+
+    /// Adds why some grants of the target's namespace cannot be seen.
+    #[must_use]
+    pub fn where_unseen(mut self, unseen: Option<Unseen>) -> Self {
         if let Some(unseen) = unseen {
-            write!(
-                f,
-                " (there may be one: GarageReferenceGrants of namespace {to_namespace}: {unseen})"
-            )?;
+            let there = &self.to_namespace;
+            self.message +=
+                &format!(" (there may be one: GarageReferenceGrants of namespace {there}: {unseen})");
         }
-        Ok(())
+        self
     }
 }
 
@@ -87,7 +79,7 @@ pub(crate) fn check<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
     namespace_labels: Option<&BTreeMap<String, String>>,
-) -> Result<(), Box<Denied>> {
+) -> Result<(), Denied> {
     if reference.from_namespace == reference.to_namespace {
         return Ok(());
     }
@@ -104,15 +96,7 @@ pub(crate) fn check<'a>(
             _ => {}
         }
     }
-    Err(Box::new(Denied {
-        from_kind: reference.from_kind.to_owned(),
-        from_namespace: reference.from_namespace.to_owned(),
-        to_kind: reference.to_kind.to_owned(),
-        to_namespace: reference.to_namespace.to_owned(),
-        to_name: reference.to_name.to_owned(),
-        labels_unknown,
-        unseen: None,
-    }))
+    Err(Denied::new(reference, labels_unknown))
 }
 
 /// Whether the answer of [`check`] depends on the labels of the source's namespace: a grant for it selects by label and
@@ -121,18 +105,7 @@ pub(crate) fn depends_on_labels<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
 ) -> bool {
-    if reference.from_namespace == reference.to_namespace {
-        return false;
-    }
-    let mut by_label = false;
-    for from in find_sources(reference, grants) {
-        match (&from.namespace, &from.namespace_selector) {
-            (Some(namespace), None) if namespace == reference.from_namespace => return false,
-            (None, Some(_)) => by_label = true,
-            _ => {}
-        }
-    }
-    by_label
+    check(reference, grants, None).is_err_and(|denied| denied.labels_unknown)
 }
 
 /// Whether a grant selects namespaces by label, so that these have to be watched.

@@ -68,7 +68,7 @@ impl Guards {
 }
 
 /// The entries of a list flag, without blanks around them and without empty ones.
-fn entries(list: &[String]) -> impl Iterator<Item = &str> {
+fn trim_entries(list: &[String]) -> impl Iterator<Item = &str> {
     list.iter()
         .map(|entry| entry.trim())
         .filter(|entry| !entry.is_empty())
@@ -91,7 +91,7 @@ pub fn hostname_suffixes(list: &[String]) -> Result<Vec<String>, String> {
         }
         Err(problem) => Err(format!("{entry:?} {problem}")),
     };
-    entries(list).map(read).collect()
+    trim_entries(list).map(read).collect()
 }
 
 /// Reads `--allowed-ingress-annotation-prefixes` or another flag that lists key prefixes.
@@ -112,7 +112,7 @@ pub fn key_prefixes(list: &[String]) -> Result<Vec<String>, String> {
             ))
         }
     };
-    entries(list).map(read).collect()
+    trim_entries(list).map(read).collect()
 }
 
 #[cfg(test)]

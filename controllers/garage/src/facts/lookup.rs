@@ -1,7 +1,7 @@
 //! The lookups that plans make, and their results. "Not in the cache" has several meanings, and only certain absence
 //! may release an object. No cache lives here.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use reconcile_kit::{ErrorClass, ReconcileError};
 use routewright_crds::{GarageCluster, GarageReferenceGrant};
@@ -79,20 +79,25 @@ impl FoundCluster {
     }
 }
 
-/// Why an object cannot be seen although it may exist.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why an object cannot be seen although it may exist. The message follows the name of the object.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unseen {
     /// Its namespace is not among those that are watched.
+    #[error(
+        "namespace {namespace} is not watched: add it to --watch-namespaces (chart value watchNamespaces)"
+    )]
     NotWatched {
         /// The namespace.
         namespace: String,
     },
     /// It exists and does not fit its type.
+    #[error("exists and cannot be read, because a field does not fit: {error}; correct it")]
     Undecodable {
         /// Where and how it does not fit.
         error: String,
     },
     /// The API server refuses to list its kind.
+    #[error("cannot be read, because a right is missing: {message}")]
     Forbidden {
         /// The API server's message.
         message: String,
@@ -106,25 +111,6 @@ impl Unseen {
             Self::NotWatched { .. } => true,
             Self::Forbidden { .. } => matches!(unseen_grants, Some(Self::Forbidden { .. })),
             Self::Undecodable { .. } => false,
-        }
-    }
-}
-
-impl fmt::Display for Unseen {
-    /// Writes the problem and its remedy, to follow the name of the object.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotWatched { namespace } => write!(
-                f,
-                "namespace {namespace} is not watched: add it to --watch-namespaces (chart value watchNamespaces)"
-            ),
-            Self::Undecodable { error } => {
-                write!(
-                    f,
-                    "exists and cannot be read, because a field does not fit: {error}; correct it"
-                )
-            }
-            Self::Forbidden { message } => write!(f, "cannot be read, because a right is missing: {message}"),
         }
     }
 }

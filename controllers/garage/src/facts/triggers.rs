@@ -1,40 +1,46 @@
 //! Maps a change of a cluster, grant or namespace to the buckets that it affects. No decision lives here.
 
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{ResourceExt, core::PartialObjectMeta, runtime::reflector::ObjectRef};
-use reconcile_kit::{
-    cache::{Change, Handle, Listener},
-    run::WorkQueue,
-};
+use kube::{ResourceExt, core::PartialObjectMeta};
+use reconcile_kit::{Controller, cache::Change, operator::ControllerBuilder};
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
 
-use super::{caches::Caches, reference::cluster_of};
+use super::{
+    caches::Caches,
+    reference::{cluster_of, name_of, namespace_of},
+};
 
-pub(crate) fn enqueue_buckets(
-    buckets: &Handle<GarageBucket>,
-    queue: &WorkQueue<GarageBucket>,
-    is_affected: impl Fn(&GarageBucket) -> bool,
-) {
-    for bucket in buckets.store().filter(is_affected) {
-        queue.push(ObjectRef::from_obj(&*bucket));
-    }
-}
-
-/// Enqueues the buckets of a cluster that changed in a way that matters.
-pub(crate) fn on_cluster(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageCluster> {
-    let (buckets, queue) = (caches.buckets.clone(), queue.clone());
-    Box::new(move |change| {
-        let cluster = match change {
-            Change::Applied { old: Some(old), new } if is_same_for_buckets(old, new) => return,
-            Change::Applied { new, .. } => new,
-            Change::Deleted { old } => old,
-            Change::Ready | Change::Stopped => return,
+/// Lets a controller of buckets follow their clusters, the grants, and the labels of namespaces.
+pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
+    builder: ControllerBuilder<C>,
+    caches: &Caches,
+) -> ControllerBuilder<C> {
+    let on_cluster = builder.enqueue_affected(is_same_for_buckets, |cluster, bucket| {
+        cluster_of(bucket) == (namespace_of(&cluster.metadata), name_of(&cluster.metadata))
+    });
+    let on_grant = builder.enqueue_affected(
+        |old: &GarageReferenceGrant, new| old.spec == new.spec,
+        |grant, bucket| is_abroad(bucket) && cluster_of(bucket).0 == namespace_of(&grant.metadata),
+    );
+    let (buckets, queue) = (caches.buckets.clone(), builder.queue());
+    let on_namespace = move |change: &Change<PartialObjectMeta<Namespace>>| {
+        let concerned = match change {
+            Change::Applied { old: Some(old), new } if old.labels() == new.labels() => return,
+            // The first sight of each is covered by the end of the list.
+            Change::Applied { old: None, .. } | Change::Stopped => return,
+            Change::Applied { new: changed, .. } | Change::Deleted { old: changed } => {
+                Some(name_of(&changed.metadata))
+            }
+            Change::Ready => None,
         };
-        let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-        enqueue_buckets(&buckets, &queue, |b| {
-            cluster_of(b) == (namespace.as_str(), name.as_str())
-        });
-    })
+        let is_there =
+            |bucket: &GarageBucket| concerned.is_none_or(|name| name == namespace_of(&bucket.metadata));
+        queue.push_matching(&buckets.store(), |bucket| is_abroad(bucket) && is_there(bucket));
+    };
+    builder
+        .watches_cache(&caches.clusters, on_cluster)
+        .watches_cache(&caches.grants, on_grant)
+        .listens(&caches.namespaces, Box::new(on_namespace))
 }
 
 fn is_same_for_buckets(old: &GarageCluster, new: &GarageCluster) -> bool {
@@ -45,40 +51,7 @@ fn is_same_for_buckets(old: &GarageCluster, new: &GarageCluster) -> bool {
         && phase(old) == phase(new)
 }
 
-/// Enqueues the buckets of other namespaces whose cluster lives where a grant changed.
-pub(crate) fn on_grant(caches: &Caches, queue: &WorkQueue<GarageBucket>) -> Listener<GarageReferenceGrant> {
-    let (buckets, queue) = (caches.buckets.clone(), queue.clone());
-    Box::new(move |change| {
-        let grant = match change {
-            Change::Applied { old: Some(old), new } if old.spec == new.spec => return,
-            Change::Applied { new, .. } => new,
-            Change::Deleted { old } => old,
-            Change::Ready | Change::Stopped => return,
-        };
-        let there = grant.namespace().unwrap_or_default();
-        enqueue_buckets(&buckets, &queue, |b| {
-            cluster_of(b).0 == there && b.namespace().as_ref() != Some(&there)
-        });
-    })
-}
-
-/// Enqueues the buckets of a namespace whose labels changed, if their cluster lives elsewhere.
-pub(crate) fn on_namespace(
-    caches: &Caches,
-    queue: &WorkQueue<GarageBucket>,
-) -> Listener<PartialObjectMeta<Namespace>> {
-    let (buckets, queue) = (caches.buckets.clone(), queue.clone());
-    Box::new(move |change| {
-        let concerned: Option<String> = match change {
-            Change::Applied { old: Some(old), new } if old.labels() == new.labels() => return,
-            // The first sight of each is covered by the end of the list.
-            Change::Applied { old: None, .. } | Change::Stopped => return,
-            Change::Applied { new, .. } => Some(new.name_any()),
-            Change::Deleted { old } => Some(old.name_any()),
-            Change::Ready => None,
-        };
-        let abroad = |b: &GarageBucket| b.namespace().as_deref() != Some(cluster_of(b).0);
-        let here = |b: &GarageBucket| concerned.is_none() || b.namespace() == concerned;
-        enqueue_buckets(&buckets, &queue, |b| abroad(b) && here(b));
-    })
+/// Whether the bucket's cluster lives in another namespace.
+fn is_abroad(bucket: &GarageBucket) -> bool {
+    cluster_of(bucket).0 != namespace_of(&bucket.metadata)
 }

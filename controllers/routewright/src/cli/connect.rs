@@ -8,7 +8,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
 };
 
-use super::Failure;
+use super::failure::Failure;
 
 /// The configuration of the client.
 ///

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use super::Failure;
+use super::failure::Failure;
 
 /// Writes all CRDs to standard output.
 pub fn print() -> Result<(), Failure> {

@@ -30,7 +30,7 @@ use tracing_subscriber::{
     util::SubscriberInitExt,
 };
 
-use super::Failure;
+use super::failure::Failure;
 use crate::telemetry::traces::{Traces, current_trace_id};
 
 /// Form of the log lines.
@@ -62,7 +62,7 @@ impl Level {
     /// `text` is not a valid log level. The old level stays.
     pub fn set(&self, text: &str) -> Result<(), String> {
         let text = text.trim();
-        let filter = filter(text)?;
+        let filter = parse_filter(text)?;
         self.handle.reload(filter).map_err(|error| error.to_string())?;
         text.clone_into(&mut self.text.lock());
         Ok(())
@@ -81,7 +81,7 @@ fn exclude_bodies(level: impl Filter<Registry>) -> impl Filter<Registry> {
         .and(level)
 }
 
-fn filter(level: &str) -> Result<EnvFilter, String> {
+fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     let wrong = |why: String| {
         format!(
             "{level:?}: {why}; it is error, warn, info, debug or trace, or a filter such as info,kube_client=debug"
@@ -108,7 +108,7 @@ fn filter(level: &str) -> Result<EnvFilter, String> {
 /// # Errors
 /// `level` is not a valid log level.
 pub fn start(format: Format, level: &str, traces: Option<&Traces>) -> Result<Level, Failure> {
-    let filter = filter(level).map_err(|why| Failure::usage(format!("--log-level {why}")))?;
+    let filter = parse_filter(level).map_err(|why| Failure::usage(format!("--log-level {why}")))?;
     let (filter, handle) = reload::Layer::new(filter);
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
@@ -226,7 +226,7 @@ mod tests {
 
     /// A level that nothing is logged by; the layer must live for as long as it is changed.
     fn level() -> (reload::Layer<EnvFilter, Registry>, Level) {
-        let (layer, handle) = reload::Layer::new(filter("info").unwrap());
+        let (layer, handle) = reload::Layer::new(parse_filter("info").unwrap());
         let text = Arc::new(Mutex::new("info".to_owned()));
         (layer, Level { handle, text })
     }
@@ -264,10 +264,10 @@ mod tests {
         }
         for level in ["info", "info,kube_client=debug", "kube_client::client=trace"] {
             assert!(
-                log_read(filter(level).unwrap()).await.contains("hunter2"),
+                log_read(parse_filter(level).unwrap()).await.contains("hunter2"),
                 "{level}"
             );
-            let logged = log_read(exclude_bodies(filter(level).unwrap())).await;
+            let logged = log_read(exclude_bodies(parse_filter(level).unwrap())).await;
             assert!(!logged.contains("hunter2"), "{level}: {logged}");
         }
     }

@@ -50,7 +50,7 @@ pub enum Command {
 
 /// Parses the command line. Help and version end the process; wrong usage becomes a one-line failure.
 pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Failure> {
-    let mut command = command();
+    let mut command = build_command();
     let matches = command.try_get_matches_from_mut(words);
     let cli = matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command)));
     cli.map_err(|error| {
@@ -72,7 +72,7 @@ pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli,
 
 /// The commands and their flags. A variable that is set to nothing counts as left out, so that the flag has its default:
 /// templates write such variables.
-fn command() -> clap::Command {
+fn build_command() -> clap::Command {
     Cli::command().mut_subcommands(|command| {
         command.mut_args(|flag| {
             let value = flag.get_env().and_then(std::env::var_os);

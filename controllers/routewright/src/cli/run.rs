@@ -12,7 +12,7 @@ use reconcile_kit::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Failure, connect, logging, namespaces::WatchNamespaces};
+use super::{connect, failure::Failure, logging, namespaces::WatchNamespaces};
 use crate::app::{self, Options, Overrides};
 use crate::telemetry::traces::{Traces, environment};
 use routewright_garage::admin::AdminHttp;

@@ -71,14 +71,14 @@ pub fn endpoint(env: Env<'_>) -> Result<Option<String>, String> {
     if let Some((name, protocol)) = of_traces("PROTOCOL").filter(|(_, protocol)| protocol != "grpc") {
         return Err(format!(
             "{name} {protocol:?}: only grpc is built in; point {} at the collector's gRPC port (4317)",
-            without_user(&endpoint)
+            strip_user(&endpoint)
         ));
     }
     Ok(Some(endpoint))
 }
 
 /// User and password of an address do not belong into a log.
-fn without_user(endpoint: &str) -> String {
+fn strip_user(endpoint: &str) -> String {
     let (scheme, rest) = endpoint
         .split_once("://")
         .map_or(("", endpoint), |(scheme, rest)| (scheme, rest));
@@ -105,10 +105,10 @@ impl Traces {
         let Some(endpoint) = endpoint(env)? else {
             return Ok(None);
         };
-        let redacted = without_user(&endpoint);
+        let redacted = strip_user(&endpoint);
         let mut exporter = OtlpExporter::builder().with_tonic();
         if endpoint.starts_with("https://") {
-            exporter = exporter.with_tls_config(tls(env, extra_ca)?);
+            exporter = exporter.with_tls_config(build_tls_config(env, extra_ca)?);
         }
         // Everything else that has a variable is read by the exporter itself.
         let exporter = exporter
@@ -121,7 +121,7 @@ impl Traces {
         };
         let provider = SdkTracerProvider::builder()
             .with_sampler(OnlyReconciles(Config::default().sampler))
-            .with_resource(resource(env))
+            .with_resource(describe_process(env))
             // The exporter has its own thread and drops spans when its queue is full.
             .with_span_processor(BatchSpanProcessor::builder(exporter).build())
             .build();
@@ -165,7 +165,7 @@ impl Traces {
 }
 
 /// Trusts the system's roots and the extra certificates.
-fn tls(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String> {
+fn build_tls_config(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String> {
     let mut tls = ClientTlsConfig::new().with_enabled_roots();
     if let Some(pem) = extra_ca {
         tls = tls.ca_certificate(Certificate::from_pem(pem));
@@ -183,7 +183,7 @@ fn tls(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String>
 }
 
 /// Describes this process. The environment overrides our defaults.
-fn resource(env: Env<'_>) -> Resource {
+fn describe_process(env: Env<'_>) -> Resource {
     let mut ours = vec![
         KeyValue::new("service.name", "routewright"),
         KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
@@ -341,14 +341,14 @@ mod tests {
     #[test]
     fn the_environment_has_the_last_word_on_who_sends() {
         let name = |variables: &[(&str, &str)]| {
-            let resource = resource(&with(variables));
+            let resource = describe_process(&with(variables));
             resource
                 .get(&"service.name".into())
                 .map(|value| value.to_string())
         };
         assert_eq!(name(&[]).as_deref(), Some("routewright"));
         assert_eq!(name(&[("OTEL_SERVICE_NAME", "sites")]).as_deref(), Some("sites"));
-        let resource = resource(&with(&[("POD_NAME", "rw-0"), ("POD_NAMESPACE", "ops")]));
+        let resource = describe_process(&with(&[("POD_NAME", "rw-0"), ("POD_NAMESPACE", "ops")]));
         for (attribute, value) in [("k8s.pod.name", "rw-0"), ("k8s.namespace.name", "ops")] {
             assert_eq!(
                 resource.get(&attribute.into()).map(|v| v.to_string()).as_deref(),

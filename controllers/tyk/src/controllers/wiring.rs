@@ -68,8 +68,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         operator = operator.presence(Origin::Crd, &REQUIRED);
     }
     if options.definitions {
-        let task = enqueue_definitions_on_presence(context.clone(), caches.clone());
-        operator = operator.presence(Origin::Crd, &[DEFINITIONS]).task(task);
+        operator = operator.presence(Origin::Crd, &[DEFINITIONS]);
     }
     operator = operator.unit(build_index_unit(feeding).enabled(options.enabled));
     let wiring = Wiring {
@@ -152,22 +151,16 @@ impl Wiring<'_> {
     }
 
     fn register_routes(&self, operator: Operator, reach: &NewReach) -> Operator {
-        let (index, hub, all) = (self.index.clone(), &self.context.hub, Selector::default());
-        let controller = RouteController::new(index.clone(), self.options.settings.clone());
-        let (effects, sync) = self.build_route_effects(reach);
-        let on_context = self.enqueue_blocked(&effects, |_, new: &WatchedContext, key| new.key() == *key);
-        let on_secret = self.enqueue_blocked(&effects, |index, new: &WatchedSecret, key| {
-            index.secret_of(key) == Some(new.key())
-        });
-        self.attach_to_index(operator.controller(controller), &self.caches.routes)
-            .listens(&hub.typed(&Scope::All, &all), on_context)
-            .listens(&hub.metadata_as(&Scope::All, &all), on_secret)
+        let controller = RouteController::new(self.index.clone(), self.options.settings.clone());
+        let (index, (effects, sync)) = (self.index.clone(), self.build_route_effects(reach));
+        let concurrency = self
+            .context
+            .concurrency()
+            .saturating_mul(ROUTE_CONCURRENCY_FACTOR);
+        let builder = self.attach_to_index(operator.controller(controller), &self.caches.routes);
+        self.watch_contexts(builder, &effects)
             .waits_for(move || sweep_at_start(index.clone(), Arc::clone(&sync)))
-            .concurrency(
-                self.context
-                    .concurrency()
-                    .saturating_mul(ROUTE_CONCURRENCY_FACTOR),
-            )
+            .concurrency(concurrency)
             .shared_effects(effects)
             .status(httproute::CONTRACT)
     }
@@ -181,6 +174,7 @@ impl Wiring<'_> {
             .enabled_by(DEFINITIONS_FEATURE, self.options.definitions)
             .objects(&self.caches.definitions)
             .predicate(|old, new| new.differs(old))
+            .watches_presence(&REQUIRED)
             .effects(AcceptedOwner(self.context.client.clone()))
             .status(definition::CONTRACT)
     }
@@ -220,6 +214,22 @@ impl Wiring<'_> {
         }));
     }
 
+    /// A changed OperatorContext or Secret can unblock routes.
+    fn watch_contexts(
+        &self,
+        builder: ControllerBuilder<RouteController>,
+        effects: &Arc<RouteEffects>,
+    ) -> ControllerBuilder<RouteController> {
+        let (hub, all) = (&self.context.hub, Selector::default());
+        let on_context = self.enqueue_blocked(effects, |_, new: &WatchedContext, key| new.key() == *key);
+        let on_secret = self.enqueue_blocked(effects, |index, new: &WatchedSecret, key| {
+            index.secret_of(key) == Some(new.key())
+        });
+        builder
+            .listens(&hub.typed(&Scope::All, &all), on_context)
+            .listens(&hub.metadata_as(&Scope::All, &all), on_secret)
+    }
+
     /// Enqueues the routes that wait for a context which the changed object `affects`.
     fn enqueue_blocked<K: Cached>(
         &self,
@@ -247,17 +257,6 @@ async fn sweep_at_start(index: Index, sync: Arc<dyn Syncing>) {
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);
-    }
-}
-
-/// The condition of a definition names the missing CRDs.
-async fn enqueue_definitions_on_presence(context: Context, caches: Caches) {
-    let (queue, mut changed) = (
-        context.queue::<DefinitionController>(),
-        context.presence.changed(),
-    );
-    while changed.changed().await.is_ok() {
-        queue.push_all(&caches.definitions.store());
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::{ErrorClass, backoff::doubled};
+use crate::backoff::doubled;
+use crate::error::ErrorClass;
 
 /// First delay after an error that should pass.
 pub(super) const FIRST: Duration = Duration::from_secs(1);

@@ -4,21 +4,23 @@
 mod delays;
 
 use std::{
-    pin::Pin,
+    future::{Ready, ready},
     sync::Arc,
-    task::{Context, Poll, ready},
     time::Duration,
 };
 
 use futures::future::Either;
 use kube::Resource;
-use pin_project_lite::pin_project;
 use tokio::time::Instant;
-use tower::{Layer, Service};
+use tower::Service;
 
 pub use self::delays::delay;
 use self::delays::hold_off;
-use crate::{Outcome, PerObject, ReconcileError, Request, request::ObjectId};
+use crate::error::ReconcileError;
+use crate::middleware::{Middleware, Then, impl_layer};
+use crate::outcome::Outcome;
+use crate::per_object::PerObject;
+use crate::request::{ObjectId, Request};
 
 /// The consecutive failures of each object of one controller. Clones share the counts.
 #[derive(Clone, Debug, Default)]
@@ -56,9 +58,47 @@ impl FailureCounts {
         self.0.count()
     }
 
+    fn find_streak(&self, id: ObjectId<'_>) -> Option<ErrorStreak> {
+        id.find(&self.0, |known| known.errors).flatten()
+    }
+
+    /// Records the end of the reconcile that started at `begun`, and returns its outcome with the delay of the retry.
+    fn record_result(
+        &self,
+        id: ObjectId<'_>,
+        begun: Instant,
+        result: Result<Outcome, ReconcileError>,
+    ) -> Outcome {
+        match result {
+            // A skipped reconcile is no success.
+            Ok(outcome @ Outcome::Skipped(_)) => outcome,
+            Ok(outcome @ Outcome::Failed { class, .. }) => id.update(&self.0, |known| {
+                // The reconcile ran to its end, so the errors before it are over.
+                known.errors = None;
+                known.reported = known.reported.saturating_add(1);
+                outcome.no_later_than(delay(class, known.reported))
+            }),
+            Ok(outcome) => {
+                self.forget(id.namespace, id.name);
+                outcome
+            }
+            Err(error) => {
+                let retry = self.record_error(id, begun, &error);
+                if let Some(detail) = &error.detail {
+                    tracing::info!(error = %error, "the API server said: {detail}");
+                }
+                tracing::debug!(class = error.class.label(), retry = ?retry, error = %error, "reconcile failed");
+                Outcome::Failed {
+                    class: error.class,
+                    retry,
+                }
+            }
+        }
+    }
+
     /// Counts an error of the reconcile that started at `begun`, and returns the delay of the retry.
     fn record_error(&self, id: ObjectId<'_>, begun: Instant, error: &ReconcileError) -> Option<Duration> {
-        let known = id.find(&self.0, |known| known.errors).flatten();
+        let known = self.find_streak(id);
         let failures = known.map_or(0, |e| e.failures).saturating_add(1);
         let triggered = known
             .filter(|e| begun < e.timer)
@@ -79,108 +119,42 @@ impl FailureCounts {
     }
 }
 
-/// Layer of [`Retry`].
+/// Schedules retries by error class, and counts failures per object to back off.
 #[derive(Clone, Debug, Default)]
 pub struct RetryLayer(pub FailureCounts);
 
-impl<S> Layer<S> for RetryLayer {
-    type Service = Retry<S>;
-    fn layer(&self, inner: S) -> Self::Service {
-        Retry {
-            inner,
-            backoff: self.0.clone(),
-        }
-    }
-}
+impl_layer!(RetryLayer);
 
-/// Schedules retries by error class, and counts failures per object to back off.
-#[derive(Clone, Debug)]
-pub struct Retry<S> {
-    inner: S,
-    backoff: FailureCounts,
-}
+type Reconciled = Result<Outcome, ReconcileError>;
 
-impl<S, K> Service<Request<K>> for Retry<S>
+impl<S, K> Middleware<S, Request<K>> for RetryLayer
 where
     S: Service<Request<K>, Response = Outcome, Error = ReconcileError>,
     K: Resource,
 {
     type Response = Outcome;
-    type Error = ReconcileError;
-    type Future = Either<std::future::Ready<Result<Outcome, ReconcileError>>, RetryFuture<S::Future, K>>;
+    type Future = Either<Ready<Reconciled>, Then<S::Future, (FailureCounts, Arc<K>, Instant), Reconciled>>;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        self.inner.poll_ready(cx)
-    }
-
-    fn call(&mut self, mut request: Request<K>) -> Self::Future {
+    fn wrap_call(&self, inner: &mut S, mut request: Request<K>) -> Self::Future {
         let id = ObjectId::of(request.object.meta());
-        if let Some(entry) = id.find(&self.backoff.0, |known| known.errors).flatten() {
+        if let Some(entry) = self.0.find_streak(id) {
             let wait = entry.not_before.saturating_duration_since(Instant::now());
             // A trigger replaces the timer, so the rest of the wait has to be asked for again.
             if !wait.is_zero() && entry.generation == id.generation {
-                return Either::Left(std::future::ready(Ok(Outcome::RequeueAfter(wait))));
+                return Either::Left(ready(Ok(Outcome::RequeueAfter(wait))));
             }
             request.attempt = entry.failures;
             request.failing_since = Some(entry.since);
         }
         tracing::Span::current().record("attempt", request.attempt);
-        let object = Arc::clone(&request.object);
-        Either::Right(RetryFuture {
-            inner: self.inner.call(request),
-            object,
-            backoff: self.backoff.clone(),
-            begun: Instant::now(),
-        })
-    }
-}
-
-pin_project! {
-    /// Future of [`Retry`].
-    pub struct RetryFuture<F, K> {
-        #[pin]
-        inner: F,
-        object: Arc<K>,
-        backoff: FailureCounts,
-        begun: Instant,
-    }
-}
-
-impl<F, K> Future for RetryFuture<F, K>
-where
-    F: Future<Output = Result<Outcome, ReconcileError>>,
-    K: Resource,
-{
-    type Output = F::Output;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let this = self.project();
-        let id = ObjectId::of(this.object.meta());
-        Poll::Ready(Ok(match ready!(this.inner.poll(cx)) {
-            // A skipped reconcile is no success.
-            Ok(outcome @ Outcome::Skipped(_)) => outcome,
-            Ok(outcome @ Outcome::Failed { class, .. }) => id.update(&this.backoff.0, |known| {
-                // The reconcile ran to its end, so the errors before it are over.
-                known.errors = None;
-                known.reported = known.reported.saturating_add(1);
-                outcome.no_later_than(delay(class, known.reported))
-            }),
-            Ok(outcome) => {
-                this.backoff.forget(id.namespace, id.name);
-                outcome
-            }
-            Err(error) => {
-                let retry = this.backoff.record_error(id, *this.begun, &error);
-                if let Some(detail) = &error.detail {
-                    tracing::info!(error = %error, "the API server said: {detail}");
-                }
-                tracing::debug!(class = error.class.label(), retry = ?retry, error = %error, "reconcile failed");
-                Outcome::Failed {
-                    class: error.class,
-                    retry,
-                }
-            }
-        }))
+        let attempt = (self.0.clone(), Arc::clone(&request.object), Instant::now());
+        Either::Right(Then::new(
+            inner.call(request),
+            attempt,
+            |result, (counts, object, begun)| {
+                Ok(counts.record_result(ObjectId::of(object.meta()), *begun, result))
+            },
+        ))
     }
 }
 
@@ -190,9 +164,11 @@ mod tests {
         delays::{FIRST, HOLD_OFF},
         *,
     };
-    use crate::ErrorClass;
+    use crate::error::ErrorClass;
     use k8s_openapi::api::core::v1::ConfigMap;
+    use std::pin::Pin;
     use std::sync::atomic::{AtomicU32, Ordering};
+    use tower::Layer;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 
     fn object(name: &str, generation: i64) -> Request<ConfigMap> {

@@ -16,16 +16,16 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::until;
-use crate::{
-    BoxReconcile, ErrorClass, Outcome, ReconcileError, Request,
-    cache::{Handle, Scope, Selector, WatchHub},
-    layers::retry::{FailureCounts, RetryLayer},
-    metrics::Metrics,
-    run::{
-        ControllerSpec, WorkQueue, run_controller, script::Script, worker::Ended,
-        workqueue::on_change_of_self,
-    },
-};
+use crate::cache::{Handle, Scope, Selector, WatchHub};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::layers::retry::{FailureCounts, RetryLayer};
+use crate::metrics::Metrics;
+use crate::outcome::Outcome;
+use crate::request::{BoxReconcile, Request};
+use crate::run::script::Script;
+use crate::run::worker::Ended;
+use crate::run::workqueue::on_change_of_self;
+use crate::run::{ControllerSpec, WorkQueue, run_controller};
 
 const INGRESSES: &str = "networking.k8s.io/v1/ingresses";
 

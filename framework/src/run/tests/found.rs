@@ -9,11 +9,9 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::until;
-use crate::{
-    ErrorClass,
-    cache::{Change, Coverage, Found, Handle, Scope, Selector, WatchHub},
-    metrics::Metrics,
-};
+use crate::cache::{Change, Coverage, Found, Handle, Scope, Selector, WatchHub};
+use crate::error::ErrorClass;
+use crate::metrics::Metrics;
 use fake_apiserver::{ApiServer, Fault, Matcher, Times};
 
 const OPERATOR: &str = "operator";
@@ -174,7 +172,10 @@ async fn a_namespace_without_rights_holds_up_no_other_and_is_taken_in_when_the_r
         let _ = (
             asked.status(),
             asked.undecodable(),
-            asked.is_undecodable("a", "x"),
+            asked
+                .undecodable()
+                .iter()
+                .any(|bad| bad.namespace.as_deref() == Some("a") && bad.name == "x"),
         );
         listener.lock().push(match change {
             Change::Applied { new, .. } => format!(

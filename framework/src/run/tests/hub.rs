@@ -8,12 +8,11 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::until;
-use crate::{
-    ApiKind, ErrorClass,
-    cache::{Change, Handle, Listener, Scope, Selector, WatchHub},
-    metrics::Metrics,
-    run::script::{Script, forbidden},
-};
+use crate::cache::{Change, Handle, Listener, Scope, Selector, WatchHub};
+use crate::error::ErrorClass;
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
+use crate::run::script::{Script, forbidden};
 
 const INGRESSES: &str = "networking.k8s.io/v1/ingresses";
 const INGRESS: ApiKind = ApiKind::new("networking.k8s.io", "v1", "Ingress", "ingresses");

@@ -20,13 +20,12 @@ use tokio::time::{Instant, sleep};
 use tower::BoxError;
 
 use super::Log;
-use crate::{
-    ErrorClass, ReconcileError,
-    backoff::Jitter,
-    cache::{Scope, Selector, WatchHub},
-    metrics::Metrics,
-    run::{Leadership, LeaseConfig, WriteGuard, election::wall_clock},
-};
+use crate::backoff::Jitter;
+use crate::cache::{Scope, Selector, WatchHub};
+use crate::error::{ErrorClass, ReconcileError};
+use crate::metrics::Metrics;
+use crate::run::election::wall_clock;
+use crate::run::{Leadership, LeaseConfig, WriteGuard};
 use fake_apiserver::{AnswerBody, ApiServer, Fault, Matcher, Times, Verb};
 
 fn seconds(seconds: u64) -> Duration {

@@ -6,11 +6,9 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use super::until;
-use crate::{
-    ApiKind,
-    cache::{ApiState, Origin, Presence, WatchHub},
-    metrics::Metrics,
-};
+use crate::cache::{ApiState, Origin, Presence, WatchHub};
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
 use fake_apiserver::{ApiServer, Call, Fault, Mark, Matcher, Times, Verb};
 
 const ROUTE: ApiKind = ApiKind::new("gateway.networking.k8s.io", "v1", "HTTPRoute", "httproutes");

@@ -17,17 +17,18 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{Log, until};
-use crate::{
-    ApiKind, BoxReconcile, Outcome, Request,
-    cache::{ApiState, Origin, Presence, Scope, Selector, WatchHub},
-    children::{ChildCache, ChildLookup, caches::ChildCaches},
-    metrics::Metrics,
-    run::{
-        ControllerSpec, Leadership, Probes, StartContext, Supervisor, Unit, UnitState, WorkQueue, WriteGuard,
-        probes::{self, ServeError},
-        run_controller,
-        workqueue::on_change_of_self,
-    },
+use crate::cache::{ApiState, Origin, Presence, Scope, Selector, WatchHub};
+use crate::children::caches::ChildCaches;
+use crate::children::{ChildCache, ChildLookup};
+use crate::kind::ApiKind;
+use crate::metrics::Metrics;
+use crate::outcome::Outcome;
+use crate::request::{BoxReconcile, Request};
+use crate::run::probes::{self, ServeError};
+use crate::run::workqueue::on_change_of_self;
+use crate::run::{
+    ControllerSpec, Leadership, Probes, StartContext, Supervisor, Unit, UnitState, WorkQueue, WriteGuard,
+    run_controller,
 };
 use fake_apiserver::{ApiServer, Fault, Matcher, Times};
 

@@ -5,5 +5,4 @@
 mod claims;
 mod rivals;
 
-pub(crate) use claims::Claims;
 pub(crate) use rivals::Rivals;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{ResourceExt, runtime::reflector::ObjectRef};
+use kube::ResourceExt;
 use reconcile_kit::{
-    cache::{Change, Handle, Listener},
+    Object,
+    cache::{Handle, Listener},
     run::WorkQueue,
+    status::condition::find,
 };
 use routewright_crds::{GarageBucket, GarageCluster};
 
@@ -15,7 +16,7 @@ use crate::{
     admin::{BucketId, CanonicalEndpoint, Endpoint},
     bucket::{RefusalReason, inputs::recorded_id},
     connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
-    facts::{Facts, FoundCluster, cluster::check_available, reference::cluster_of},
+    facts::{Facts, FoundCluster, caches::Caches, cluster::check_available, reference::cluster_of},
 };
 
 /// Finds the owner of a bucket in caches and memory. Clones share both.
@@ -28,16 +29,11 @@ pub(crate) struct Rivals {
 }
 
 impl Rivals {
-    pub(crate) fn new(
-        facts: Arc<dyn Facts>,
-        buckets: Handle<GarageBucket>,
-        claims: Claims,
-        cluster_domain: &str,
-    ) -> Self {
+    pub(crate) fn new(caches: &Caches, cluster_domain: &str) -> Self {
         Self {
-            facts,
-            buckets,
-            claims,
+            facts: Arc::new(caches.clone()),
+            buckets: caches.buckets.clone(),
+            claims: Claims::default(),
             cluster_domain: cluster_domain.into(),
         }
     }
@@ -91,25 +87,26 @@ impl Rivals {
         self.claims.release_id(bucket);
     }
 
+    /// Maintains the claims, and requeues the rivals of a bucket whose claim changes.
+    pub(crate) fn on_bucket(&self, queue: &WorkQueue<GarageBucket>) -> Listener<GarageBucket> {
+        self.claims.listener(queue)
+    }
+
     /// Requeues the rivals of a cluster's buckets when its spec or verification changes: both decide whether claims count.
     pub(crate) fn on_cluster(&self, queue: &WorkQueue<GarageBucket>) -> Listener<GarageCluster> {
         let (rivals, queue) = (self.clone(), queue.clone());
         Box::new(move |change| {
-            let cluster = match change {
-                Change::Applied { old: Some(old), new }
-                    if old.spec == new.spec && verify_cluster(old) == verify_cluster(new) =>
-                {
-                    return;
-                }
-                Change::Applied { new, .. } => new,
-                Change::Deleted { old } => old,
-                Change::Ready | Change::Stopped => return,
+            let is_same = |old: &GarageCluster, new: &GarageCluster| {
+                old.spec == new.spec && verify_cluster(old) == verify_cluster(new)
+            };
+            let Some(cluster) = change.find_changed(is_same) else {
+                return;
             };
             let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
             let of_it = |b: &GarageBucket| cluster_of(b) == (namespace.as_str(), name.as_str());
             for bucket in rivals.buckets.store().filter(of_it) {
                 for (namespace, name) in rivals.claims.find_others(&bucket) {
-                    queue.push(ObjectRef::new(&name).within(&namespace));
+                    queue.push_name(Some(&namespace), &name);
                 }
             }
         })
@@ -157,13 +154,9 @@ impl Rivals {
 
 /// Whether the object records a bucket and its status names no other owner.
 fn is_acting_owner(bucket: &GarageBucket) -> bool {
-    let ready = find_ready(bucket.status.as_ref().and_then(|s| s.conditions.as_deref()));
+    let ready = find(bucket.conditions(), "Ready");
     let claimed = RefusalReason::BucketClaimed.as_str();
     recorded_id(bucket).is_some() && ready.is_none_or(|c| c.reason != claimed)
-}
-
-fn find_ready(conditions: Option<&[Condition]>) -> Option<&Condition> {
-    conditions.unwrap_or_default().iter().find(|c| c.type_ == "Ready")
 }
 
 /// The evidence that a cluster may use the address in its spec.
@@ -185,7 +178,7 @@ fn verify_cluster(cluster: &GarageCluster) -> Verification {
             false => Verification::Refuted,
         };
     }
-    let ready = find_ready(cluster.status.as_ref().and_then(|s| s.conditions.as_deref()));
+    let ready = find(cluster.conditions(), "Ready");
     let current = ready
         .and_then(|c| c.observed_generation)
         .is_none_or(|of| Some(of) == cluster.metadata.generation);

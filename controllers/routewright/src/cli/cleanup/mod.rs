@@ -17,7 +17,7 @@ use kube::{Api, Client};
 
 pub use garage::release_buckets;
 
-use super::{Failure, connect, namespaces::WatchNamespaces};
+use super::{connect, failure::Failure, namespaces::WatchNamespaces};
 use routewright_garage::bucket::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,

@@ -12,7 +12,7 @@ use reconcile_kit::{ErrorClass, error::classify};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::cli::{Failure, connect::one_line};
+use crate::cli::{connect::one_line, failure::Failure};
 
 /// Longer than a Pod of the chart may take to end (45 s).
 const LIMIT: Duration = Duration::from_secs(90);

@@ -123,9 +123,9 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
         .values()
         .map(|(object, _)| Event::Seen(Box::new(object.clone())));
     model.apply_all(bundles.into_iter().chain(seen));
-    answer.read(&input, &model, settings);
+    answer.read_verdicts(&input, &model, settings);
     for bucket in &exposed {
-        answer.bucket(bucket, &input.buckets, &model, settings);
+        answer.record_bucket(bucket, &input.buckets, &model, settings);
     }
     answer.events.sort();
     answer.missing.sort();
@@ -143,12 +143,12 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
 
 impl Input {
     fn add_object(&mut self, Found { place, mut value }: Found) {
-        as_created(&mut value);
+        apply_defaults(&mut value);
         match Object::decode(&value) {
             Ok(Some(object)) => {
                 let (kind, key) = object.id();
                 let id = (kind, key.clone());
-                self.once(&format!("{kind} {key}"), place);
+                self.record_place(&format!("{kind} {key}"), place);
                 self.objects.insert(id, (object, value));
             }
             Err(error) => self.errors.push(format!("{place}: {error}")),
@@ -158,10 +158,10 @@ impl Input {
                 if (api_version.as_str(), kind.as_str())
                     == ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
                 {
-                    return self.crd(&value);
+                    return self.read_bundle_version(&value);
                 }
                 match self.buckets.add_object(&api_version, &kind, value) {
-                    Some(Ok(name)) => self.once(&format!("{kind} {name}"), place),
+                    Some(Ok(name)) => self.record_place(&format!("{kind} {name}"), place),
                     Some(Err(error)) => self.errors.push(format!("{place}: {error}")),
                     None => *self.unhandled.entry(format!("{api_version} {kind}")).or_default() += 1,
                 }
@@ -170,7 +170,7 @@ impl Input {
     }
 
     /// Records the position of an object, and adds a note if the object is a duplicate.
-    fn once(&mut self, name: &str, place: Place) {
+    fn record_place(&mut self, name: &str, place: Place) {
         if let Some(before) = self.places.insert(name.to_owned(), place.clone()) {
             self.notes.push(format!(
                 "{name} stands twice, in {before} and in {place}: the later one counts"
@@ -179,7 +179,7 @@ impl Input {
     }
 
     /// Reads the release of a Gateway API CRD, as the operator does in a cluster.
-    fn crd(&mut self, value: &Value) {
+    fn read_bundle_version(&mut self, value: &Value) {
         let group = value.pointer("/spec/group").and_then(Value::as_str);
         let name = value.pointer("/metadata/name").and_then(Value::as_str);
         let (Some(routewright_tyk::objects::GATEWAY_GROUP), Some(name)) = (group, name) else {
@@ -229,7 +229,7 @@ impl Input {
 }
 
 /// Adds the API server's defaults, as far as the answer depends on them.
-fn as_created(value: &mut Value) {
+fn apply_defaults(value: &mut Value) {
     let service = value.get("kind").and_then(Value::as_str) == Some("Service")
         && value.get("apiVersion").and_then(Value::as_str) == Some("v1");
     if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -247,15 +247,17 @@ fn as_created(value: &mut Value) {
 }
 
 impl Answer {
-    fn read(&mut self, input: &Input, model: &Model, settings: &Settings) {
+    fn read_verdicts(&mut self, input: &Input, model: &Model, settings: &Settings) {
         let mut unanswered: Vec<(Kind, Key)> = Vec::new();
         for ((kind, key), (object, value)) in &input.objects {
-            let generation = generation(value);
+            let generation = read_generation(value);
             let status = match object {
-                Object::GatewayClass(_) => model.class(&key.name).map(|verdict| class(verdict, generation)),
+                Object::GatewayClass(_) => model
+                    .class(&key.name)
+                    .map(|verdict| format_class(verdict, generation)),
                 Object::Gateway(_) => model.gateway(key).map(|verdict| {
-                    self.record_events(*kind, key, &verdict.notices);
-                    gateway(verdict, generation)
+                    self.record_notices(*kind, key, &verdict.notices);
+                    format_gateway(verdict, generation)
                 }),
                 Object::HttpRoute(route) if route.meta.deleting => {
                     self.notes.push(format!(
@@ -264,20 +266,20 @@ impl Answer {
                     continue;
                 }
                 Object::HttpRoute(_) => model.route(key).map(|verdict| {
-                    self.record_events(*kind, key, &verdict.notices);
-                    self.translate(key, verdict, settings);
-                    self.rejected |= verdict.parents.iter().any(refuses);
-                    let mut entries = foreign_parents(value, settings);
-                    entries.extend(parents(verdict, generation, settings));
+                    self.record_notices(*kind, key, &verdict.notices);
+                    self.translate_route(key, verdict, settings);
+                    self.rejected |= verdict.parents.iter().any(is_refusing);
+                    let mut entries = find_foreign_parents(value, settings);
+                    entries.extend(format_parents(verdict, generation, settings));
                     json!({ "parents": entries })
                 }),
-                Object::TykOasApiDefinition(_) => model
-                    .definition(key)
-                    .map(|verdict| json!({"conditions": conditions([&verdict.condition], generation)})),
+                Object::TykOasApiDefinition(_) => model.definition(key).map(
+                    |verdict| json!({"conditions": format_conditions([&verdict.condition], generation)}),
+                ),
                 _ => continue,
             };
             match status {
-                Some(status) => self.status(value, key, status),
+                Some(status) => self.record_status(value, key, status),
                 None => unanswered.push((*kind, key.clone())),
             }
         }
@@ -288,22 +290,31 @@ impl Answer {
                 .map(|(kind, key)| describe_remedy(*kind, key, settings)),
         );
         for (kind, key) in unanswered {
-            self.unanswered(kind, &key, input, &missing, settings);
+            self.explain_unanswered(kind, &key, input, &missing, settings);
         }
     }
 
-    fn record_events(&mut self, kind: Kind, key: &Key, notices: &[Notice]) {
-        for notice in notices {
-            self.events.push(ObjectEvent {
-                object: format!("{kind} {key}"),
-                type_: if notice.warning { "Warning" } else { "Normal" },
-                reason: notice.reason.to_owned(),
-                message: notice.message.clone(),
-            });
+    fn record_event(&mut self, object: String, is_warning: bool, reason: &str, message: String) {
+        self.events.push(ObjectEvent {
+            object,
+            type_: if is_warning { "Warning" } else { "Normal" },
+            reason: reason.to_owned(),
+            message,
+        });
+    }
+
+    fn record_notices(&mut self, kind: Kind, key: &Key, notices: &[Notice]) {
+        for one in notices {
+            self.record_event(
+                format!("{kind} {key}"),
+                one.warning,
+                one.reason,
+                one.message.clone(),
+            );
         }
     }
 
-    fn translate(&mut self, key: &Key, verdict: &RouteVerdict, settings: &Settings) {
+    fn translate_route(&mut self, key: &Key, verdict: &RouteVerdict, settings: &Settings) {
         for plan in &verdict.apis {
             match translate(plan, settings) {
                 Ok(api) => self.apis.push(Api {
@@ -322,18 +333,14 @@ impl Answer {
                 // The controller reports the same before it writes.
                 Err(refusal) => {
                     self.rejected = true;
-                    self.events.push(ObjectEvent {
-                        object: format!("{} {key}", Kind::HttpRoute),
-                        type_: "Warning",
-                        reason: "TranslationFailed".to_owned(),
-                        message: refusal.to_string(),
-                    });
+                    let route = format!("{} {key}", Kind::HttpRoute);
+                    self.record_event(route, true, "TranslationFailed", refusal.to_string());
                 }
             }
         }
     }
 
-    fn status(&mut self, value: &Value, key: &Key, status: Value) {
+    fn record_status(&mut self, value: &Value, key: &Key, status: Value) {
         let mut metadata = Map::new();
         metadata.insert("name".to_owned(), json!(key.name));
         if !key.namespace.is_empty() {
@@ -349,7 +356,7 @@ impl Answer {
 
     /// Explains why an object gets no status: it belongs to another controller, or the input lacks the objects that would
     /// assign it to a controller.
-    fn unanswered(
+    fn explain_unanswered(
         &mut self,
         kind: Kind,
         key: &Key,
@@ -408,14 +415,14 @@ impl Answer {
     }
 
     /// Adds the status of a bucket, given the status of its HTTPRoute.
-    fn bucket(&mut self, bucket: &Exposed, buckets: &Buckets, model: &Model, settings: &Settings) {
+    fn record_bucket(&mut self, bucket: &Exposed, buckets: &Buckets, model: &Model, settings: &Settings) {
         let mut live = bucket.child.clone();
         if let Some(route) = live.as_mut()
             && let Some(verdict) = model.route(&bucket.child_key())
         {
-            let generation = generation(route);
+            let generation = read_generation(route);
             if let Some(fields) = route.as_object_mut() {
-                let parents = parents(verdict, generation, settings);
+                let parents = format_parents(verdict, generation, settings);
                 fields.insert("status".to_owned(), json!({ "parents": parents }));
             }
         }
@@ -425,7 +432,7 @@ impl Answer {
         let mut status = Map::new();
         status.insert(
             "conditions".to_owned(),
-            conditions(&report.conditions, bucket.generation()),
+            format_conditions(&report.conditions, bucket.generation()),
         );
         for (name, field) in report.fields {
             if let reconcile_kit::StatusField::Set(value) = field {
@@ -437,14 +444,10 @@ impl Answer {
             .iter()
             .any(|condition| condition.status.as_str() == "False" && condition.reason != "NotReady");
         for note in report.notes {
-            self.events.push(ObjectEvent {
-                object: format!("GarageBucket {}", bucket.key),
-                type_: if note.warning { "Warning" } else { "Normal" },
-                reason: note.reason.to_string(),
-                message: note.message,
-            });
+            let object = format!("GarageBucket {}", bucket.key);
+            self.record_event(object, note.warning, &note.reason, note.message);
         }
-        self.status(&bucket.value, &bucket.key, status.into());
+        self.record_status(&bucket.value, &bucket.key, status.into());
     }
 }
 
@@ -456,7 +459,7 @@ fn gateway_of(parent: &ParentRef, route: &Key) -> Option<Key> {
 }
 
 /// Whether a parent takes less than the whole route.
-fn refuses(parent: &ParentVerdict) -> bool {
+fn is_refusing(parent: &ParentVerdict) -> bool {
     let is = |type_: &str, status: &str| {
         parent
             .conditions
@@ -487,7 +490,7 @@ fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
     format!("{kind} {key} is not in the input: {what}")
 }
 
-fn generation(value: &Value) -> i64 {
+fn read_generation(value: &Value) -> i64 {
     value
         .pointer("/metadata/generation")
         .and_then(Value::as_i64)
@@ -495,7 +498,7 @@ fn generation(value: &Value) -> i64 {
 }
 
 /// Conditions as the API server stores them, without the time, which depends on when they are written.
-fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
+fn format_conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
     list.into_iter()
         .map(|condition| {
             json!({
@@ -509,35 +512,38 @@ fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64
         .collect()
 }
 
-fn class(verdict: &ClassVerdict, generation: i64) -> Value {
+fn format_class(verdict: &ClassVerdict, generation: i64) -> Value {
     json!({
-        "conditions": conditions(&verdict.conditions, generation),
+        "conditions": format_conditions(&verdict.conditions, generation),
         "supportedFeatures": format_features(verdict),
     })
 }
 
-fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
+fn format_gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
     let listeners: Vec<Value> = verdict
         .listeners
         .iter()
-        .map(|one| listener(one, generation))
+        .map(|one| format_listener(one, generation))
         .collect();
     json!({
         "addresses": format_addresses(verdict),
-        "conditions": conditions(&verdict.conditions, generation),
+        "conditions": format_conditions(&verdict.conditions, generation),
         "listeners": listeners,
     })
 }
 
-fn listener(verdict: &ListenerVerdict, generation: i64) -> Value {
+fn format_listener(verdict: &ListenerVerdict, generation: i64) -> Value {
     let mut fields = build_listener_entry(verdict).rest;
     fields.insert("name".into(), json!(verdict.name));
-    fields.insert("conditions".into(), conditions(&verdict.conditions, generation));
+    fields.insert(
+        "conditions".into(),
+        format_conditions(&verdict.conditions, generation),
+    );
     fields.into()
 }
 
 /// Entries of other controllers in `status.parents`, which stay as they are.
-fn foreign_parents(route: &Value, settings: &Settings) -> Vec<Value> {
+fn find_foreign_parents(route: &Value, settings: &Settings) -> Vec<Value> {
     let entries = route.pointer("/status/parents").and_then(Value::as_array);
     let foreign = |entry: &&Value| {
         entry.get("controllerName").and_then(Value::as_str) != Some(settings.controller_name.as_str())
@@ -546,7 +552,7 @@ fn foreign_parents(route: &Value, settings: &Settings) -> Vec<Value> {
 }
 
 /// Entries for `status.parents`.
-fn parents(verdict: &RouteVerdict, generation: i64, settings: &Settings) -> Vec<Value> {
+fn format_parents(verdict: &RouteVerdict, generation: i64, settings: &Settings) -> Vec<Value> {
     verdict
         .parents
         .iter()
@@ -554,7 +560,7 @@ fn parents(verdict: &RouteVerdict, generation: i64, settings: &Settings) -> Vec<
             json!({
                 "parentRef": format_parent_ref(&parent.parent),
                 "controllerName": settings.controller_name,
-                "conditions": conditions(&parent.conditions, generation),
+                "conditions": format_conditions(&parent.conditions, generation),
             })
         })
         .collect()

@@ -29,9 +29,7 @@ use routewright_tyk::objects::Key;
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     buckets: BTreeMap<Key, (GarageBucket, Value)>,
-    clusters: BTreeMap<Key, Arc<GarageCluster>>,
-    grants: BTreeMap<String, Vec<Arc<GarageReferenceGrant>>>,
-    classes: Vec<(String, bool)>,
+    manifests: Manifests,
 }
 
 /// What was planned for a bucket.
@@ -79,7 +77,11 @@ impl Buckets {
                 .pointer("/metadata/annotations/ingressclass.kubernetes.io~1is-default-class")
                 .and_then(Value::as_str)
                 == Some("true");
-            self.classes.push((name.clone(), default));
+            let class = KnownClass {
+                name: name.clone(),
+                default,
+            };
+            self.manifests.classes.push(class);
             return Some(Ok(name));
         }
         let (GROUP, version) = api_version.split_once('/')? else {
@@ -89,14 +91,14 @@ impl Buckets {
             metadata.entry("namespace").or_insert_with(|| json!("default"));
         }
         let taken = match (kind, version) {
-            ("GarageBucket", "v1beta1") => self.bucket(value),
+            ("GarageBucket", "v1beta1") => self.add_bucket(value),
             ("GarageCluster", "v1beta2") => decode_typed::<GarageCluster>(&value).map(|(key, cluster)| {
-                self.clusters.insert(key.clone(), Arc::new(cluster));
+                self.manifests.clusters.insert(key.clone(), Arc::new(cluster));
                 key
             }),
             ("GarageReferenceGrant", "v1beta1") => {
                 decode_typed::<GarageReferenceGrant>(&value).map(|(key, grant)| {
-                    let own = self.grants.entry(key.namespace.clone()).or_default();
+                    let own = self.manifests.grants.entry(key.namespace.clone()).or_default();
                     own.retain(|known| known.name_any() != key.name);
                     own.push(Arc::new(grant));
                     key
@@ -107,7 +109,7 @@ impl Buckets {
         Some(taken.map(|key| key.to_string()))
     }
 
-    fn bucket(&mut self, mut value: Value) -> Result<Key, String> {
+    fn add_bucket(&mut self, mut value: Value) -> Result<Key, String> {
         // Owner of its child, as the cluster would make it.
         if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata
@@ -121,26 +123,20 @@ impl Buckets {
 
     /// Plans for every bucket that asks for exposure. `routes`: HTTPRoutes that stand already.
     pub(super) fn plan(
-        &self,
+        &mut self,
         namespaces: BTreeMap<String, BTreeMap<String, String>>,
         routes: BTreeMap<Key, Value>,
     ) -> Vec<Exposed> {
-        let facts = Manifests {
-            clusters: self.clusters.clone(),
-            grants: self.grants.clone(),
-            classes: self.classes.clone(),
-            namespaces,
-            routes,
-        };
+        (self.manifests.namespaces, self.manifests.routes) = (namespaces, routes);
         self.buckets
             .iter()
             .filter(|(_, (bucket, _))| bucket.spec.website_exposure.is_some())
-            .map(|(key, (bucket, value))| self.one(key, bucket, value, &facts))
+            .map(|(key, (bucket, value))| self.plan_bucket(key, bucket, value))
             .collect()
     }
 
-    fn one(&self, key: &Key, bucket: &GarageBucket, value: &Value, facts: &Manifests) -> Exposed {
-        let mut bucket = bucket.clone();
+    fn plan_bucket(&self, key: &Key, bucket: &GarageBucket, value: &Value) -> Exposed {
+        let (mut bucket, facts) = (bucket.clone(), &self.manifests);
         let mut assumed = Vec::new();
         let status = bucket.status.get_or_insert_default();
         if status.bucket_id.is_none() && status.global_alias.is_none() {
@@ -160,7 +156,7 @@ impl Buckets {
         let (namespace, name) = cluster_of(&bucket);
         let cluster = Key::new(namespace, name);
         let mut missing = Vec::new();
-        match self.clusters.get(&cluster) {
+        match facts.clusters.get(&cluster) {
             None => missing.push(format!(
                 "GarageCluster {cluster} is not in the input: add it, or its buckets are not exposed"
             )),
@@ -174,9 +170,9 @@ impl Buckets {
             Ok(planned) => {
                 for one in planned.children {
                     if let ChildPlan::Want(desired) = one {
-                        foreign = facts.foreign(kind, &desired, &bucket);
+                        foreign = facts.find_foreign_owner(kind, &desired, &bucket);
                         child = foreign.is_none().then(|| {
-                            object(
+                            build_object(
                                 &desired,
                                 facts.routes.get(&Key::new(&desired.namespace, &desired.name)),
                             )
@@ -209,7 +205,7 @@ impl Buckets {
     /// What the controller would say, with the child as it would stand.
     pub(super) fn report(&self, exposed: &Exposed, live: Option<Value>) -> Option<Report> {
         let finding = exposed.finding.as_ref()?;
-        let live = live.map(|live| self.admitted(exposed.kind, live));
+        let live = live.map(|live| self.apply_default_class(exposed.kind, live));
         let child = live.and_then(|live| Child::from_value(live).ok()).map(Arc::new);
         let state = match &exposed.foreign {
             Some(owner) => ChildState::Foreign { owner: owner.clone() },
@@ -229,18 +225,16 @@ impl Buckets {
             &Children(vec![settled]),
         ))
     }
-}
 
-impl Buckets {
     /// The object as the API server would keep it: it gives an Ingress without a class the default one.
-    fn admitted(&self, kind: ExposureKind, mut live: Value) -> Value {
+    fn apply_default_class(&self, kind: ExposureKind, mut live: Value) -> Value {
         let annotated = live
             .pointer("/metadata/annotations")
             .and_then(|all| all.get(CLASS_ANNOTATION));
-        let default = self.classes.iter().find(|(_, default)| *default);
+        let default = self.manifests.classes.iter().find(|class| class.default);
         if kind == ExposureKind::Ingress
             && annotated.is_none()
-            && let Some((name, _)) = default
+            && let Some(KnownClass { name, .. }) = default
             && let Some(spec) = live.get_mut("spec").and_then(Value::as_object_mut)
         {
             spec.entry("ingressClassName").or_insert_with(|| json!(name));
@@ -251,7 +245,7 @@ impl Buckets {
 
 /// The object that would be applied, without the operator's own labels and the owner, which the layers add. One that
 /// stands already keeps its identity and age.
-fn object(desired: &Desired, live: Option<&Value>) -> Value {
+fn build_object(desired: &Desired, live: Option<&Value>) -> Value {
     let of_live = |name: &str| live.and_then(|live| live.pointer(&format!("/metadata/{name}")));
     let mut metadata = json!({"name": desired.name, "namespace": desired.namespace, "generation": 1});
     for name in ["generation", "uid", "creationTimestamp"] {
@@ -268,7 +262,7 @@ fn object(desired: &Desired, live: Option<&Value>) -> Value {
     }
     let kind = &desired.kind;
     json!({
-        "apiVersion": format!("{}/{}", kind.group, kind.version),
+        "apiVersion": kind.api_version(),
         "kind": kind.kind,
         "metadata": metadata,
         "spec": desired.body.get("spec"),
@@ -285,18 +279,23 @@ fn decode_typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key
 }
 
 /// Answers the lookups of a plan from the manifests.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Manifests {
     clusters: BTreeMap<Key, Arc<GarageCluster>>,
     grants: BTreeMap<String, Vec<Arc<GarageReferenceGrant>>>,
-    classes: Vec<(String, bool)>,
+    classes: Vec<KnownClass>,
     namespaces: BTreeMap<String, BTreeMap<String, String>>,
     routes: BTreeMap<Key, Value>,
 }
 
 impl Manifests {
     /// Names the owner of an existing object that the bucket neither controls nor may adopt.
-    fn foreign(&self, kind: ExposureKind, desired: &Desired, bucket: &GarageBucket) -> Option<String> {
+    fn find_foreign_owner(
+        &self,
+        kind: ExposureKind,
+        desired: &Desired,
+        bucket: &GarageBucket,
+    ) -> Option<String> {
         let live = self.child(kind, &desired.namespace, &desired.name)?;
         match Ownership::of(&live, &bucket.uid().unwrap_or_default(), PREFIX) {
             Ownership::Ours | Ownership::Adoptable => None,
@@ -342,11 +341,7 @@ impl ExposureFacts for Manifests {
         if self.classes.is_empty() {
             return IngressClasses::Assumed;
         }
-        let known = |(name, default): &(String, bool)| KnownClass {
-            name: name.clone(),
-            default: *default,
-        };
-        IngressClasses::Known(self.classes.iter().map(known).collect())
+        IngressClasses::Known(self.classes.clone())
     }
 
     fn child(&self, kind: ExposureKind, namespace: &str, name: &str) -> Option<Arc<Child>> {

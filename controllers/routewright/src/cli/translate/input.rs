@@ -74,7 +74,7 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<Source>, Vec<String>> {
                 Err(error) => errors.push(format!("standard input: {error}")),
             }
         } else {
-            path(name, 0, &mut sources, &mut errors);
+            read_path(name, 0, &mut sources, &mut errors);
         }
     }
     if errors.is_empty() {
@@ -85,7 +85,7 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<Source>, Vec<String>> {
 }
 
 /// A file, or every `.yaml`, `.yml` and `.json` below a folder.
-fn path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut Vec<String>) {
+fn read_path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut Vec<String>) {
     let shown = name.display();
     let metadata = match fs::metadata(name) {
         Ok(metadata) => metadata,
@@ -117,7 +117,7 @@ fn path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut Vec<S
             .and_then(|ending| ending.to_str())
             .is_some_and(|ending| ["yaml", "yml", "json"].contains(&ending));
         if manifest || entry.is_dir() {
-            path(&entry, depth + 1, sources, errors);
+            read_path(&entry, depth + 1, sources, errors);
         }
     }
 }
@@ -127,7 +127,7 @@ pub fn objects(source: &Source) -> (Vec<Found>, Vec<String>) {
     let mut found = Vec::new();
     let mut errors = Vec::new();
     let text = source.text.strip_prefix('\u{feff}').unwrap_or(&source.text);
-    for (place, value) in documents(source, text) {
+    for (place, value) in parse_documents(source, text) {
         match value {
             Ok(value) => flatten(place, value, &mut found),
             Err(error) => errors.push(error),
@@ -139,20 +139,20 @@ pub fn objects(source: &Source) -> (Vec<Found>, Vec<String>) {
 type Documents = Vec<(Place, Result<Value, String>)>;
 
 /// The documents of a YAML stream. One that begins with a brace may be several JSON values, or YAML in flow style.
-fn documents(source: &Source, text: &str) -> Documents {
+fn parse_documents(source: &Source, text: &str) -> Documents {
     let mut all = Documents::new();
     for (first, text) in split(text) {
         if !text.trim_start().starts_with('{') {
-            all.extend(yaml(source, all.len() + 1, first, &text));
+            all.extend(parse_yaml(source, all.len() + 1, first, &text));
             continue;
         }
-        let json = json(source, all.len(), first, &text);
+        let json = parse_json(source, all.len(), first, &text);
         // A text that begins with a JSON value is JSON throughout.
         if json.first().is_some_and(|(_, value)| value.is_ok()) {
             all.extend(json);
             continue;
         }
-        match yaml(source, all.len() + 1, first, &text) {
+        match parse_yaml(source, all.len() + 1, first, &text) {
             Some((place, Ok(value))) => all.push((place, Ok(value))),
             // A text that is neither is usually meant as JSON.
             _ => all.extend(json),
@@ -162,7 +162,7 @@ fn documents(source: &Source, text: &str) -> Documents {
 }
 
 /// Reads one JSON value after the other. `before`: how many documents precede the text; `first`: its first line.
-fn json(source: &Source, before: usize, first: usize, text: &str) -> Documents {
+fn parse_json(source: &Source, before: usize, first: usize, text: &str) -> Documents {
     let mut documents = Documents::new();
     for value in serde_json::Deserializer::from_str(text).into_iter::<Value>() {
         let place = Place {
@@ -195,7 +195,12 @@ fn json(source: &Source, before: usize, first: usize, text: &str) -> Documents {
 
 /// Parses one YAML document, the `number`th, that begins on line `first`. Each document is parsed by itself: a broken one
 /// hides no other. `None` for an empty document.
-fn yaml(source: &Source, number: usize, first: usize, text: &str) -> Option<(Place, Result<Value, String>)> {
+fn parse_yaml(
+    source: &Source,
+    number: usize,
+    first: usize,
+    text: &str,
+) -> Option<(Place, Result<Value, String>)> {
     let place = Place {
         source: source.name.clone(),
         document: number,

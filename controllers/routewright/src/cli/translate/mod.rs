@@ -11,7 +11,7 @@ use std::{io::Write, path::PathBuf};
 use clap::{Args, ValueEnum};
 
 use self::{answer::Answer, input::Source};
-use super::Failure;
+use super::failure::Failure;
 use routewright_tyk::{CONTROLLER_NAME, Settings};
 
 /// Arguments of `routewright translate`.

@@ -10,7 +10,7 @@ pub(super) fn render(answer: &Answer) -> String {
         answer
             .statuses
             .iter()
-            .filter(move |one| text(one, "kind") == kind)
+            .filter(move |one| read_text(one, "kind") == kind)
     };
     let tables = [
         render_table(
@@ -81,7 +81,7 @@ fn format_class(class: &Value) -> Vec<String> {
 fn format_gateway(gateway: &Value) -> Vec<String> {
     let status = gateway.get("status");
     let conditions = ["Accepted", "Programmed"].map(|type_| find_condition(status, type_));
-    let addresses: Vec<&str> = items(status, "addresses")
+    let addresses: Vec<&str> = read_items(status, "addresses")
         .filter_map(|address| address.get("value")?.as_str())
         .collect();
     let mut row = vec![format_name(gateway)];
@@ -91,11 +91,11 @@ fn format_gateway(gateway: &Value) -> Vec<String> {
 }
 
 fn format_listeners(gateway: &Value) -> impl Iterator<Item = Vec<String>> {
-    items(gateway.get("status"), "listeners").map(|listener| {
+    read_items(gateway.get("status"), "listeners").map(|listener| {
         let conditions =
             ["Accepted", "ResolvedRefs", "Programmed"].map(|type_| find_condition(Some(listener), type_));
         let routes = listener.get("attachedRoutes").map(Value::to_string);
-        let name = format!("{} {}", format_name(gateway), text(listener, "name"));
+        let name = format!("{} {}", format_name(gateway), read_text(listener, "name"));
         let mut row = vec![name, routes.unwrap_or_default()];
         row.extend(conditions.iter().map(ConditionText::short));
         row.push(pick_message(&conditions.each_ref()));
@@ -104,8 +104,8 @@ fn format_listeners(gateway: &Value) -> impl Iterator<Item = Vec<String>> {
 }
 
 fn format_parents(route: &Value, controller: &str) -> impl Iterator<Item = Vec<String>> {
-    let is_ours = move |parent: &&Value| text(parent, "controllerName") == controller;
-    let parents = items(route.get("status"), "parents").filter(is_ours);
+    let is_ours = move |parent: &&Value| read_text(parent, "controllerName") == controller;
+    let parents = read_items(route.get("status"), "parents").filter(is_ours);
     parents.map(|parent| {
         let of = |type_| find_condition(Some(parent), type_);
         let (accepted, resolved, partial) = (of("Accepted"), of("ResolvedRefs"), of("PartiallyInvalid"));
@@ -184,12 +184,12 @@ impl ConditionText {
 }
 
 fn find_condition(of: Option<&Value>, type_: &str) -> ConditionText {
-    items(of, "conditions")
-        .find(|condition| text(condition, "type") == type_)
+    read_items(of, "conditions")
+        .find(|condition| read_text(condition, "type") == type_)
         .map(|condition| ConditionText {
-            status: text(condition, "status"),
-            reason: text(condition, "reason"),
-            message: text(condition, "message"),
+            status: read_text(condition, "status"),
+            reason: read_text(condition, "reason"),
+            message: read_text(condition, "message"),
         })
         .unwrap_or_default()
 }
@@ -204,14 +204,14 @@ fn pick_message(conditions: &[&ConditionText]) -> String {
         .unwrap_or_default()
 }
 
-fn items<'a>(of: Option<&'a Value>, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+fn read_items<'a>(of: Option<&'a Value>, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
     of.and_then(|value| value.get(name))
         .and_then(Value::as_array)
         .into_iter()
         .flatten()
 }
 
-fn text(value: &Value, name: &str) -> String {
+fn read_text(value: &Value, name: &str) -> String {
     value
         .get(name)
         .and_then(Value::as_str)
@@ -220,7 +220,7 @@ fn text(value: &Value, name: &str) -> String {
 }
 
 fn read_metadata(object: &Value, field: &str) -> String {
-    text(object.get("metadata").unwrap_or(&Value::Null), field)
+    read_text(object.get("metadata").unwrap_or(&Value::Null), field)
 }
 
 fn format_name(object: &Value) -> String {
@@ -232,11 +232,11 @@ fn format_name(object: &Value) -> String {
 
 fn format_parent(parent: &Value, route: &Value) -> String {
     let reference = parent.get("parentRef").unwrap_or(&Value::Null);
-    let namespace = match text(reference, "namespace").as_str() {
+    let namespace = match read_text(reference, "namespace").as_str() {
         "" => read_metadata(route, "namespace"),
         namespace => namespace.to_owned(),
     };
-    let section = match text(reference, "sectionName").as_str() {
+    let section = match read_text(reference, "sectionName").as_str() {
         "" => String::new(),
         section => format!(" {section}"),
     };
@@ -244,7 +244,7 @@ fn format_parent(parent: &Value, route: &Value) -> String {
         Some(port) => format!(":{port}"),
         None => String::new(),
     };
-    format!("{namespace}/{}{section}{port}", text(reference, "name"))
+    format!("{namespace}/{}{section}{port}", read_text(reference, "name"))
 }
 
 /// Where an API sends its requests, in short.
@@ -252,14 +252,14 @@ fn format_upstream(document: &Value) -> String {
     let upstream = document
         .pointer("/x-tyk-api-gateway/upstream")
         .unwrap_or(&Value::Null);
-    let targets: Vec<String> = items(upstream.get("loadBalancing"), "targets")
+    let targets: Vec<String> = read_items(upstream.get("loadBalancing"), "targets")
         .map(|target| {
             let weight = target.get("weight").map(Value::to_string).unwrap_or_default();
-            format!("{} ×{weight}", text(target, "url"))
+            format!("{} ×{weight}", read_text(target, "url"))
         })
         .collect();
     if targets.is_empty() {
-        text(upstream, "url")
+        read_text(upstream, "url")
     } else {
         targets.join(", ")
     }

@@ -15,16 +15,28 @@ const PRODUCT: [&str; 5] = [
     "controllers/routewright",
 ];
 
+/// Published crates that only tests use. They must have no circles; their lines do not count.
+const TEST_TOOLS: [&str; 1] = ["framework/fake-apiserver"];
+
+fn read_folder(folder: &str) -> Result<source::Modules, String> {
+    source::read_crate(&Path::new(folder).join("src"), &|file| {
+        std::fs::read_to_string(file)
+    })
+}
+
 fn main() -> Result<ExitCode, String> {
     let mut folders: Vec<String> = std::env::args().skip(1).collect();
+    let mut tools = Vec::new();
     if folders.is_empty() {
         folders.extend(PRODUCT.map(String::from));
+        tools = TEST_TOOLS
+            .into_iter()
+            .map(read_folder)
+            .collect::<Result<_, _>>()?;
     }
     let (mut crates, mut total) = (Vec::new(), 0);
     for folder in &folders {
-        let modules = source::read_crate(&Path::new(folder).join("src"), &|file| {
-            std::fs::read_to_string(file)
-        })?;
+        let modules = read_folder(folder)?;
         let lines: usize = modules.values().map(|module| module.lines).sum();
         println!("{folder}: {lines} lines in {} files", modules.len());
         total += lines;
@@ -32,8 +44,9 @@ fn main() -> Result<ExitCode, String> {
     }
     println!("lines without tests: {total}");
     let mut code = ExitCode::SUCCESS;
-    for (title, rule) in rules::RULES {
-        let violations: Vec<String> = crates.iter().flat_map(rule).collect();
+    for (index, (title, rule)) in rules::RULES.into_iter().enumerate() {
+        let tools = tools.iter().filter(|_| index < rules::CIRCLE_RULES);
+        let violations: Vec<String> = crates.iter().chain(tools).flat_map(rule).collect();
         println!("{title}: {}", violations.len());
         for violation in violations {
             println!("  {violation}");

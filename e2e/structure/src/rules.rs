@@ -6,6 +6,9 @@ use crate::source::{ModulePath, Modules};
 
 type Rule = fn(&Modules) -> Vec<String>;
 
+/// The first rules are about circles.
+pub(crate) const CIRCLE_RULES: usize = 2;
+
 pub(crate) const RULES: [(&str, Rule); 5] = [
     ("imports in a circle of files", |modules| {
         find_circles(modules, false)
@@ -13,8 +16,11 @@ pub(crate) const RULES: [(&str, Rule); 5] = [
     ("imports in a circle of folders (arrows back up)", |modules| {
         find_circles(modules, true)
     }),
-    ("files over 600 lines", find_long_files),
-    ("functions over 80 lines", find_long_functions),
+    ("files over 600 lines, layers over 150", find_long_files),
+    (
+        "functions over 80 lines, registrations over 15",
+        find_long_functions,
+    ),
     ("type names used twice in a crate", find_repeated_types),
 ];
 
@@ -83,14 +89,25 @@ fn find_circles(modules: &Modules, by_folder: bool) -> Vec<String> {
 }
 
 fn find_long_files(modules: &Modules) -> Vec<String> {
-    let long = modules.values().filter(|module| module.lines > 600);
-    long.map(|module| format!("{}: {}", module.file.display(), module.lines))
+    let limit = |path: &ModulePath| {
+        if path.first().is_some_and(|top| top == "layers") {
+            150
+        } else {
+            600
+        }
+    };
+    let long = modules.iter().filter(|(path, module)| module.lines > limit(path));
+    long.map(|(_, module)| format!("{}: {}", module.file.display(), module.lines))
         .collect()
 }
 
 fn find_long_functions(modules: &Modules) -> Vec<String> {
     let per_file = modules.values().map(|module| {
-        let long = module.functions.iter().filter(|(_, lines)| *lines > 80);
+        let limit = |name: &str| if name.starts_with("register_") { 15 } else { 80 };
+        let long = module
+            .functions
+            .iter()
+            .filter(move |(name, lines)| *lines > limit(name));
         long.map(|(name, lines)| format!("{} {name}: {lines}", module.file.display()))
     });
     per_file.flatten().collect()
@@ -151,6 +168,20 @@ mod tests {
             ("b.rs", "pub struct B(crate::a::low::Low);"),
         ];
         assert_eq!(count_violations(&files), [0, 2, 0, 0, 0]);
+    }
+
+    #[test]
+    fn layers_and_registrations_have_lower_limits() {
+        let long = |name: &str| format!("fn {name}() {{ {} }} {}", "\n".repeat(15), "\n".repeat(150));
+        assert_eq!(count_violations(&[("lib.rs", &long("other"))]), [0; 5]);
+        let files = [("lib.rs", "mod layers;"), ("layers.rs", &long("register_pages"))];
+        assert_eq!(count_violations(&files), [0, 0, 1, 1, 0]);
+    }
+
+    #[test]
+    fn an_enum_inside_a_macro_has_a_name_too() {
+        let twice = "struct A; named_enum! { enum A { B = \"b\", } }";
+        assert_eq!(count_violations(&[("lib.rs", twice)]), [0, 0, 0, 0, 1]);
     }
 
     #[test]

@@ -158,6 +158,15 @@ impl Visit<'_> for Module {
         visit::visit_impl_item_fn(self, method);
     }
 
+    // `named_enum!` defines a type.
+    fn visit_macro(&mut self, call: &syn::Macro) {
+        self.types.extend(
+            call.parse_body()
+                .map(|item: syn::ItemEnum| item.ident.to_string()),
+        );
+        visit::visit_macro(self, call);
+    }
+
     // `pub(super)` is a path too, but no import.
     fn visit_visibility(&mut self, _: &Visibility) {}
 

@@ -1,13 +1,17 @@
 //! One root span per reconcile, with the attributes that traces of controllers share. Costs next to nothing when off.
 
-use kube::Resource;
-use tower::Service;
-use tracing::{
-    Instrument, Span, field::Empty, info_span, instrument::Instrumented, level_filters::LevelFilter,
+use std::{
+    pin::Pin,
+    task::{Context, Poll, ready},
 };
 
+use kube::Resource;
+use pin_project_lite::pin_project;
+use tower::Service;
+use tracing::{Span, field::Empty, info_span, level_filters::LevelFilter};
+
 use crate::error::ReconcileError;
-use crate::middleware::{Middleware, Then, impl_layer};
+use crate::middleware::{Middleware, impl_layer};
 use crate::outcome::Outcome;
 use crate::request::Request;
 
@@ -23,7 +27,7 @@ where
     K: Resource<DynamicType = ()>,
 {
     type Response = Outcome;
-    type Future = Then<Instrumented<S::Future>, Span, Result<Outcome, ReconcileError>>;
+    type Future = TraceFuture<S::Future>;
 
     fn wrap_call(&self, inner: &mut S, request: Request<K>) -> Self::Future {
         let meta = request.object.meta();
@@ -40,20 +44,38 @@ where
             generation = meta.generation.unwrap_or_default(),
             attempt = Empty, outcome = Empty, "error.class" = Empty, "otel.status_code" = Empty,
         );
-        let running = span.in_scope(|| inner.call(request)).instrument(span.clone());
-        Then::new(running, span, |result, span| {
-            let (outcome, class) = match &result {
-                Ok(Outcome::Failed { class, .. }) => ("error", Some(*class)),
-                Ok(outcome) => (outcome.label(), None),
-                Err(error) => ("error", Some(error.class)),
-            };
-            span.record("outcome", outcome);
-            if let Some(class) = class {
-                span.record("error.class", class.label());
-                span.record("otel.status_code", "ERROR");
-            }
-            result
-        })
+        let inner = span.in_scope(|| inner.call(request));
+        TraceFuture { inner, span }
+    }
+}
+
+pin_project! {
+    /// Future of [`TraceLayer`]. Unlike tracing's `Instrumented`, it does not enter the span again when it is dropped.
+    pub struct TraceFuture<F> {
+        #[pin]
+        inner: F,
+        span: Span,
+    }
+}
+
+impl<F: Future<Output = Result<Outcome, ReconcileError>>> Future for TraceFuture<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        let span = &*this.span;
+        let result = ready!(span.in_scope(|| this.inner.poll(cx)));
+        let (outcome, class) = match &result {
+            Ok(Outcome::Failed { class, .. }) => ("error", Some(*class)),
+            Ok(outcome) => (outcome.label(), None),
+            Err(error) => ("error", Some(error.class)),
+        };
+        span.record("outcome", outcome);
+        if let Some(class) = class {
+            span.record("error.class", class.label());
+            span.record("otel.status_code", "ERROR");
+        }
+        Poll::Ready(result)
     }
 }
 

@@ -115,6 +115,7 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
     }
 
     /// Builds a listener for another kind. Unless `is_same(old, new)`, a change enqueues each object that it `affects`.
+    /// Call [`objects`](Self::objects) first, if at all.
     pub fn enqueue_affected<K: Cached>(
         &self,
         is_same: fn(&K, &K) -> bool,

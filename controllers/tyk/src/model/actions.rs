@@ -18,7 +18,7 @@ use crate::{
         HttpRoute,
         route::{BackendRef, Cors, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
     },
-    ranked::{Check, Leaf, Location, MAX_PATH, MAX_SEGMENTS, SLICES, TykPort, count_segments},
+    ranked::{Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, TykPort, count_segments},
     verdict::{OperationPlan, StaticRedirect, Target},
 };
 
@@ -27,7 +27,7 @@ use crate::{
 pub(super) struct Action {
     /// Tells the actions of a rule apart in ids. Empty for the last one, which has no checks.
     pub(super) label: String,
-    pub(super) checks: Vec<Check>,
+    pub(super) checks: Vec<RequestCheck>,
     /// Answers a CORS preflight, which carries no credentials: the attached definition does not apply.
     pub(super) is_preflight: bool,
     pub(super) operation: OperationPlan,
@@ -219,7 +219,7 @@ impl ActionPlanner<'_> {
                 sum += u64::from(backend.weight);
                 let exact = u32::try_from(sum * u64::from(SLICES) / total).unwrap_or(SLICES);
                 bound = exact.max(bound + 1).min(SLICES - later);
-                action.checks.push(Check::SliceBelow(bound));
+                action.checks.push(RequestCheck::SliceBelow(bound));
                 action.label = format!("backend-{index}");
             }
             actions.push(action);
@@ -249,7 +249,7 @@ fn chain_edits(edit: &mut HeaderEdit, later: &HeaderEdit) {
 fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
     let allow = |mut action: Action| {
         action.label = format!("cors{}", action.label);
-        action.checks.push(Check::Origin(cors.origins.clone()));
+        action.checks.push(RequestCheck::Origin(cors.origins.clone()));
         action.leaf.echoes.push(("Access-Control-Allow-Origin", "Origin"));
         let edit = Arc::make_mut(&mut action.operation.response_headers);
         // With credentials, a browser reads `*` as the name of a header.
@@ -271,7 +271,7 @@ fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
     };
     let mut preflight = allow(Action {
         label: "-preflight".to_owned(),
-        checks: vec![Check::Preflight],
+        checks: vec![RequestCheck::Preflight],
         is_preflight: true,
         ..Action::default()
     });

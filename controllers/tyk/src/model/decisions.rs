@@ -12,7 +12,7 @@ use std::{
 use super::{claims::Claimant, host};
 use crate::{
     objects::Key,
-    ranked::{Branch, Check, PathKind, count_segments},
+    ranked::{Branch, PathKind, RequestCheck, count_segments},
 };
 
 /// The most branches and bytes of checks that the matches with conditions may have at one place.
@@ -41,7 +41,7 @@ impl Load {
         let checks = branches.iter().flat_map(|branch| &branch.checks);
         let sum = Self {
             branches: self.branches + branches.len(),
-            bytes: self.bytes + checks.map(Check::estimate_bytes).sum::<usize>(),
+            bytes: self.bytes + checks.map(RequestCheck::estimate_bytes).sum::<usize>(),
         };
         let fits = sum.branches <= limit.branches && sum.bytes <= limit.bytes;
         if fits {
@@ -369,7 +369,9 @@ fn narrow_branches(contribution: &Contribution, place: &Place) -> Vec<Branch> {
     let (is_regex, ..) = contribution.specificity;
     if !own.encloses(place) && !is_regex {
         for branch in &mut branches {
-            branch.checks.push(Check::Path(own.kind, own.path.to_string()));
+            branch
+                .checks
+                .push(RequestCheck::Path(own.kind, own.path.to_string()));
         }
     }
     branches

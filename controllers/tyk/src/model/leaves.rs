@@ -11,7 +11,7 @@ use crate::{
         hex,
         route::{Match, Method, PathRewrite, Refinement, Rule},
     },
-    ranked::{Branch, Check, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, Role, TykPort},
+    ranked::{Branch, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, RequestCheck, Role, TykPort},
     translate::{identity, identity_of},
     verdict::{ApiPlan, Target},
 };
@@ -74,15 +74,15 @@ impl Choice<'_> {
         key
     }
 
-    fn list_checks(&self) -> Vec<Check> {
+    fn list_checks(&self) -> Vec<RequestCheck> {
         let Some(refinement) = &self.matched.refinement else {
             return Vec::new();
         };
-        let regex = refinement.regex.iter().cloned().map(Check::PathRegex);
-        let headers = refinement.headers.iter().cloned().map(Check::Header);
+        let regex = refinement.regex.iter().cloned().map(RequestCheck::PathRegex);
+        let headers = refinement.headers.iter().cloned().map(RequestCheck::Header);
         regex
             .chain(headers)
-            .chain(refinement.query.iter().cloned().map(Check::Query))
+            .chain(refinement.query.iter().cloned().map(RequestCheck::Query))
             .collect()
     }
 

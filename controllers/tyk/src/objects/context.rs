@@ -1,12 +1,12 @@
 //! OperatorContext: the connection to Tyk and the data plane. No credential is kept.
 
 use indexmap::IndexSet;
-use routewright_crds::tyk::{Environment, TykReference};
+use routewright_crds::tyk::Environment;
 use serde_json::Value;
 
 use super::{
     DecodeError, Fingerprint, Key, Meta, Problem, Scope,
-    data_planes::{DataPlaneEntry, GatewaySettings},
+    data_planes::{DataPlaneEntry, GatewaySettings, read_reference},
     field::{Field, non_empty},
     text::check_safe,
 };
@@ -101,11 +101,6 @@ impl OperatorContext {
             .filter_map(|entry| entry.context_name.as_ref());
         names.map(|name| Key::new(&self.key.namespace, name))
     }
-}
-
-pub(super) fn read_reference(at: Field<'_>) -> Option<(String, Option<String>)> {
-    let TykReference { name, namespace } = at.decode::<Option<_>>()?;
-    Some((at.require("name", name)?, non_empty(namespace)))
 }
 
 fn read_tags(list: Field<'_>) -> Option<Vec<String>> {

@@ -1,8 +1,9 @@
 //! `spec.gateway` and `spec.dataPlanes` of an OperatorContext. The model decides whether they count, and which ports are safe.
 
+use routewright_crds::tyk::TykReference;
+
 use super::{
     Key,
-    context::read_reference,
     field::{Field, non_empty},
     gateway::LabelSelector,
     text::{is_label, is_object_name},
@@ -133,4 +134,10 @@ fn read_gateway_name(at: Field<'_>) -> Option<Key> {
         }
         _ => at.fail("must be namespace/name"),
     }
+}
+
+/// Reads a reference as name and namespace.
+pub(super) fn read_reference(at: Field<'_>) -> Option<(String, Option<String>)> {
+    let TykReference { name, namespace } = at.decode::<Option<_>>()?;
+    Some((at.require("name", name)?, non_empty(namespace)))
 }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{api::ID, rewrite::ABSOLUTE, token_free::TOKEN_FREE};
 use crate::{
     objects::route::{Method, ValueMatch},
-    ranked::{Branch, Check, PathKind},
+    ranked::{Branch, PathKind, RequestCheck},
 };
 
 /// Begins the name of every version.
@@ -62,16 +62,16 @@ pub(super) fn build_versioning(ids: &[String]) -> Value {
     })
 }
 
-fn build_rules(check: &Check) -> Vec<Value> {
+fn build_rules(check: &RequestCheck) -> Vec<Value> {
     let (name, pattern) = match check {
-        Check::Path(PathKind::Exact, path) => ("path".to_owned(), format!("^{}$", escape(path))),
-        Check::Path(_, path) => (
+        RequestCheck::Path(PathKind::Exact, path) => ("path".to_owned(), format!("^{}$", escape(path))),
+        RequestCheck::Path(_, path) => (
             "path".to_owned(),
             format!("^{}(?:/|$)", escape(path.trim_end_matches('/'))),
         ),
-        Check::PathRegex(regex) => ("path".to_owned(), match_whole(regex)),
-        Check::Header(one) => (name_header_variable(&one.name), match_value(one)),
-        Check::Query(one) => {
+        RequestCheck::PathRegex(regex) => ("path".to_owned(), match_whole(regex)),
+        RequestCheck::Header(one) => (name_header_variable(&one.name), match_value(one)),
+        RequestCheck::Query(one) => {
             // The query alone accepts any of several values, and the variable alone accepts a form's body.
             let (first, pattern) = (
                 format!("request_data_{}", one.name.replace('-', "_")),
@@ -80,18 +80,18 @@ fn build_rules(check: &Check) -> Vec<Value> {
             let any = json!({"in": "query", "name": one.name, "pattern": pattern});
             return vec![any, match_variable(&first, &pattern)];
         }
-        Check::Origin(origins) => {
+        RequestCheck::Origin(origins) => {
             let each: Vec<String> = origins.iter().map(|origin| match_origin(origin)).collect();
             (
                 name_header_variable("Origin"),
                 format!("(?i)^(?:{})$", each.join("|")),
             )
         }
-        Check::Preflight => (
+        RequestCheck::Preflight => (
             name_header_variable("Access-Control-Request-Method"),
             ".".to_owned(),
         ),
-        Check::SliceBelow(bound) => ("request_id".to_owned(), match_below(*bound)),
+        RequestCheck::SliceBelow(bound) => ("request_id".to_owned(), match_below(*bound)),
     };
     vec![match_variable(&name, &pattern)]
 }

@@ -11,7 +11,7 @@ use routewright_tyk::{
 use serde_json::{Value, json};
 
 /// Conditions as the API server stores them, without the time, which depends on when they are written.
-pub(super) fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
+pub(super) fn format_conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, generation: i64) -> Value {
     list.into_iter()
         .map(|condition| {
             json!({
@@ -25,18 +25,18 @@ pub(super) fn conditions<'a>(list: impl IntoIterator<Item = &'a Condition>, gene
         .collect()
 }
 
-pub(super) fn class(verdict: &ClassVerdict, generation: i64) -> Value {
+pub(super) fn format_class(verdict: &ClassVerdict, generation: i64) -> Value {
     json!({
-        "conditions": conditions(&verdict.conditions, generation),
+        "conditions": format_conditions(&verdict.conditions, generation),
         "supportedFeatures": format_features(verdict),
     })
 }
 
-pub(super) fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
+pub(super) fn format_gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
     let mut status = json!({
         "addresses": format_addresses(verdict),
-        "conditions": conditions(&verdict.conditions, generation),
-        "listeners": listeners(&verdict.listeners, generation),
+        "conditions": format_conditions(&verdict.conditions, generation),
+        "listeners": format_listeners(&verdict.listeners, generation),
     });
     if let (Some(fields), count @ 1..) = (status.as_object_mut(), verdict.count_attached_sets()) {
         fields.insert("attachedListenerSets".into(), json!(count));
@@ -44,20 +44,26 @@ pub(super) fn gateway(verdict: &GatewayVerdict, generation: i64) -> Value {
     status
 }
 
-pub(super) fn listener_set(verdict: &ListenerSetVerdict, generation: i64) -> Value {
+pub(super) fn format_listener_set(verdict: &ListenerSetVerdict, generation: i64) -> Value {
     json!({
-        "conditions": conditions(&verdict.conditions, generation),
-        "listeners": listeners(&verdict.listeners, generation),
+        "conditions": format_conditions(&verdict.conditions, generation),
+        "listeners": format_listeners(&verdict.listeners, generation),
     })
 }
 
-fn listeners(verdicts: &[ListenerVerdict], generation: i64) -> Value {
-    verdicts.iter().map(|one| listener(one, generation)).collect()
+fn format_listeners(verdicts: &[ListenerVerdict], generation: i64) -> Value {
+    verdicts
+        .iter()
+        .map(|one| format_listener(one, generation))
+        .collect()
 }
 
-fn listener(verdict: &ListenerVerdict, generation: i64) -> Value {
+fn format_listener(verdict: &ListenerVerdict, generation: i64) -> Value {
     let mut fields = build_listener_entry(verdict).rest;
     fields.insert("name".into(), json!(verdict.name));
-    fields.insert("conditions".into(), conditions(&verdict.conditions, generation));
+    fields.insert(
+        "conditions".into(),
+        format_conditions(&verdict.conditions, generation),
+    );
     fields.into()
 }

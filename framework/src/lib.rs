@@ -36,6 +36,7 @@ pub mod prelude;
 pub mod pruned;
 pub mod request;
 pub mod run;
+pub mod slot;
 pub mod stack;
 pub mod status;
 

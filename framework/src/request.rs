@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::{Outcome, PerObject, ReconcileError};
+use crate::{Outcome, PerObject, ReconcileError, slot::Slot};
 
 /// One reconcile of one object, as the cache knew it when it began.
 #[derive(Debug)]
@@ -22,6 +22,8 @@ pub struct Request<K> {
     pub deleting: bool,
     /// Patches of the object by this very reconcile. Clones share them, so that they are known however it ends.
     pub patches: Patches,
+    /// The worker slot, for a reconcile that waits long for another system. Set by the worker.
+    pub slot: Slot,
 }
 
 impl<K> Request<K> {
@@ -33,6 +35,7 @@ impl<K> Request<K> {
             failing_since: None,
             deleting: false,
             patches: Patches::default(),
+            slot: Slot::default(),
         }
     }
 }
@@ -43,6 +46,7 @@ impl<K> Clone for Request<K> {
         Self {
             object: Arc::clone(&self.object),
             patches: self.patches.clone(),
+            slot: self.slot.clone(),
             ..*self
         }
     }

@@ -7,6 +7,7 @@
 //!   stepped aside, so that at most twice as many run at once. The objects of one namespace leave an eighth of that to others.
 //! * An object whose last run took longer than [`SLOW`] is known to be slow for [`REMEMBERED`]. At most half as many of them
 //!   run at once as there are slots.
+//! * A run that has released its slot counts for none of these limits, and never makes its object slow.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -72,6 +73,8 @@ struct Lanes<K: Resource<DynamicType = ()>> {
     waiting: HashMap<Name<K>, usize>,
     lanes: [Lane<K>; 4],
     running: HashMap<Name<K>, ActiveRun>,
+    /// The runs that have released their slot. Kept apart, because each start walks through `running`.
+    released: HashMap<Name<K>, ActiveRun>,
     timers: DelayQueue<Name<K>>,
     timer_keys: HashMap<Name<K>, delay_queue::Key>,
     /// When the last slow run of an object ended.
@@ -147,6 +150,7 @@ impl<K: Resource<DynamicType = ()>> ReadyQueue<K> {
             waiting: HashMap::new(),
             lanes: std::array::from_fn(|_| Lane::new()),
             running: HashMap::new(),
+            released: HashMap::new(),
             timers: DelayQueue::new(),
             timer_keys: HashMap::new(),
             known_slow: HashMap::new(),
@@ -164,13 +168,29 @@ impl<K: Resource<DynamicType = ()>> ReadyQueue<K> {
         }
     }
 
+    /// Frees the slot of a run that continues.
+    pub(super) fn release_slot(&self, object: &ObjectRef<K>) {
+        let mut lanes = self.0.lock();
+        if let Some((name, run)) = lanes.running.remove_entry(object) {
+            lanes.released.insert(name, run);
+            if let Some(waker) = lanes.waker.take() {
+                waker.wake();
+            }
+        }
+    }
+
     /// Frees the slot of a run and requeues its object after `retry`.
     pub(super) fn finish_run(&self, object: &ObjectRef<K>, ran: Ran, retry: Option<Duration>) {
         let mut lanes = self.0.lock();
-        let Some((name, run)) = lanes.running.remove_entry(object) else {
+        let held = lanes.running.remove_entry(object);
+        let had_slot = held.is_some();
+        let Some((name, run)) = held.or_else(|| lanes.released.remove_entry(object)) else {
             return;
         };
-        if run.started.elapsed() >= SLOW {
+        if lanes.released.is_empty() {
+            lanes.released.shrink_to(SPARE_CAPACITY);
+        }
+        if had_slot && run.started.elapsed() >= SLOW {
             lanes.known_slow.insert(Arc::clone(&name), Instant::now());
         } else if ran == Ran::Worked {
             lanes.known_slow.remove(&name);
@@ -202,7 +222,8 @@ impl<K: Resource<DynamicType = ()>> Lanes<K> {
     }
 
     fn enqueue(&mut self, name: Name<K>, triggered: bool) {
-        if let Some(run) = self.running.get_mut(&name) {
+        let run = self.running.get_mut(&name);
+        if let Some(run) = run.or_else(|| self.released.get_mut(&name)) {
             run.again = true;
             return;
         }

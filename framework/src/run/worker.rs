@@ -9,7 +9,7 @@ use kube::{
     core::ObjectMeta,
     runtime::controller::{Action, Config, Error, applier},
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tower::ServiceExt;
 
@@ -22,6 +22,7 @@ use crate::{
     backoff::{Jitter, doubled},
     cache::{Cached, Handle},
     metrics::Queue,
+    slot::Slot,
 };
 
 /// Reconciles at once per controller by default; more buys only latency.
@@ -142,6 +143,7 @@ where
         counters: queue.counters(),
         queue,
         ready: ReadyQueue::new(spec.concurrency),
+        resumed: Arc::new(Semaphore::new(usize::from(spec.concurrency.max(1)))),
         failures: PerObject::default(),
     });
     worker.counters.max_concurrent.set(i64::from(spec.concurrency));
@@ -187,6 +189,8 @@ struct Worker<K: Cached + Resource<DynamicType = ()>> {
     counters: Queue,
     queue: RunningQueue<K>,
     ready: ReadyQueue<K>,
+    /// The permits of reconciles that continue after releasing their slot.
+    resumed: Arc<Semaphore>,
     /// Consecutive errors that the retry layer let through.
     failures: PerObject<u32>,
 }
@@ -196,12 +200,17 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
         self: Arc<Self>,
         object: Arc<K>,
     ) -> impl Future<Output = Result<Action, ReconcileError>> + Unpin {
+        let slot = self.create_slot(&object);
+        let mut request = Request::new(Arc::clone(&object));
+        request.slot = slot.clone();
         // The box is Sync but not meant to be shared while it is called: one clone per reconcile.
-        let run = self.stack.clone().oneshot(Request::new(Arc::clone(&object)));
+        let run = self.stack.clone().oneshot(request);
         let started = Instant::now();
         self.queue.record_start(object.meta());
         // `applier` polls everything in one task; a task of its own spreads the work over the threads.
         AbortOnDropHandle::new(tokio::spawn(run)).map(move |joined| {
+            // The layers drop the request before the status write, and the slot must last longer.
+            drop(slot);
             self.counters.work.observe(started.elapsed().as_secs_f64());
             let result = joined.unwrap_or_else(|join| {
                 Err(if join.is_panic() {
@@ -213,6 +222,15 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
             self.requeue_object(object.meta(), &result);
             // The ready queue keeps the timers, not `applier`.
             result.map(|_| Action::await_change())
+        })
+    }
+
+    fn create_slot(&self, object: &Arc<K>) -> Slot {
+        let (ready, object) = (self.ready.clone(), Arc::clone(object));
+        Slot::new(Arc::clone(&self.resumed), move || {
+            let meta = object.meta();
+            let name = meta.name.as_deref().unwrap_or_default();
+            ready.release_slot(&object_ref(meta.namespace.as_deref(), name));
         })
     }
 

@@ -347,3 +347,50 @@ async fn what_was_skipped_is_looked_at_again_without_a_trigger() {
     tokio::time::sleep(Duration::from_secs(3_600)).await;
     assert_eq!(runs.load(Ordering::Relaxed), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn runs_that_release_their_slot_wait_together_continue_in_turns_and_never_overlap() {
+    // given two slots, and twenty objects whose runs wait ten seconds and then work for a second
+    let names: Vec<String> = (0..20).map(|n| format!("o{n}")).collect();
+    let world = world(&names.iter().map(String::as_str).collect::<Vec<_>>());
+    let log = Arc::new(Mutex::new(Vec::new()));
+    let shared = Arc::clone(&log);
+    let stack = BoxReconcile::new(tower::service_fn(move |request: Request<Ingress>| {
+        let log = Arc::clone(&shared);
+        async move {
+            let name = request.object.name_any();
+            log.lock().push(("wait", name.clone()));
+            let wait = tokio::time::sleep(Duration::from_secs(10));
+            request.slot.release_during(wait).await;
+            drop(request);
+            log.lock().push(("work", name.clone()));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            log.lock().push(("end", name));
+            Ok(Outcome::Done)
+        }
+    }));
+    let spec = ControllerSpec {
+        concurrency: 2,
+        ..world.spec(stack)
+    };
+    let _running = tokio::spawn(run_controller(spec, CancellationToken::new(), || ()));
+    // when one of them is triggered while all of them wait
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(log.lock().len(), 20);
+    world.triggers.push_name(Some("ns"), "o7");
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    // then that object runs once more, after its first run
+    let log = log.lock();
+    let steps: Vec<&str> = log
+        .iter()
+        .filter(|step| step.1 == "o7")
+        .map(|step| step.0)
+        .collect();
+    assert_eq!(steps, ["wait", "work", "end", "wait", "work", "end"]);
+    // and two runs work at a time
+    let working = log.iter().scan(0, |working, (step, _)| {
+        *working += i32::from(*step == "work") - i32::from(*step == "end");
+        Some(*working)
+    });
+    assert_eq!((working.max(), log.len()), (Some(2), 21 * 3));
+}

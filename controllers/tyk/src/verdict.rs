@@ -4,7 +4,8 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    ops::{Deref, DerefMut},
+    sync::{Arc, LazyLock},
 };
 
 use reconcile_kit::Condition;
@@ -178,7 +179,7 @@ pub struct RouteVerdict {
     /// One per parentRef that is ours, in spec order.
     pub parents: Vec<ParentVerdict>,
     /// The action for the route's APIs on each of our Gateways.
-    pub gateways: BTreeMap<Key, Disposition>,
+    pub gateways: Dispositions,
     /// The APIs of the Gateways whose disposition is [`Disposition::Serve`], sorted by (gateway, host, path).
     pub apis: Vec<ApiPlan>,
     /// Ids ([`crate::translate::identity`]) that may remain in addition to `apis`, by Gateway. For a parent with
@@ -187,6 +188,19 @@ pub struct RouteVerdict {
     pub keep: BTreeMap<Key, BTreeSet<String>>,
     /// Events that hold while the route looks like this (a reserved path, overlapping hosts, …).
     pub notices: Vec<Notice>,
+}
+
+/// A [`Disposition`] for each Gateway, sorted by Gateway. A map would take 500 bytes for one entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Dispositions(pub Box<[(Key, Disposition)]>);
+
+#[cfg(test)]
+impl std::ops::Index<&Key> for Dispositions {
+    type Output = Disposition;
+
+    fn index(&self, gateway: &Key) -> &Disposition {
+        &self.0.iter().find(|(key, _)| key == gateway).unwrap().1
+    }
 }
 
 /// The verdict for one parentRef.
@@ -242,9 +256,47 @@ pub struct ApiPlan {
     /// ReplacePrefixMatch: the replacement for `path`; `None` keeps the path.
     pub prefix: Option<String>,
     /// One per matched method.
-    pub operations: BTreeMap<Method, OperationPlan>,
+    pub operations: Operations,
     /// The attached definition's document.
     pub base: Option<Arc<BaseDocument>>,
+}
+
+/// The operations of an API by method: a map that clones share until one of them changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Operations(Arc<BTreeMap<Method, OperationPlan>>);
+
+impl From<BTreeMap<Method, OperationPlan>> for Operations {
+    fn from(operations: BTreeMap<Method, OperationPlan>) -> Self {
+        // All rules without methods and filters share one map.
+        static PLAIN: LazyLock<Operations> = LazyLock::new(|| {
+            let plain = Method::ALL.map(|method| (method, OperationPlan::default()));
+            Operations(Arc::new(plain.into()))
+        });
+        match operations == *PLAIN.0 {
+            true => PLAIN.clone(),
+            false => Self(Arc::new(operations)),
+        }
+    }
+}
+
+impl FromIterator<(Method, OperationPlan)> for Operations {
+    fn from_iter<I: IntoIterator<Item = (Method, OperationPlan)>>(operations: I) -> Self {
+        BTreeMap::from_iter(operations).into()
+    }
+}
+
+impl Deref for Operations {
+    type Target = BTreeMap<Method, OperationPlan>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.0
+    }
+}
+
+impl DerefMut for Operations {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        Arc::make_mut(&mut self.0)
+    }
 }
 
 /// A certificate, and the Secret to upload it from.

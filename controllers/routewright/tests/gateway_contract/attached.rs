@@ -1,11 +1,11 @@
 //! Attached definitions: their authentication, lists and operations beside what the route sets.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{fs, path::Path};
 
 use routewright_tyk::{
     objects::route::Method,
     translate::{attach, base, identity},
-    verdict::{ApiPlan, OperationPlan},
+    verdict::{ApiPlan, OperationPlan, Operations},
 };
 use serde_json::{Value, json};
 
@@ -176,7 +176,7 @@ pub(crate) fn a_redirect_is_open_despite_authentication(backends: &Backends) -> 
     let mut whole = at("/moved-closed", backends);
     whole.operations = every_method(&redirect("https://example.org/", 308));
     let mut some = at("/moved-some", backends);
-    some.operations = BTreeMap::from([
+    some.operations = Operations::from_iter([
         (Method::Get, redirect("https://example.org/", 308)),
         (Method::Post, OperationPlan::default()),
     ]);

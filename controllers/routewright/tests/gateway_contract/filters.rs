@@ -1,10 +1,8 @@
 //! Filters.
 
-use std::collections::BTreeMap;
-
 use routewright_tyk::{
     objects::route::Method,
-    verdict::{ApiPlan, OperationPlan},
+    verdict::{ApiPlan, OperationPlan, Operations},
 };
 
 use crate::{
@@ -56,7 +54,7 @@ pub(crate) fn response_headers_are_set_and_removed(backends: &Backends) -> Case 
 
 pub(crate) fn headers_of_single_methods(backends: &Backends) -> Case {
     let mut plan = at("/single", backends);
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, request(&[("X-Set", "get")], &[])),
         (Method::Post, request(&[("X-Set", "post")], &["X-Gone"])),
         (Method::Put, response(&[("X-Old", "put")], &[])),
@@ -222,7 +220,7 @@ pub(crate) fn a_replaced_full_path_beside_kept_ones(backends: &Backends) -> Case
 pub(crate) fn a_replaced_full_path_beside_a_replaced_prefix(backends: &Backends) -> Case {
     let with = |path: &str, prefix: &str| {
         let mut plan = prefixed(path, prefix, backends);
-        plan.operations = BTreeMap::from([
+        plan.operations = Operations::from_iter([
             (Method::Get, full_path("/one")),
             (Method::Post, OperationPlan::default()),
         ]);
@@ -277,7 +275,7 @@ pub(crate) fn a_redirect_of_one_method(backends: &Backends) -> Case {
     let mut plan = at("/partly-moved", backends);
     let mut moved = redirect("https://example.org/", 301);
     moved.response_headers = response(&[("X-Moved", "1")], &[]).response_headers;
-    plan.operations = BTreeMap::from([(Method::Get, moved), (Method::Post, full_path("/new"))]);
+    plan.operations = Operations::from_iter([(Method::Get, moved), (Method::Post, full_path("/new"))]);
     Case::new([plan], |gateway| {
         let answer = gateway.ask("GET", "/partly-moved/x");
         assert_eq!((answer.status, answer.header("x-moved")), (301, Some("1")));

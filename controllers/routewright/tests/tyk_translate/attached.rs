@@ -1,7 +1,5 @@
 //! An attached definition: what it may hold, how it joins the route's settings, and when it cannot.
 
-use std::collections::BTreeMap;
-
 use routewright_tyk::{
     Settings,
     objects::{Key, route::Method},
@@ -10,7 +8,7 @@ use routewright_tyk::{
         stamp::{self, HASH, OWNER},
         translate,
     },
-    verdict::{ApiPlan, OperationPlan},
+    verdict::{ApiPlan, OperationPlan, Operations},
 };
 use serde_json::{Value, json};
 
@@ -350,7 +348,7 @@ fn one(method: &str, middleware: &str) -> Value {
     })
 }
 
-fn conflict(document: Value, operations: BTreeMap<Method, OperationPlan>) -> Option<String> {
+fn conflict(document: Value, operations: Operations) -> Option<String> {
     attach::conflict(&ApiPlan {
         operations,
         ..with(document)

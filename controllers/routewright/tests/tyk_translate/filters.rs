@@ -1,12 +1,10 @@
 //! Source: Filters. One test for each row that is supported, and one for each combination of filters on one path.
 
-use std::collections::BTreeMap;
-
 use routewright_tyk::{
     Settings,
     objects::route::Method,
     translate::{Refusal, translate},
-    verdict::{ApiPlan, OperationPlan},
+    verdict::{ApiPlan, OperationPlan, Operations},
 };
 use serde_json::{Value, json};
 
@@ -86,7 +84,7 @@ fn header_changes_of_all_matched_methods_are_global() {
 #[test]
 fn header_changes_that_differ_between_methods_stand_at_the_operations() {
     let mut plan = plan();
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, request(&[("X-A", "1")], &[])),
         (Method::Post, request(&[("X-A", "2")], &["X-B"])),
         (Method::Put, OperationPlan::default()),
@@ -119,7 +117,7 @@ fn request_and_response_are_looked_at_on_their_own() {
         ..OperationPlan::default()
     };
     let mut plan = plan();
-    plan.operations = BTreeMap::from([(Method::Get, with("1")), (Method::Post, with("2"))]);
+    plan.operations = Operations::from_iter([(Method::Get, with("1")), (Method::Post, with("2"))]);
     assert_eq!(extension(&plan, REQUEST), Value::Null);
     assert_ne!(extension(&plan, RESPONSE), Value::Null);
     assert_eq!(
@@ -132,7 +130,7 @@ fn request_and_response_are_looked_at_on_their_own() {
 #[test]
 fn a_redirect_does_not_keep_request_headers_from_being_global() {
     let mut plan = plan();
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, redirect("https://example.org/", 301)),
         (Method::Post, request(&[("X-A", "1")], &[])),
     ]);
@@ -244,7 +242,7 @@ fn replace_full_path_with_awkward_values() {
 #[test]
 fn methods_without_replacement_keep_the_full_path() {
     let mut plan = plan();
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, full_path("/new")),
         (Method::Post, OperationPlan::default()),
     ]);
@@ -266,7 +264,7 @@ fn replace_full_path_beside_replace_prefix_match() {
     let mut plan = plan();
     plan.path = "/a.b".to_owned();
     plan.prefix = Some("/new".to_owned());
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, full_path("/one")),
         (Method::Post, OperationPlan::default()),
     ]);
@@ -296,7 +294,7 @@ fn no_rewrite_captures_a_substitution_token() {
     let mixed = |prefix: Option<&str>| {
         let mut plan = plan();
         plan.prefix = prefix.map(str::to_owned);
-        plan.operations = BTreeMap::from([
+        plan.operations = Operations::from_iter([
             (Method::Get, full_path("/new")),
             (Method::Post, OperationPlan::default()),
         ]);
@@ -389,7 +387,7 @@ fn a_redirect_is_a_fixed_answer_for_everyone() {
 #[test]
 fn a_redirect_of_one_method_leaves_the_others() {
     let mut plan = plan();
-    plan.operations = BTreeMap::from([
+    plan.operations = Operations::from_iter([
         (Method::Get, redirect("https://example.org/new", 301)),
         (Method::Post, full_path("/new")),
     ]);

@@ -113,7 +113,7 @@ fn plan() -> impl Strategy<Value = ApiPlan> {
             tags,
             targets,
             prefix,
-            operations,
+            operations: operations.into(),
             ..support::plan()
         })
 }
@@ -287,7 +287,7 @@ fn sound() -> impl Strategy<Value = ApiPlan> {
             host,
             path,
             prefix,
-            operations,
+            operations: operations.into(),
             ..support::plan()
         })
 }
@@ -355,7 +355,7 @@ proptest! {
                 prop_assert_eq!(joined.document.pointer(pointer), alone.document.pointer(pointer), "{}", pointer);
             }
             // Every method that the route serves has its operation, and whatever it does on its own.
-            for (method, operation) in &plan.operations {
+            for (method, operation) in plan.operations.iter() {
                 let key = format!("/x-tyk-api-gateway/middleware/operations/{}", method.as_str());
                 let settings = joined.document.pointer(&key);
                 prop_assert!(joined.document["paths"][EVERY_PATH].get(method.as_str()).is_some());
@@ -462,7 +462,7 @@ fn permuted_filters_give_equal_bytes() {
                 operations.insert(method, operation);
             }
             let plan = ApiPlan {
-                operations,
+                operations: operations.into(),
                 ..support::plan()
             };
             bytes.insert(made(&plan).unwrap().canonical());

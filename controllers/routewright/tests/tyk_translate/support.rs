@@ -1,7 +1,7 @@
 //! Plans to start from, and how to look into a document.
 #![allow(dead_code)]
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use routewright_tyk::{
     Settings,
@@ -12,7 +12,8 @@ use routewright_tyk::{
     },
     translate::{EVERY_PATH, EXTENSION, OasApi, translate},
     verdict::{
-        ApiPlan, BaseDocument, CertificateUse, Connection, Mode, OperationPlan, StaticRedirect, Target,
+        ApiPlan, BaseDocument, CertificateUse, Connection, Mode, OperationPlan, Operations, StaticRedirect,
+        Target,
     },
 };
 use serde_json::Value;
@@ -54,11 +55,11 @@ pub(crate) fn unresolved(weight: u32) -> Target {
     }
 }
 
-pub(crate) fn every_method(operation: &OperationPlan) -> BTreeMap<Method, OperationPlan> {
+pub(crate) fn every_method(operation: &OperationPlan) -> Operations {
     methods(&Method::ALL, operation)
 }
 
-pub(crate) fn methods(methods: &[Method], operation: &OperationPlan) -> BTreeMap<Method, OperationPlan> {
+pub(crate) fn methods(methods: &[Method], operation: &OperationPlan) -> Operations {
     methods.iter().map(|m| (*m, operation.clone())).collect()
 }
 

@@ -19,6 +19,7 @@ use reconcile_kit::ApiKind;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
+use super::packed::PackedStatus;
 use crate::objects::{self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP};
 
 /// A kind that is watched.
@@ -105,9 +106,10 @@ pub type Content = Result<Box<Object>, DecodeError>;
 #[derive(Clone)]
 pub struct Watched<M> {
     metadata: ObjectMeta,
+    /// Our own annotations. The map in `metadata` would take 500 bytes for one entry.
+    annotations: Box<[(Box<str>, Box<str>)]>,
     conditions: Vec<Condition>,
-    // Stored as text: a parsed status takes several times the memory and is rarely read.
-    status: Option<Box<str>>,
+    status: Option<PackedStatus>,
     content: Arc<Mutex<Option<Content>>>,
     targets: bool,
     marker: PhantomData<fn() -> M>,
@@ -134,7 +136,8 @@ impl<M> Watched<M> {
 
     /// One of our own annotations.
     pub fn annotation(&self, name: &str) -> Option<&str> {
-        self.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+        let (_, value) = self.annotations.iter().find(|(key, _)| **key == *name)?;
+        Some(value)
     }
 
     /// Whether the change needs a reconcile: true for everything but a new resourceVersion alone. A status change by another
@@ -145,7 +148,7 @@ impl<M> Watched<M> {
             || a.generation != b.generation
             || a.deletion_timestamp != b.deletion_timestamp
             || a.finalizers != b.finalizers
-            || a.annotations != b.annotations
+            || self.annotations != old.annotations
             || self.status != old.status
     }
 }
@@ -157,7 +160,7 @@ impl<M: Marker> reconcile_kit::Object for Watched<M> {
 
     fn status_field(&self, field: &str) -> Option<Value> {
         let mut status: serde_json::Map<String, Value> =
-            serde_json::from_str(self.status.as_deref()?).ok()?;
+            serde_json::from_str(&self.status.as_ref()?.unpack()).ok()?;
         status.remove(field)
     }
 }
@@ -166,6 +169,7 @@ impl<M> fmt::Debug for Watched<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Watched")
             .field("metadata", &self.metadata)
+            .field("annotations", &self.annotations)
             .field("status", &self.status)
             .finish_non_exhaustive()
     }
@@ -213,10 +217,14 @@ impl<'de, M: Marker> Deserialize<'de> for Watched<M> {
             },
             _ => false,
         };
+        let annotations = objects::decode::own_annotations(&value).into_iter();
         Ok(Self {
             metadata,
+            annotations: annotations
+                .map(|(name, text)| (name.into(), text.into()))
+                .collect(),
             conditions: status.map(conditions).unwrap_or_default(),
-            status: status.map(|status| status.to_string().into()),
+            status: status.map(PackedStatus::pack),
             content: Arc::new(Mutex::new(content)),
             targets,
             marker: PhantomData,
@@ -234,7 +242,6 @@ fn metadata(value: &Value) -> ObjectMeta {
     let finalizers: Option<Vec<String>> = metadata
         .get("finalizers")
         .and_then(|list| serde_json::from_value(list.clone()).ok());
-    let annotations = objects::decode::own_annotations(value);
     ObjectMeta {
         name: text("name"),
         namespace: text("namespace"),
@@ -252,7 +259,6 @@ fn metadata(value: &Value) -> ObjectMeta {
                 )
             }),
         finalizers: finalizers.filter(|list| !list.is_empty()),
-        annotations: Some(annotations).filter(|map| !map.is_empty()),
         ..ObjectMeta::default()
     }
 }
@@ -296,7 +302,7 @@ mod tests {
         // then metadata is what writes need, and annotations are ours alone
         assert_eq!(watched.key(), Key::new("team", "shop"));
         assert_eq!(watched.annotation("routewright.dev/tyk-apis"), Some("x"));
-        assert_eq!(watched.meta().annotations.as_ref().unwrap().len(), 1);
+        assert_eq!(watched.annotations.len(), 1);
         assert_eq!(
             (watched.meta().generation, &watched.meta().labels),
             (Some(3), &None)

@@ -8,6 +8,7 @@ mod content;
 mod handle;
 mod inbox;
 mod ingest;
+mod packed;
 mod readiness;
 pub mod watches;
 

@@ -179,6 +179,6 @@ pub(super) struct Answers {
     pub(super) classes: BTreeMap<String, ClassAnswer>,
     pub(super) gateways: BTreeMap<Key, GatewayAnswer>,
     pub(super) attached: BTreeMap<(TargetKind, Key), Attached>,
-    pub(super) routes: BTreeMap<Key, RouteAnswer>,
+    pub(super) routes: BTreeMap<Key, Box<RouteAnswer>>,
     pub(super) definitions: BTreeMap<Key, DefinitionVerdict>,
 }

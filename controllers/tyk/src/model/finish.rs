@@ -14,7 +14,7 @@ use super::{
 use crate::{
     objects::Key,
     translate::{identity, identity_of},
-    verdict::{ApiPlan, Disposition, ParentVerdict, RouteVerdict},
+    verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict},
 };
 
 /// How many dropped rules are listed: as many as a route has.
@@ -30,6 +30,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
         notices: draft.notices,
         ..RouteVerdict::default()
     };
+    let mut dispositions = BTreeMap::new();
     let mut counted: BTreeSet<(Key, usize)> = BTreeSet::new();
     let mut hosts: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
     let mut kept: BTreeMap<&Key, BTreeSet<&Option<String>>> = BTreeMap::new();
@@ -62,8 +63,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
             Disposition::Keep => kept.entry(&parent.gateway).or_default().extend(&parent.hosts),
             Disposition::Remove => {}
         }
-        let entry = verdict.gateways.entry(parent.gateway.clone());
-        let known = entry.or_insert(disposition);
+        let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
@@ -98,10 +98,18 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> RouteAnswer {
     let apis = plans.zip(is_served).filter(|(_, is_served)| *is_served);
     verdict.apis = apis.map(|((plan, _), _)| plan).collect();
     RouteAnswer {
-        verdict,
+        verdict: compact(verdict, dispositions),
         claims: own_claims.into(),
         counted: counted.into_iter().collect(),
     }
+}
+
+/// Adds the dispositions and drops spare capacity: the model keeps a verdict for each route.
+fn compact(mut verdict: RouteVerdict, dispositions: BTreeMap<Key, Disposition>) -> RouteVerdict {
+    verdict.gateways = Dispositions(dispositions.into_iter().collect());
+    verdict.apis.shrink_to_fit();
+    verdict.parents.shrink_to_fit();
+    verdict
 }
 
 /// Combines two parents of one Gateway: serving outweighs keeping, and keeping outweighs removing.

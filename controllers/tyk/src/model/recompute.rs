@@ -280,7 +280,7 @@ impl Model {
             if new.is_none() {
                 self.failing.remove(&key);
             }
-            set_entry(&mut self.answers.routes, key, new);
+            set_entry(&mut self.answers.routes, key, new.map(Box::new));
         }
     }
 

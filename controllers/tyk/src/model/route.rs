@@ -275,7 +275,7 @@ impl RoutePlanner<'_> {
                 certificates: Vec::new(),
                 targets: targets(route, group.backends, self.resolved),
                 prefix: group.prefix.clone(),
-                operations: group.operations.clone(),
+                operations: group.operations.clone().into(),
                 base: base.clone(),
             };
             if draft.refusal.is_none() {

@@ -16,7 +16,8 @@ pub(super) struct Store {
     pub(super) changed: Vec<Cell>,
     pub(super) classes: BTreeMap<Key, GatewayClass>,
     pub(super) gateways: BTreeMap<Key, Gateway>,
-    pub(super) routes: BTreeMap<Key, HttpRoute>,
+    /// Boxed, because half of the places in a tree are empty.
+    pub(super) routes: BTreeMap<Key, Box<HttpRoute>>,
     pub(super) grants: BTreeMap<Key, ReferenceGrant>,
     pub(super) contexts: BTreeMap<Key, OperatorContext>,
     pub(super) definitions: BTreeMap<Key, TykOasApiDefinition>,
@@ -144,7 +145,11 @@ impl Store {
                 self.invalidate(CellKind::Gateway, key);
             }
             Kind::HttpRoute => {
-                swap!(routes, HttpRoute)?;
+                let new = match object {
+                    Some(Object::HttpRoute(new)) => Some(Box::new(new)),
+                    _ => None,
+                };
+                swap(&mut self.routes, key, new)?;
                 self.invalidate(CellKind::Route, key);
             }
             Kind::ReferenceGrant => {

@@ -75,7 +75,7 @@ impl<'a> View<'a> {
 
     pub(super) fn route_object(&self, key: &Key) -> Option<&'a HttpRoute> {
         self.record_read(CellKind::Object(Kind::HttpRoute), key);
-        self.store.routes.get(key)
+        self.store.routes.get(key).map(Box::as_ref)
     }
 
     pub(super) fn slices(&self, service: &Key) -> impl Iterator<Item = &'a EndpointSlice> {

@@ -22,12 +22,12 @@ pub(super) struct RouteMetadata<'a> {
 impl<'a> RouteMetadata<'a> {
     pub(super) fn new(route: &WatchedRoute, plan: &RoutePlan, owner: &'a OwnerPatch) -> Self {
         let annotation = markers::annotation(&plan.owner.controller);
-        let text = route.annotations().get(annotation.as_ref());
+        let text = route.annotation(&annotation);
         Self {
             owner,
             finalizer: markers::finalizer(&plan.owner.controller),
             finalizers: route.finalizers().to_vec(),
-            text: text.filter(|text| !text.is_empty()).cloned(),
+            text: text.filter(|text| !text.is_empty()).map(str::to_owned),
             digest: plan.recorded_digest.clone(),
             annotation,
         }

@@ -120,11 +120,35 @@ struct DocumentFailure {
     retry_at: Instant,
 }
 
+/// A sorted set of ids. Most sets have one id, and the smallest tree has room for eleven.
+#[derive(Debug, Default)]
+struct IdSet(Vec<Arc<str>>);
+
+impl IdSet {
+    fn find(&self, id: &str) -> Result<usize, usize> {
+        self.0.binary_search_by(|other| (**other).cmp(id))
+    }
+
+    fn insert(&mut self, id: &Arc<str>) {
+        if let Err(at) = self.find(id) {
+            self.0.reserve_exact(1);
+            self.0.insert(at, Arc::clone(id));
+        }
+    }
+
+    fn remove(&mut self, id: &str) {
+        if let Ok(at) = self.find(id) {
+            self.0.remove(at);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Documents {
-    records: HashMap<Arc<str>, DocumentRecord>,
-    by_route: HashMap<Key, BTreeSet<Arc<str>>>,
-    by_slot: HashMap<u64, BTreeSet<Arc<str>>>,
+    /// Boxed, or each spare bucket would have the size of a record.
+    records: HashMap<Arc<str>, Box<DocumentRecord>>,
+    by_route: HashMap<Key, IdSet>,
+    by_slot: HashMap<u64, IdSet>,
     failures: BTreeMap<Arc<str>, DocumentFailure>,
     version: u64,
 }
@@ -135,7 +159,7 @@ impl Documents {
     }
 
     pub(crate) fn get(&self, id: &str) -> Option<&DocumentRecord> {
-        self.records.get(id)
+        self.records.get(id).map(Box::as_ref)
     }
 
     pub(super) fn state(&self, id: &str) -> Option<&DocumentState> {
@@ -191,9 +215,9 @@ impl Documents {
             if let Some(old_slot) = old_slot {
                 self.leave_slot(old_slot, id);
             }
-            self.by_slot.entry(slot).or_default().insert(Arc::clone(id));
+            self.by_slot.entry(slot).or_default().insert(id);
         }
-        self.records.insert(Arc::clone(id), record);
+        self.records.insert(Arc::clone(id), Box::new(record));
     }
 
     /// Records an id of which only the owner is known. Returns `false` and changes nothing if the id has a record.
@@ -201,7 +225,7 @@ impl Documents {
         let is_new = !self.records.contains_key(id);
         if is_new {
             let record = DocumentRecord::unread(Arc::new(owner.clone()), state);
-            self.records.insert(Arc::clone(id), record);
+            self.records.insert(Arc::clone(id), Box::new(record));
         }
         is_new
     }
@@ -278,7 +302,7 @@ impl Documents {
     fn leave_slot(&mut self, slot: u64, id: &str) {
         if let Some(ids) = self.by_slot.get_mut(&slot) {
             ids.remove(id);
-            if ids.is_empty() {
+            if ids.0.is_empty() {
                 self.by_slot.remove(&slot);
             }
         }
@@ -292,7 +316,7 @@ impl Documents {
         place: &Placement,
         is_leaving: impl Fn(&str) -> bool,
     ) -> Option<(Arc<str>, Key)> {
-        self.by_slot.get(&place.slot)?.iter().find_map(|other| {
+        self.by_slot.get(&place.slot)?.0.iter().find_map(|other| {
             let record = self.get(other)?;
             // A gateway renames the second API of a place, and the Dashboard does not show that. But behind a Dashboard, tags
             // may send the two APIs to different gateways.
@@ -305,7 +329,7 @@ impl Documents {
     /// Ends the back-off of the renamed documents of a slot, and returns their routes.
     pub(super) fn retry_renamed(&mut self, slot: u64, now: Instant) -> BTreeSet<Key> {
         let mut waiting = BTreeSet::new();
-        for other in self.by_slot.get(&slot).into_iter().flatten() {
+        for other in self.by_slot.get(&slot).into_iter().flat_map(|ids| &ids.0) {
             if let Some(record) = self.records.get_mut(other)
                 && let DocumentState::Renamed { again, .. } = &mut record.state
             {
@@ -318,7 +342,7 @@ impl Documents {
 
     pub(super) fn attach(&mut self, id: &Arc<str>, route: &Key) {
         let ids = self.by_route.entry(route.clone()).or_default();
-        ids.insert(Arc::clone(id));
+        ids.insert(id);
     }
 
     pub(super) fn detach(&mut self, id: &str, route: &Key) {
@@ -329,7 +353,7 @@ impl Documents {
 
     /// Whether the id has a record that its route does not list.
     pub(super) fn is_detached(&self, id: &str) -> bool {
-        let lists = |route: &Key| self.by_route.get(route).is_some_and(|ids| ids.contains(id));
+        let lists = |route: &Key| self.by_route.get(route).is_some_and(|ids| ids.find(id).is_ok());
         self.get(id).is_some_and(|record| !lists(&record.owner.route))
     }
 
@@ -337,17 +361,19 @@ impl Documents {
     pub(super) fn replace_ids(&mut self, route: &Key, ids: BTreeSet<Arc<str>>) -> BTreeSet<Arc<str>> {
         let mut left_out = self.remove_route(route).unwrap_or_default();
         left_out.retain(|id| !ids.contains(id) && self.belongs_to(id, route));
-        self.by_route.insert(route.clone(), ids);
+        let mut ids = Vec::from_iter(ids);
+        ids.shrink_to_fit();
+        self.by_route.insert(route.clone(), IdSet(ids));
         left_out
     }
 
     pub(super) fn remove_route(&mut self, route: &Key) -> Option<BTreeSet<Arc<str>>> {
-        self.by_route.remove(route)
+        Some(self.by_route.remove(route)?.0.into_iter().collect())
     }
 
     /// Returns the ids under which the route may have a document in Tyk.
     pub(crate) fn known_ids(&self, route: &Key) -> BTreeSet<String> {
-        let ids = self.by_route.get(route).into_iter().flatten();
+        let ids = self.by_route.get(route).into_iter().flat_map(|ids| &ids.0);
         ids.filter(|id| {
             let record = self
                 .records

@@ -1,5 +1,5 @@
-//! Memory, counted where it is taken: what an actor keeps of many documents is printed, and what an answer to a route with a
-//! large attached document takes is bounded. A program of its own, since it counts all that is taken.
+//! The cost of many or large routes: bytes per route, reloads per burst, and the memory of the largest documents.
+//! A program of its own, since it counts every allocation.
 #![allow(
     dead_code,
     unused_imports,
@@ -13,6 +13,11 @@
 
 #[path = "tyk_sync/stage.rs"]
 mod stage;
+mod support;
+#[path = "support/tyk_burst.rs"]
+mod tyk_burst;
+#[path = "support/tyk_objects.rs"]
+mod tyk_objects;
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
@@ -20,6 +25,7 @@ use std::{
         Arc,
         atomic::{AtomicIsize, Ordering},
     },
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -34,6 +40,8 @@ use routewright_tyk::{
 use serde_json::{Value, json};
 
 use stage::{Stage, api, id, owner, settings, trusted};
+use tokio::time::sleep;
+use tyk_burst::Burst;
 
 struct Counting;
 
@@ -291,4 +299,56 @@ async fn a_large_document_for_many_apis_is_refused_before_it_takes_memory() {
         );
         assert!(most < 96 * 1024 * 1024, "{hosts} {paths} {zeros}: {most}");
     }
+}
+
+/// Starts a new process beside the routes that exist, and returns the bytes that it holds for each.
+async fn measure_start(burst: &mut Burst, routes: usize) -> usize {
+    burst.stop().await;
+    let before = TAKEN.load(Ordering::SeqCst);
+    burst.start();
+    sleep(Duration::from_secs(10)).await;
+    usize::try_from(TAKEN.load(Ordering::SeqCst) - before).unwrap() / routes
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thousand_routes_come_and_go_in_two_reloads_and_take_little_memory() {
+    let _alone = COUNTS.lock().await;
+    let mut burst = Burst::begin().await;
+    // when 1 000 routes are created within two seconds
+    let mark = burst.server.mark();
+    burst.create(1_000).await;
+    sleep(Duration::from_secs(40)).await;
+    let (created, served) = (burst.take_reloads(), burst.tyk.loaded.lock().unwrap().len());
+    let lines = support::lines(&burst.server.calls_since(mark));
+    let count = |part: &str| lines.iter().filter(|line| line.contains(part)).count();
+    // and a new process finds them, and they are deleted
+    let bytes = measure_start(&mut burst, 1_000).await;
+    burst.delete(1_000).await;
+    sleep(Duration::from_secs(40)).await;
+    let deleted = burst.take_reloads();
+    println!("1000 routes: {created} reloads to create, {deleted} to delete, {bytes} bytes each");
+    // then each route got one status and one patch of its metadata
+    assert_eq!(
+        (served, count("httproutes/status"), count("httproutes shop")),
+        (1_000, 1_000, 1_000)
+    );
+    assert!(burst.tyk.loaded.lock().unwrap().is_empty());
+    assert!(burst.server.list("HTTPRoute", "").is_empty());
+    // and each process reloaded once before its first read, and once for all routes
+    assert_eq!((created, deleted), (2, 2));
+    assert!(bytes < 6_600, "{bytes} bytes for each route");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_waits_for_a_reload_takes_little_memory() {
+    let _alone = COUNTS.lock().await;
+    // given routes whose ids are recorded, and a gateway whose reload does not end
+    let mut burst = Burst::begin().await;
+    burst.tyk.is_stuck.store(true, Ordering::SeqCst);
+    burst.create(400).await;
+    sleep(Duration::from_secs(5)).await;
+    // when a new process submits all of them
+    let bytes = measure_start(&mut burst, 400).await;
+    println!("400 waiting routes: {bytes} bytes each");
+    assert!(bytes < 23_500, "{bytes} bytes for each route");
 }

@@ -221,9 +221,29 @@ async fn many_routes_at_once_are_one_status_write_each_and_few_of_their_gateway(
     assert_eq!((count("httproutes/status"), count("httproutes shop")), (200, 200));
     assert!(count("gateways/status") <= 20, "{}", count("gateways/status"));
     assert_eq!((whole.attached(), whole.tyk.writes().len()), (json!(200), 200));
-    // And they waited for Tyk together: 64 slots, and as many runs again that stepped aside since they are slow, but for the
-    // eighth that one namespace leaves to others
-    assert_eq!(whole.tyk.most_waiting(), 112);
+    // And all of them waited for Tyk together
+    assert_eq!(whole.tyk.most_waiting(), 200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_changes_or_goes_while_it_waits_for_tyk_ends_as_its_last_spec_says() {
+    // given two routes that wait for a reload
+    let mut whole = Whole::begin([]).await;
+    whole.tyk.reloads_in(Duration::from_secs(1));
+    whole.server.create(route(&["/a"]));
+    whole
+        .server
+        .create(route_named("gone", "gone.example.com", &["/"]));
+    whole.pass(Duration::from_millis(500)).await;
+    assert_eq!((whole.tyk.most_waiting(), whole.accepted("r")), (2, "-".into()));
+    // when one is edited and the other is deleted
+    whole.server.edit("HTTPRoute", "shop", "r", paths(&["/b"]));
+    whole.server.delete("HTTPRoute", "shop", "gone");
+    whole.pass(Duration::from_secs(30)).await;
+    // then no route had two jobs at once, and only the last API is left
+    assert_eq!((whole.tyk.most_waiting(), whole.tyk.ids(URL)), (2, ids(&["/b"])));
+    assert_eq!(whole.accepted("r"), "Accepted: 1 API");
+    assert!(whole.server.get("HTTPRoute", "shop", "gone").is_none());
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,7 +21,7 @@ use routewright_tyk::{
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::stage::{api, job};
+use crate::stage::{api, id, job, removal};
 
 /// A gateway that loads what it was given at the next tick of a second, as Tyk does.
 #[derive(Default)]
@@ -30,6 +30,10 @@ struct Ticking {
     files: Mutex<HashMap<String, Value>>,
     loaded: Mutex<HashMap<String, Value>>,
     reloads: AtomicUsize,
+    /// The time of each write.
+    write_time: Duration,
+    /// If set: a call for a reload is cut off after 30 s, and the files are loaded at this time.
+    loads_at: Mutex<Option<Instant>>,
 }
 
 #[async_trait]
@@ -38,12 +42,19 @@ impl TykClient for Ticking {
         Mode::OpenSource
     }
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
+        let is_due = |at: &mut Instant| *at <= Instant::now();
+        if self.loads_at.lock().unwrap().as_mut().is_some_and(is_due) {
+            *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
+        }
         Ok(self.loaded.lock().unwrap().get(id).cloned())
     }
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         Ok(Vec::new())
     }
     async fn write_document(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
+        if !self.write_time.is_zero() {
+            sleep(self.write_time).await;
+        }
         self.files.lock().unwrap().insert(id.to_owned(), document.clone());
         Ok(())
     }
@@ -53,6 +64,10 @@ impl TykClient for Ticking {
     }
     async fn reload(&self) -> Result<(), TykError> {
         self.reloads.fetch_add(1, Ordering::SeqCst);
+        if self.loads_at.lock().unwrap().is_some() {
+            sleep(Duration::from_secs(30)).await;
+            return Err(TykError::new(TykErrorClass::Unreachable, "connection closed"));
+        }
         let began = self.began.unwrap();
         sleep_until(began + Duration::from_secs(began.elapsed().as_secs() + 1)).await;
         *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
@@ -161,6 +176,90 @@ async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
     for one in &answered {
         let took = one.answered - one.handed_in;
         assert!(took < Duration::from_millis(2350), "{one:?}");
+    }
+}
+
+/// Returns a gateway that serves API 0 of route `first`, and its actors.
+async fn start_serving(write_time: Duration) -> (Arc<Ticking>, ActorPool) {
+    let tyk = Arc::new(Ticking {
+        began: Some(Instant::now()),
+        write_time,
+        ..Ticking::default()
+    });
+    let connector = Arc::new(Reached(Arc::clone(&tyk)));
+    let actors = ActorPool::new(
+        connector,
+        Arc::new(|_| ()),
+        Arc::new(|| true),
+        SyncSettings::default(),
+    );
+    let done = actors
+        .submit(&connection(), job("first", vec![api(0, "/first")]))
+        .await;
+    assert!(done.is_clean(), "{done:?}");
+    tyk.reloads.store(0, Ordering::SeqCst);
+    (tyk, actors)
+}
+
+/// Submits 1 000 routes within two seconds, and waits until Tyk serves them.
+async fn submit_burst(actors: &ActorPool) {
+    let waits = (1..=1_000).map(async |n| {
+        sleep(Duration::from_millis(2) * n).await;
+        let job = job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]);
+        let done = actors.submit(&connection(), job).await;
+        assert!(done.is_clean(), "{done:?}");
+    });
+    join_all(waits).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_arrive_during_the_writes_of_a_large_batch_share_its_reload() {
+    let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+    submit_burst(&actors).await;
+    assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
+    assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_returns_while_an_open_batch_deletes_its_api_waits_for_the_reload() {
+    for is_orphan in [false, true] {
+        let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+        let connection = connection();
+        // given a large batch that has deleted an API, which the gateway still shows
+        let removing = async {
+            match is_orphan {
+                true => actors.forget(&Key::new("shop", "first")),
+                false => drop(actors.submit(&connection, removal("first", &[0])).await),
+            }
+        };
+        // when its route wants the same document again
+        let returning = async {
+            sleep(Duration::from_millis(700)).await;
+            assert!(!tyk.files.lock().unwrap().contains_key(&id(0)));
+            assert!(tyk.loaded.lock().unwrap().contains_key(&id(0)));
+            actors
+                .submit(&connection, job("first", vec![api(0, "/first")]))
+                .await
+        };
+        let ((), (), done) = tokio::join!(submit_burst(&actors), removing, returning);
+        // then the document is written again
+        assert!(done.is_clean(), "{done:?}");
+        assert!(
+            tyk.files.lock().unwrap().contains_key(&id(0)),
+            "orphan: {is_orphan}"
+        );
+        assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_that_outlasts_its_call_is_over_when_the_written_api_is_served() {
+    for (seconds, is_served) in [(200, true), (100_000, false)] {
+        let (tyk, actors) = start_serving(Duration::ZERO).await;
+        *tyk.loads_at.lock().unwrap() = Some(Instant::now() + Duration::from_secs(seconds));
+        let done = actors.submit(&connection(), job("r", vec![api(1, "/a")])).await;
+        assert_eq!(done.is_clean(), is_served, "{done:?}");
+        assert_eq!(tyk.loaded.lock().unwrap().contains_key(&id(1)), is_served);
     }
 }
 

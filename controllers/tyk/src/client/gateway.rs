@@ -65,11 +65,11 @@ struct ListedDocument {
     #[serde(rename = "x-routewright-owner")]
     owner: Option<Value>,
     #[serde(rename = "x-tyk-api-gateway")]
-    extension: Option<Extension>,
+    extension: Option<ListedExtension>,
 }
 
 #[derive(Deserialize)]
-struct Extension {
+struct ListedExtension {
     info: Option<Info>,
 }
 

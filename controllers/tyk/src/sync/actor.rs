@@ -7,8 +7,9 @@ use futures::{
     FutureExt as _,
     future::{BoxFuture, OptionFuture},
 };
+use parking_lot::Mutex;
 use tokio::{
-    sync::{mpsc, oneshot},
+    sync::mpsc,
     time::{Instant, sleep_until},
 };
 use tracing::{error, warn};
@@ -27,12 +28,11 @@ use crate::client::{TykError, TykErrorClass};
 pub(super) struct Actor {
     shared: Arc<Shared>,
     inbox: mpsc::UnboundedReceiver<Queued>,
-    queue: JobQueue,
+    /// The running batch takes further jobs from here. Lock the queue before the state, never after.
+    queue: Arc<Mutex<JobQueue>>,
     clients: LinkClients,
     checker: Checker,
     batch: Option<BoxFuture<'static, BatchOutcome>>,
-    /// The reconciles that wait for the running batch, in the order of its jobs.
-    replies: Vec<oneshot::Sender<Done>>,
     last_batch_end: Instant,
     next_notification: Instant,
     is_leader: bool,
@@ -42,11 +42,10 @@ impl Actor {
     pub(super) fn new(shared: Arc<Shared>, inbox: mpsc::UnboundedReceiver<Queued>) -> Self {
         Self {
             inbox,
-            queue: JobQueue::new(Arc::clone(&shared)),
+            queue: Arc::new(Mutex::new(JobQueue::new(Arc::clone(&shared)))),
             clients: LinkClients::default(),
             checker: Checker::new(Arc::clone(&shared)),
             batch: None,
-            replies: Vec::new(),
             last_batch_end: Instant::now(),
             next_notification: Instant::now(),
             is_leader: true,
@@ -59,17 +58,21 @@ impl Actor {
         let shared = Arc::clone(&self.shared);
         let mut gauges = shared.settings().meter.share(shared.mode);
         let mut idle = Instant::now();
+        let mut has_received = false;
         self.schedule_sweep();
         loop {
             self.follow_leadership();
             self.clients.drop_outdated(&shared);
             self.start_batch();
-            let has_jobs = self.batch.is_some() || !self.queue.is_empty();
+            let has_jobs = self.batch.is_some() || !self.queue.lock().is_empty();
             if self.is_leader {
                 self.checker.start_due(&self.clients, has_jobs);
                 self.notify_routes();
             }
-            gauges.set(shared.state().count_for_gauges());
+            // Counting walks through all documents, which is too slow for each job of a burst.
+            if !std::mem::take(&mut has_received) {
+                gauges.set(shared.state().count_for_gauges());
+            }
             if has_jobs || self.checker.is_busy() || !shared.state().is_empty() {
                 idle = Instant::now();
             } else if idle.elapsed() >= self.shared.settings().idle && end(&self.inbox) {
@@ -79,9 +82,11 @@ impl Actor {
             tokio::select! {
                 job = self.inbox.recv() => match job {
                     Some(job) => {
-                        self.queue.push(job);
+                        has_received = true;
+                        let mut queue = self.queue.lock();
+                        queue.push(job);
                         while let Ok(more) = self.inbox.try_recv() {
-                            self.queue.push(more);
+                            queue.push(more);
                         }
                     }
                     None => return,
@@ -133,8 +138,8 @@ impl Actor {
     fn wake_at(&self, idle: Instant) -> Instant {
         let now = Instant::now();
         let can_start = self.batch.is_none();
-        let jobs =
-            (can_start && !self.queue.is_empty()).then(|| self.queue.ready_at(now, self.pause_ends_at()));
+        let queue = self.queue.lock();
+        let jobs = (can_start && !queue.is_empty()).then(|| queue.ready_at(now, self.pause_ends_at()));
         let orphans = (can_start && self.is_leader).then(|| self.orphans_at()).flatten();
         let checks = match self.is_leader {
             true => self.checker.next_at(&self.clients, now),
@@ -155,19 +160,20 @@ impl Actor {
     /// Starts a batch if one is due.
     fn start_batch(&mut self) {
         let now = Instant::now();
-        self.queue.drop_abandoned();
+        let mut queue = self.queue.lock();
+        queue.drop_abandoned();
         if self.batch.is_some() {
             return;
         }
         // Orphans join any batch, and start their own if no job is queued.
-        let alone = self.queue.is_empty();
+        let alone = queue.is_empty();
         if alone && !(self.is_leader && self.orphans_at().is_some_and(|at| at <= now)) {
             return;
         }
-        if !alone && self.queue.ready_at(now, self.pause_ends_at()) > now {
+        if !alone && queue.ready_at(now, self.pause_ends_at()) > now {
             return;
         }
-        let queued = self.queue.take_batch();
+        let queued = queue.take_batch();
         let connection = match queued.first() {
             Some(first) => Some(Arc::clone(&first.connection)),
             None if alone => self.clients.usable_connection(&self.shared),
@@ -181,13 +187,9 @@ impl Actor {
         if queued.is_empty() && orphans.is_empty() {
             return;
         }
-        let (jobs, replies) = queued
-            .into_iter()
-            .map(|queued| (queued.job, queued.reply))
-            .unzip();
         let client = self.clients.get(&connection.fingerprint).map(|(_, api)| api);
-        self.replies = replies;
-        self.batch = Some(run_batch(Arc::clone(&self.shared), connection, client, jobs, orphans).boxed());
+        let (shared, waiting) = (Arc::clone(&self.shared), Arc::clone(&self.queue));
+        self.batch = Some(run_batch(shared, waiting, connection, client, queued, orphans).boxed());
     }
 
     fn finish_batch(&mut self, outcome: BatchOutcome) {
@@ -196,14 +198,15 @@ impl Actor {
         self.last_batch_end = Instant::now();
         self.shared.state().unsettle();
         for (index, (job, _)) in outcome.orphans.iter().enumerate() {
-            self.finish_orphan_job(job, done.as_ref().and_then(|done| done.get(jobs.len() + index)));
+            self.finish_orphan_job(job, done.as_ref().and_then(|done| done.get(index)));
         }
+        let done: Option<Vec<Done>> = done.map(|done| done.into_iter().skip(outcome.orphans.len()).collect());
         match &outcome.broken {
             Some(error) if error.class == TykErrorClass::Fenced => {}
             Some(error) => {
                 self.shared.record_link_down(&connection, error);
                 let mut state = self.shared.state();
-                for (job, done) in jobs.iter().zip(done.iter().flatten()) {
+                for (Queued { job, .. }, done) in jobs.iter().zip(done.iter().flatten()) {
                     if !done.is_clean() {
                         state.notifications.wait_for_link(&job.owner.route);
                     }
@@ -218,15 +221,13 @@ impl Actor {
         self.clients
             .replace(&connection, outcome.client.filter(|_| is_reusable));
         let done = done.unwrap_or_else(|| {
-error!(tyk = %self.shared.url, "a batch of Tyk documents panicked; its routes submit their jobs again");
-                let failed = TykError::new(
-                    TykErrorClass::Failing,
-                    "an internal error; see the log of the operator",
-                );
-fail_jobs(&self.shared, &connection.org, &jobs, &failed)
-});
-        for (reply, done) in std::mem::take(&mut self.replies).into_iter().zip(done) {
-            let _ = reply.send(done);
+            error!(tyk = %self.shared.url, "a batch of Tyk documents panicked; its routes submit their jobs again");
+            let message = "an internal error; see the log of the operator";
+            let failed = TykError::new(TykErrorClass::Failing, message);
+            fail_jobs(&self.shared, &connection.org, &jobs, &failed)
+        });
+        for (queued, done) in jobs.into_iter().zip(done) {
+            let _ = queued.reply.send(done);
         }
     }
 

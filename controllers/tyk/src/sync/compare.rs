@@ -183,6 +183,27 @@ mod tests {
     }
 
     #[test]
+    fn interleaved_targets_equal_their_sums_in_any_order() {
+        let with = |targets: &[(&str, u32)]| {
+            let targets: Vec<Value> = targets
+                .iter()
+                .map(|(url, weight)| json!({"url": url, "weight": weight}))
+                .collect();
+            json!({EXTENSION: {"upstream": {"loadBalancing": {"enabled": true, "targets": targets}}}})
+        };
+        let sent = with(&[("b", 1), ("a", 1), ("b", 1), ("a", 1), ("b", 1)]);
+        for (shown, is_same) in [
+            (with(&[("b", 3), ("a", 2)]), true),
+            (with(&[("a", 2), ("b", 3)]), true),
+            (with(&[("b", 2), ("a", 3)]), false),
+            (with(&[("b", 3)]), false),
+        ] {
+            assert_eq!(contains_sent(&shown, &sent), is_same, "{shown}");
+            assert_eq!(normal_digest(&shown) == normal_digest(&sent), is_same, "{shown}");
+        }
+    }
+
+    #[test]
     fn every_edit_of_what_was_sent_is_seen() {
         let edits: [(&str, Value); 9] = [
             ("/x-tyk-api-gateway/server/authentication/enabled", json!(false)),

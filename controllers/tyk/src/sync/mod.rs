@@ -30,6 +30,7 @@ mod document;
 mod drift;
 mod pool;
 mod queue;
+mod reload;
 mod session;
 mod settings;
 mod shared;

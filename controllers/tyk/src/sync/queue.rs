@@ -1,20 +1,26 @@
 //! The jobs that wait for a batch: when the next batch may start, and which jobs join it. The queue only reads the state.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{HashSet, VecDeque},
+    sync::Arc,
+};
 
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{Done, Job, shared::Shared};
-use crate::verdict::Connection;
+use crate::{
+    objects::{Fingerprint, Key},
+    verdict::Connection,
+};
 
-pub(super) struct Queued {
+pub(crate) struct Queued {
     pub(super) connection: Arc<Connection>,
     pub(super) job: Job,
     pub(super) reply: oneshot::Sender<Done>,
     pub(super) since: Instant,
 }
 
-pub(super) struct JobQueue {
+pub(crate) struct JobQueue {
     shared: Arc<Shared>,
     queue: VecDeque<Queued>,
 }
@@ -27,6 +33,10 @@ impl JobQueue {
 
     pub(super) fn is_empty(&self) -> bool {
         self.queue.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.queue.len()
     }
 
     /// Queues a job in place of an earlier job of its route.
@@ -100,6 +110,32 @@ impl JobQueue {
         }
     }
 
+    /// Takes the jobs that may join a running batch on `link`, which has jobs of `routes`. A second job of a route must wait
+    /// for the reload: until then, a gateway shows the documents from before the first job.
+    pub(super) fn take_joining(&mut self, link: &Fingerprint, routes: &HashSet<&Key>) -> Vec<Queued> {
+        self.drop_abandoned();
+        let may_join = |queued: &Queued| {
+            let has_failures = self.shared.state().documents.has_failures(&queued.job);
+            !has_failures
+                && queued.connection.fingerprint == *link
+                && !routes.contains(&queued.job.owner.route)
+                && !self.is_held(queued)
+        };
+        let chosen: Vec<bool> = self.queue.iter().map(may_join).collect();
+        self.take_chosen(chosen)
+    }
+
+    fn take_chosen(&mut self, chosen: Vec<bool>) -> Vec<Queued> {
+        let mut taken = Vec::new();
+        for (queued, is_chosen) in std::mem::take(&mut self.queue).into_iter().zip(chosen) {
+            match is_chosen {
+                true => taken.push(queued),
+                false => self.queue.push_back(queued),
+            }
+        }
+        taken
+    }
+
     /// Takes the jobs for one batch: those that are not held and use the same link as the first of them.
     pub(super) fn take_batch(&mut self) -> Vec<Queued> {
         let mut held: Vec<bool> = self.queue.iter().map(|queued| self.is_held(queued)).collect();
@@ -108,14 +144,8 @@ impl JobQueue {
         let Some(link) = free.map(|(queued, _)| queued.connection.fingerprint.clone()) else {
             return Vec::new();
         };
-        let mut batch = Vec::new();
-        for (queued, held) in std::mem::take(&mut self.queue).into_iter().zip(held) {
-            if !held && queued.connection.fingerprint == link {
-                batch.push(queued);
-            } else {
-                self.queue.push_back(queued);
-            }
-        }
-        batch
+        let jobs = self.queue.iter().zip(held);
+        let chosen = jobs.map(|(queued, held)| !held && queued.connection.fingerprint == link);
+        self.take_chosen(chosen.collect())
     }
 }

@@ -12,7 +12,10 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::shared::{PROBE, Seams};
+use super::{
+    reload::{Witness, await_reload},
+    shared::{PROBE, Seams},
+};
 use crate::{
     client::{TykClient, TykError, TykErrorClass},
     verdict::Connection,
@@ -102,8 +105,9 @@ impl<'a> Session<'a> {
         self.call_guarded(ask, false).await
     }
 
-    pub(super) async fn reload(&self) -> Result<(), TykError> {
-        let reload = |api: Arc<dyn TykClient>| async move { api.reload().await };
+    pub(super) async fn reload(&self, witness: Option<&Witness>) -> Result<(), TykError> {
+        let settings = &self.seams.settings;
+        let reload = |api: Arc<dyn TykClient>| async move { await_reload(&*api, witness, settings).await };
         self.call_guarded(reload, true).await
     }
 

@@ -15,6 +15,15 @@ pub struct SyncSettings {
     /// The longest wait of the first job of a batch. A gateway reloads once a second, so a job that misses the batch waits
     /// for the next reload.
     pub crowd: Duration,
+    /// The number of jobs from which a batch takes in further jobs before its reload.
+    pub join_from: usize,
+    /// Such a batch stays open for the first duration per job, and at most for the second, counted from its oldest job.
+    pub join_for: (Duration, Duration),
+    /// An open batch reloads after this time without a new job.
+    pub join_quiet: Duration,
+    /// A reload whose call fails after the first duration still runs, as long as Tyk answers reads. The actor gives up
+    /// after the second.
+    pub slow_reload: (Duration, Duration),
     /// The most that slow reloads add to the pause between batches.
     pub gather_most: Duration,
     /// How long a write to the host and path of another API waits for a job that removes that API.
@@ -54,6 +63,10 @@ impl Default for SyncSettings {
         Self {
             gather: Duration::from_millis(20),
             crowd: Duration::from_millis(300),
+            join_from: 32,
+            join_for: (Duration::from_millis(8), Duration::from_secs(15)),
+            join_quiet: Duration::from_millis(150),
+            slow_reload: (Duration::from_secs(5), Duration::from_secs(600)),
             gather_most: Duration::from_secs(5),
             hold: Duration::from_secs(3),
             checks_per_second: 20,

@@ -1,17 +1,25 @@
-//! Limits the bytes of documents that reconciles hold while they wait for Tyk. Knows nothing of the documents' content.
+//! Limits the bytes that reconciles hold while they wait for Tyk, with or without a worker slot. Knows nothing of the documents' content.
 
 use std::{
     collections::HashMap,
+    pin::pin,
     sync::{Arc, Weak},
 };
 
 use parking_lot::Mutex;
+use reconcile_kit::slot::Slot;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A route with up to this many bytes never waits: the number of reconciles bounds their sum.
+/// A route with up to this many bytes never waits: the worker slots and the [`WaitingRoom`] bound their sum.
 const SMALL: usize = 128 << 10;
 /// The bytes that all larger routes share. One route has about 2 MiB at most.
 const SHARED: u32 = 8 << 20;
+/// The bytes that all reconciles without a worker slot share: enough for about 1 000 routes with one API each.
+const ROOM: u32 = 16 << 20;
+/// The memory of a waiting reconcile apart from its APIs: futures, plan and job.
+const BYTES_PER_RECONCILE: usize = 13 << 10;
+/// The memory of one id in the plan, the job and the batch, apart from its document.
+const BYTES_PER_ID: usize = 1 << 10;
 
 /// Lets one route of a namespace at a time queue for bytes, so that namespaces take turns.
 type Turnstile = tokio::sync::Mutex<()>;
@@ -68,6 +76,32 @@ impl Budget {
             .unwrap_or_default();
         turnstiles.insert(namespace.to_owned(), Arc::downgrade(&turnstile));
         turnstile
+    }
+}
+
+/// Lets reconciles wait for Tyk without a worker slot, so that many routes share one reload.
+pub(super) struct WaitingRoom(Semaphore);
+
+impl WaitingRoom {
+    pub(super) fn new() -> Self {
+        Self(Semaphore::new(ROOM as usize))
+    }
+
+    /// Awaits Tyk's answer to a route with this many `ids` and `bytes` of documents. The route keeps its slot while the room
+    /// is full, and if the answer needs no request.
+    pub(super) async fn wait<T>(
+        &self,
+        slot: &Slot,
+        (ids, bytes): (usize, usize),
+        answer: impl Future<Output = T>,
+    ) -> T {
+        let cost = BYTES_PER_RECONCILE + ids * BYTES_PER_ID + bytes;
+        let mut answer = pin!(answer);
+        tokio::select! {
+            biased;
+            answer = &mut answer => answer,
+            _permit = self.0.acquire_many(count_permits(cost)) => slot.release_during(answer).await,
+        }
     }
 }
 

@@ -10,10 +10,12 @@ use std::{
 use reconcile_kit::{
     Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
     events::{EventSink, reference},
+    slot::Slot,
 };
 use tracing::Instrument as _;
 
 use super::{
+    budget::WaitingRoom,
     context_cache::ContextCache,
     controller::{RouteController, RouteDone, RoutePlan},
     jobs::{build_removal_job, build_task_job, create_span, fail_task, redact_errors},
@@ -43,6 +45,7 @@ pub struct RouteEffects {
     contexts: ContextCache,
     index: Index,
     events: Arc<dyn EventSink>,
+    room: WaitingRoom,
 }
 
 impl RouteEffects {
@@ -61,6 +64,7 @@ impl RouteEffects {
             contexts: ContextCache::new(contexts, record),
             index,
             events,
+            room: WaitingRoom::new(),
         }
     }
 
@@ -157,6 +161,7 @@ impl RouteEffects {
     /// Runs the tasks concurrently, and then removes the leftovers one by one.
     async fn run_jobs(
         &self,
+        slot: &Slot,
         plan: &RoutePlan,
         sync_plan: &SyncPlan,
         unreached: &Unreached,
@@ -170,18 +175,25 @@ impl RouteEffects {
                 self.submit_job(&task.connection, job).await
             }
         });
-        let done = futures::future::join_all(tasks).await;
+        let size = (sync_plan.before.len(), plan.wanted.bytes());
+        let done = self.room.wait(slot, size, futures::future::join_all(tasks)).await;
         let mut result = SyncResult::new(sync_plan);
         for (task, done) in sync_plan.tasks.iter().zip(&done) {
             result.record_task(task, done);
         }
         for leftover in &sync_plan.leftovers {
-            self.remove_leftover(plan, leftover, &mut result).await;
+            self.remove_leftover(slot, plan, leftover, &mut result).await;
         }
         result
     }
 
-    async fn remove_leftover(&self, plan: &RoutePlan, leftover: &Leftover, result: &mut SyncResult) {
+    async fn remove_leftover(
+        &self,
+        slot: &Slot,
+        plan: &RoutePlan,
+        leftover: &Leftover,
+        result: &mut SyncResult,
+    ) {
         // An API that moves stays in the old Tyk until the new Tyk serves it.
         let asked: BTreeSet<String> = leftover.remove.difference(&result.troubled).cloned().collect();
         if asked.is_empty() {
@@ -192,7 +204,11 @@ impl RouteEffects {
             Err(errors) => return result.record_blocked(leftover, &asked, &errors),
         };
         let job = build_removal_job(plan, &connection.digest(), asked.clone());
-        let mut done = self.submit_job(&connection, job).await;
+        let size = (result.recorded.len(), plan.wanted.bytes());
+        let mut done = self
+            .room
+            .wait(slot, size, self.submit_job(&connection, job))
+            .await;
         if !self.index.is_context_in_use(&connection.context) {
             redact_errors(&mut done);
         }
@@ -249,6 +265,9 @@ impl Effects<RouteController> for RouteEffects {
         let digest = plan.wanted.digest(&plan.owner);
         let mut sync_plan = plan_sync(&plan.wanted, known.clone());
         let unreached = self.probe_new_tyks(route, &mut sync_plan, &known).await;
+        let had_ids = !known.is_empty();
+        // Many reconciles wait for Tyk at once, so each holds as little as it can.
+        drop(known);
         for (number, task) in sync_plan.tasks.iter().enumerate() {
             if !unreached.contains_key(&number) {
                 self.contexts.record.add(&task.connection).await;
@@ -258,7 +277,9 @@ impl Effects<RouteController> for RouteEffects {
         if !request.deleting {
             record_ahead(&mut metadata, plan, &sync_plan, &digest).await?;
         }
-        let result = self.run_jobs(plan, &sync_plan, &unreached, &digest).await;
+        let result = self
+            .run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest)
+            .await;
         let about = reference(request.object.as_ref());
         for event in &result.events {
             self.events.publish(&about, event).await;
@@ -275,7 +296,7 @@ impl Effects<RouteController> for RouteEffects {
             let digest = is_synced.then_some(digest).or_else(|| metadata.digest.clone());
             metadata.write_ids(&result.recorded, digest).await?;
         }
-        if result.recorded.is_empty() && !known.is_empty() {
+        if result.recorded.is_empty() && had_ids {
             self.sync.forget(route);
         }
         self.index.report_failing(route, failing);

@@ -234,6 +234,11 @@ pub(super) fn plan_sync(wanted: &WantedApis, recorded: RecordedIds) -> SyncPlan 
         .into_values()
         .filter(|task| !task.apis.is_empty() || !task.remove.is_empty())
         .collect();
+    sync_plan.tasks.shrink_to_fit();
+    sync_plan
+        .tasks
+        .iter_mut()
+        .for_each(|task| task.apis.shrink_to_fit());
     sync_plan.before = before;
     sync_plan
 }

@@ -81,7 +81,7 @@ impl Batch<'_> {
             Some(OrphanOrigin::Swept) => false,
             // A new route of the same name may want it by the other name, and this Tyk cannot know.
             Some(OrphanOrigin::Forgotten) => true,
-            None => self.jobs.get(removal.job).is_some_and(|job| {
+            None => self.find_job(removal.job).is_some_and(|job| {
                 let here = |(tyk, id): &(String, String)| tyk == there && **id == *removal.id;
                 job.wanted_elsewhere.iter().any(here)
             }),

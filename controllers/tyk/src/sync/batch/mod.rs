@@ -2,16 +2,21 @@
 //! batch reads an id before it changes the id, deletes the old API of a path before it writes the new one, and counts nothing
 //! as done before Tyk shows it.
 //!
+//! A large batch repeats the steps before the reload for the jobs that `join` it meanwhile.
+//!
 //! `run` holds that order, and each step has its file. This file holds the data that the steps share.
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::info;
 
 use super::{
     Done, Job, SyncSettings, Trouble,
     document::Summary,
+    queue::{JobQueue, Queued},
+    reload::Witness,
     session::{Session, is_link_error},
     shared::Shared,
     state::{DocumentState, OrphanOrigin, Removal, Write},
@@ -24,6 +29,7 @@ use crate::{
 
 mod certificates;
 mod inspect;
+mod join;
 mod read;
 mod remove;
 mod run;
@@ -36,14 +42,21 @@ struct Batch<'a> {
     session: &'a Session<'a>,
     settings: &'a SyncSettings,
     mode: Mode,
-    jobs: &'a [Job],
-    /// The jobs that no reconcile waits for. Their indexes follow those of `jobs`.
+    /// The jobs that wait for the next batch.
+    queue: &'a Mutex<JobQueue>,
+    /// The jobs of reconciles. Their indexes follow those of `orphans`.
+    jobs: &'a mut Vec<Queued>,
+    /// The jobs that no reconcile waits for.
     orphans: &'a [(Job, OrphanOrigin)],
     done: Vec<Done>,
     /// The batch has changed a document since its last reload.
     wrote: bool,
     /// The batch has reloaded the gateway, so a document that Tyk does not show does not exist.
     loaded: bool,
+    /// The gateway may have files from before this batch that it has not loaded.
+    is_dirty: bool,
+    /// The last write since the last reload that changes the mark which Tyk shows.
+    witness: Option<Witness>,
     changes: usize,
     /// Writes whose documents came back without a part of what was sent. `None` during their second try.
     altered: Option<Vec<Write>>,
@@ -52,7 +65,12 @@ struct Batch<'a> {
 impl Batch<'_> {
     /// Returns the origin of an orphan job; `None` for the job of a reconcile.
     fn orphan_origin(&self, job: usize) -> Option<OrphanOrigin> {
-        Some(self.orphans.get(job.checked_sub(self.jobs.len())?)?.1)
+        Some(self.orphans.get(job)?.1)
+    }
+
+    /// Returns the job of a reconcile; `None` for an orphan job.
+    fn find_job(&self, job: usize) -> Option<&Job> {
+        Some(&self.jobs.get(job.checked_sub(self.orphans.len())?)?.job)
     }
 
     fn log_change(&self, change: &'static str, job: usize, id: &str, route: &Key) {
@@ -129,9 +147,9 @@ impl Batch<'_> {
             return Ok(());
         }
         let began = Instant::now();
-        self.session.reload().await?;
+        self.session.reload(self.witness.take().as_ref()).await?;
         self.shared.record_reload(began.elapsed());
-        (self.wrote, self.loaded) = (false, true);
+        (self.wrote, self.loaded, self.is_dirty) = (false, true, false);
         Ok(())
     }
 }

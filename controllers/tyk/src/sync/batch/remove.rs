@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A removal that Tyk accepted, and whether Tyk's answer proves that the document is gone.
-type SentRemoval = (Removal, bool);
+pub(super) type SentRemoval = (Removal, bool);
 
 impl Batch<'_> {
     /// Returns the accepted removals, and the ids that give up their host and path with the next reload.

@@ -1,15 +1,17 @@
 //! Runs a batch: connects, performs the steps in their order, and catches a panic.
 
-use std::{panic::AssertUnwindSafe, sync::Arc};
+use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc};
 
 use futures::FutureExt as _;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Batch;
+use super::{Batch, remove::SentRemoval};
 use crate::{
     client::{TykClient, TykError, TykErrorClass},
     sync::{
         Done, Job, Trouble,
+        queue::{JobQueue, Queued},
         session::Session,
         shared::Shared,
         state::{Due, DueCertificate, OrphanOrigin, Removal, Write},
@@ -22,9 +24,10 @@ const ROUNDS: u32 = 3;
 
 pub(crate) struct BatchOutcome {
     pub(crate) connection: Arc<Connection>,
-    pub(crate) jobs: Vec<Job>,
+    /// The first jobs, and those that joined.
+    pub(crate) jobs: Vec<Queued>,
     pub(crate) orphans: Vec<(Job, OrphanOrigin)>,
-    /// The results of `jobs`, then those of `orphans`; `None` after a panic.
+    /// The results of `orphans`, then those of `jobs`; `None` after a panic.
     pub(crate) done: Option<Vec<Done>>,
     /// The client that the batch ended with; `None` if it could not connect.
     pub(crate) client: Option<Arc<dyn TykClient>>,
@@ -33,11 +36,22 @@ pub(crate) struct BatchOutcome {
     pub(crate) was_answered: bool,
 }
 
+/// The changes that Tyk has accepted, and that wait for the reload.
+#[derive(Default)]
+struct Accepted {
+    writes: Vec<Write>,
+    deleted: Vec<SentRemoval>,
+    /// The ids that give up their host and path with the reload.
+    going: BTreeSet<Arc<str>>,
+    has_uploaded: bool,
+}
+
 pub(in crate::sync) async fn run_batch(
     shared: Arc<Shared>,
+    queue: Arc<Mutex<JobQueue>>,
     connection: Arc<Connection>,
     client: Option<Arc<dyn TykClient>>,
-    jobs: Vec<Job>,
+    mut jobs: Vec<Queued>,
     orphans: Vec<(Job, OrphanOrigin)>,
 ) -> BatchOutcome {
     let api = match client {
@@ -47,16 +61,20 @@ pub(in crate::sync) async fn run_batch(
     let (done, client, broken, was_answered) = match api {
         Ok(api) => {
             let session = Session::new(&shared.seams, &connection, api);
+            let is_dirty = connection.mode == Mode::OpenSource && !shared.state().loading.is_reloaded();
             let batch = Batch {
                 shared: &shared,
                 session: &session,
                 settings: shared.settings(),
                 mode: connection.mode,
-                jobs: &jobs,
+                queue: &queue,
+                jobs: &mut jobs,
                 orphans: &orphans,
                 done: Vec::new(),
                 wrote: false,
                 loaded: false,
+                is_dirty,
+                witness: None,
                 changes: 0,
                 altered: Some(Vec::new()),
             };
@@ -70,12 +88,13 @@ pub(in crate::sync) async fn run_batch(
         }
         // Without a client no call is possible, whatever the class of the error.
         Err(error) => {
-            let mut done = fail_jobs(&shared, &connection.org, &jobs, &error);
             let failed = |id: &String| (id.clone(), Trouble::Failed(error.clone()));
-            done.extend(orphans.iter().map(|(job, _)| Done {
+            let fail_orphans = |(job, _): &(Job, OrphanOrigin)| Done {
                 remaining: job.remove.iter().map(failed).collect(),
                 ..Done::default()
-            }));
+            };
+            let mut done: Vec<Done> = orphans.iter().map(fail_orphans).collect();
+            done.extend(fail_jobs(&shared, &connection.org, &jobs, &error));
             (Some(done), None, Some(error), false)
         }
     };
@@ -91,11 +110,11 @@ pub(in crate::sync) async fn run_batch(
 }
 
 /// Returns the results of jobs for which no work could be done.
-pub(in crate::sync) fn fail_jobs(shared: &Shared, org: &str, jobs: &[Job], error: &TykError) -> Vec<Done> {
+pub(in crate::sync) fn fail_jobs(shared: &Shared, org: &str, jobs: &[Queued], error: &TykError) -> Vec<Done> {
     let now = Instant::now();
     let mut state = shared.state();
     jobs.iter()
-        .map(|job| {
+        .map(|Queued { job, .. }| {
             let due = state.plan_job(job, org, None, now);
             if !due.is_empty() {
                 state.notifications.wait_for_link(&job.owner.route);
@@ -106,53 +125,74 @@ pub(in crate::sync) fn fail_jobs(shared: &Shared, org: &str, jobs: &[Job], error
 }
 
 impl Batch<'_> {
-    fn plan(&self) -> Vec<Due> {
+    /// Plans the jobs that have no result yet. The orphans come last: a job may claim their ids.
+    fn plan(&mut self) -> Vec<(usize, Due)> {
         let (org, now) = (&self.session.connection.org, Instant::now());
+        let (planned, count) = (self.done.len(), self.orphans.len() + self.jobs.len());
+        self.done.resize_with(count, Done::default);
         let mut plans = Vec::new();
-        for job in self.jobs {
-            plans.push(self.shared.state().plan_job(job, org, Some(plans.len()), now));
+        for index in planned..count {
+            if let Some(job) = self.find_job(index) {
+                plans.push((index, self.shared.state().plan_job(job, org, Some(index), now)));
+            }
         }
-        for (job, _) in self.orphans {
-            plans.push(self.shared.state().plan_orphan_job(job, plans.len()));
+        for (index, (job, _)) in self.orphans.iter().enumerate().skip(planned) {
+            plans.push((index, self.shared.state().plan_orphan_job(job, index)));
         }
         plans
     }
 
-    async fn run(mut self) -> Vec<Done> {
+    /// Performs the steps before the reload for the jobs that are not planned yet. Returns `false` if those jobs have failed.
+    async fn send_changes(&mut self, accepted: &mut Accepted) -> bool {
         let (mut writes, mut removals, mut certificates) = (Vec::new(), Vec::new(), Vec::new());
-        for (job, due) in self.plan().into_iter().enumerate() {
-            self.done.push(due.done);
+        for (job, due) in self.plan() {
+            if let Some(done) = self.done.get_mut(job) {
+                *done = due.done;
+            }
             writes.extend(due.writes);
             removals.extend(due.removals);
             certificates.extend(due.certificates.into_iter().map(|certificate| (job, certificate)));
         }
         // The last write or deletion of an earlier process may not be loaded, and no read would show that.
         let reads = !removals.is_empty() || writes.iter().any(|write| !write.known);
-        let dirty = self.mode == Mode::OpenSource && !self.shared.state().loading.is_reloaded();
         if reads
-            && dirty
+            && self.is_dirty
             && let Err(error) = self.reload().await
         {
-            return self.fail_rest(writes, removals, certificates, &error);
+            self.fail_work(&writes, &removals, certificates, &error);
+            return false;
         }
-        let uploaded = self.store_certificates(certificates).await;
-        let mut writes = self.inspect_writes(writes).await;
-        let mut removals = self.inspect_removals(removals).await;
+        accepted.has_uploaded |= self.store_certificates(certificates).await;
+        let writes = self.inspect_writes(writes).await;
+        let removals = self.inspect_removals(removals).await;
+        let (deleted, going) = self.delete_documents(removals).await;
+        accepted.deleted.extend(deleted);
+        accepted.going.extend(going);
+        let written = self.write_documents(writes, &accepted.going).await;
+        accepted.writes.extend(written);
+        true
+    }
+
+    async fn run(mut self) -> Vec<Done> {
+        let (mut accepted, can_grow) = (Accepted::default(), self.can_grow());
+        while self.send_changes(&mut accepted).await && can_grow && self.admit_jobs().await {}
+        let (mut writes, mut deleted) = (accepted.writes, accepted.deleted);
+        let mut removals = Vec::new();
         for round in 0..ROUNDS {
-            let (deleted, going) = self.delete_documents(removals).await;
-            if round == 0 {
-                writes = self.write_documents(writes, &going).await;
+            if round > 0 {
+                (deleted, _) = self.delete_documents(removals).await;
             }
             let needs_reload =
-                self.wrote || (round == 0 && uploaded) || deleted.iter().any(|(_, sure)| !sure);
+                self.wrote || (round == 0 && accepted.has_uploaded) || deleted.iter().any(|(_, sure)| !sure);
             if needs_reload && let Err(error) = self.reload().await {
-                let removals = deleted.into_iter().map(|(removal, _)| removal).collect();
-                return self.fail_rest(writes, removals, Vec::new(), &error);
+                let removals: Vec<Removal> = deleted.into_iter().map(|(removal, _)| removal).collect();
+                self.fail_work(&writes, &removals, Vec::new(), &error);
+                return self.done;
             }
-            removals = self.confirm_deletions(deleted).await;
+            removals = self.confirm_deletions(std::mem::take(&mut deleted)).await;
             if round == 0 {
                 self.verify_writes(std::mem::take(&mut writes)).await;
-                self.rewrite_altered(&going).await;
+                self.rewrite_altered(&accepted.going).await;
             }
             if removals.is_empty() {
                 break;
@@ -170,18 +210,18 @@ impl Batch<'_> {
         self.done
     }
 
-    /// Ends the batch and fails all its remaining work.
-    fn fail_rest(
-        mut self,
-        writes: Vec<Write>,
-        removals: Vec<Removal>,
+    /// Reports one error for all of this work.
+    fn fail_work(
+        &mut self,
+        writes: &[Write],
+        removals: &[Removal],
         certificates: Vec<(usize, DueCertificate)>,
         error: &TykError,
-    ) -> Vec<Done> {
-        for write in &writes {
+    ) {
+        for write in writes {
             self.report_trouble(write, Trouble::Failed(error.clone()));
         }
-        for removal in &removals {
+        for removal in removals {
             self.report_remaining(removal, Trouble::Failed(error.clone()));
         }
         for (job, (id, _)) in certificates {
@@ -189,6 +229,5 @@ impl Batch<'_> {
                 done.certificates.insert(id.to_string(), error.clone());
             }
         }
-        self.done
     }
 }

@@ -14,6 +14,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     sync::{
         Trouble, document,
+        reload::Witness,
         state::{DocumentState, Write},
     },
     verdict::Mode,
@@ -72,6 +73,11 @@ impl Batch<'_> {
                     self.changes += 1;
                     self.wrote = true;
                     self.shared.state().loading.record_write();
+                    // A repair writes the mark that Tyk shows already.
+                    if write.known || !write.exists {
+                        let (id, mark) = (Arc::clone(&write.id), write.wanted.hash);
+                        self.witness = Some(Witness { id, mark });
+                    }
                     let change = if write.exists { "updated" } else { "created" };
                     self.log_change(change, write.job, &write.id, &write.owner.route);
                     written.push(write);

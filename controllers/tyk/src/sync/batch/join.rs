@@ -1,0 +1,57 @@
+//! Decides how long a large batch postpones its reload for further jobs, and takes those jobs in. `run` sends them.
+
+use std::collections::HashSet;
+
+use tokio::time::{Instant, sleep_until};
+
+use super::Batch;
+use crate::{objects::Key, sync::queue::Queued, verdict::Mode};
+
+impl Batch<'_> {
+    /// Whether other jobs may join. A Dashboard has no reload to share, and a failing document may be slow.
+    pub(super) fn can_grow(&self) -> bool {
+        let state = self.shared.state();
+        let has_failures = |queued: &Queued| state.documents.has_failures(&queued.job);
+        self.mode == Mode::OpenSource && !self.jobs.iter().any(has_failures)
+    }
+
+    /// Adds the jobs that have arrived, or that arrive in a moment. Returns `false` if the batch must reload now.
+    pub(super) async fn admit_jobs(&mut self) -> bool {
+        let now = Instant::now();
+        let is_open = |end: &Instant| now < *end && self.session.broken().is_none();
+        let Some(end) = self.closes_at().filter(is_open) else {
+            return false;
+        };
+        let mut joining = self.take_joining();
+        if joining.is_empty() {
+            sleep_until(end.min(now + self.settings.join_quiet)).await;
+            joining = self.take_joining();
+        }
+        // A gateway can restart during a long batch, so later reads prove again that it has loaded its files. Only without
+        // a served document would that proof cost a reload each time.
+        let has_removals = joining.iter().any(|queued| !queued.job.remove.is_empty());
+        let has_neighbour = self.shared.state().documents.served_ids().next().is_some();
+        let has_joined = !joining.is_empty();
+        self.loaded &= !(has_joined && (has_removals || has_neighbour));
+        self.jobs.append(&mut joining);
+        has_joined
+    }
+
+    /// Returns the end of the time for joining; `None` for a small batch. The time grows with the number of jobs, so a steady
+    /// trickle cannot keep a batch open.
+    fn closes_at(&self) -> Option<Instant> {
+        let oldest = self.jobs.iter().map(|queued| queued.since).min()?;
+        let count = self.jobs.len() + self.queue.lock().len();
+        let (per_job, longest) = self.settings.join_for;
+        let open = per_job.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
+        (count >= self.settings.join_from).then(|| oldest + open.min(longest))
+    }
+
+    fn take_joining(&self) -> Vec<Queued> {
+        let orphans = self.orphans.iter().map(|(job, _)| job);
+        let jobs = self.jobs.iter().map(|queued| &queued.job).chain(orphans);
+        let routes: HashSet<&Key> = jobs.map(|job| &job.owner.route).collect();
+        let link = &self.session.connection.fingerprint;
+        self.queue.lock().take_joining(link, &routes)
+    }
+}

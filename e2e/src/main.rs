@@ -57,9 +57,10 @@ enum What {
         words: Vec<String>,
     },
     /// Measure the operator; results in target/bench. Numbers: against raw writes of the same objects, with this many
-    /// buckets. `tyk`: Gateway API on Tyk, beside Envoy Gateway; `tyk-alone`: without it.
+    /// buckets. `tyk`: Gateway API on Tyk, compared with Envoy Gateway; `tyk-alone`: without Envoy Gateway.
     Bench {
-        /// How many buckets, one measurement each; or `tyk`, `tyk-alone`.
+        /// How many buckets, one measurement each; or `tyk` or `tyk-alone`, then any of the parts `race`, `edits`, `growth`
+        /// and `served`, and numbers of routes in place of the usual ones.
         #[arg(value_name = "WHAT", default_values_t = ["1000".to_owned(), "10000".to_owned()])]
         what: Vec<String>,
     },
@@ -303,15 +304,15 @@ fn own_node(name: &str) -> Result<&'static Cluster> {
 
 fn measure(what: &[String]) -> Result<ExitCode> {
     const PROFILE: &str = "E2E_PROFILE";
-    let tyk = what.first().is_some_and(|w| w.starts_with("tyk"));
+    let tyk = bench::tyk::Selection::parse(what)?;
     let unknown = |w: &String| {
         Error::other(format!(
             "{w:?} is neither a number of buckets nor tyk nor tyk-alone"
         ))
     };
-    let sizes: Vec<usize> = match what {
-        [word] if word == "tyk" || word == "tyk-alone" => Vec::new(),
-        words => words
+    let sizes: Vec<usize> = match tyk {
+        Some(_) => Vec::new(),
+        None => what
             .iter()
             .map(|w| w.parse().map_err(|_| unknown(w)))
             .collect::<Result<_>>()?,
@@ -327,15 +328,14 @@ fn measure(what: &[String]) -> Result<ExitCode> {
     }
     let cluster = own_node("routewright-bench")?;
     let runtime = runtime()?;
-    let peer = what.iter().any(|w| w == "tyk");
-    let done = if tyk {
-        runtime.block_on(bench::tyk::run(cluster, peer))
+    let done = if let Some(selection) = &tyk {
+        runtime.block_on(bench::tyk::run(cluster, selection))
     } else {
         runtime.block_on(bench::run(cluster, &sizes))
     };
     cluster.down()?;
     let folder = done?;
-    if !tyk {
+    if tyk.is_none() {
         bench::stack(&folder)?;
     }
     say(format!("results in {}", folder.display()));

@@ -1,0 +1,181 @@
+//! `cargo bench-local tyk`: chooses and runs the benchmarks of Gateway API on Tyk. Figures are written down and never asserted.
+
+mod installation;
+mod measure;
+mod objects;
+mod peer;
+mod tables;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{folder, machine};
+use crate::cluster::Cluster;
+use crate::error::{Error, IoContext, Result};
+use crate::sh::say;
+use crate::tyk::Which;
+
+/// One benchmark.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Benchmark {
+    /// 1 000 routes at once, compared with Envoy Gateway.
+    Race,
+    /// 5 000 routes with one edit a second.
+    Edits,
+    /// 1 000, 5 000 and 20 000 routes, with and without extensions.
+    Growth,
+    /// 1, 100 and 1 000 routes until a real gateway serves them.
+    Served,
+}
+
+/// The benchmarks that the command line asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Selection {
+    has_peer: bool,
+    benchmarks: Vec<Benchmark>,
+    /// Numbers of routes; empty for the usual ones. `race` and `edits` take the first.
+    counts: Vec<usize>,
+}
+
+impl Selection {
+    /// Reads the words after `bench`; `None` unless the first is `tyk` or `tyk-alone`.
+    ///
+    /// # Errors
+    /// When a later word is neither a part nor a number of routes.
+    pub fn parse(words: &[String]) -> Result<Option<Self>> {
+        let is_tyk = |(first, _): &(&String, _)| *first == "tyk" || *first == "tyk-alone";
+        let Some((first, rest)) = words.split_first().filter(is_tyk) else {
+            return Ok(None);
+        };
+        let (mut benchmarks, mut counts) = (Vec::new(), Vec::new());
+        for word in rest {
+            match (word.as_str(), word.parse()) {
+                ("race", _) => benchmarks.push(Benchmark::Race),
+                ("edits", _) => benchmarks.push(Benchmark::Edits),
+                ("growth", _) => benchmarks.push(Benchmark::Growth),
+                ("served", _) => benchmarks.push(Benchmark::Served),
+                (_, Ok(count @ 1..)) => counts.push(count),
+                _ => {
+                    let message =
+                        format!("{word:?}: write race, edits, growth, served or a number of routes");
+                    return Err(Error::other(message));
+                }
+            }
+        }
+        if benchmarks.is_empty() {
+            benchmarks = vec![Benchmark::Race, Benchmark::Edits];
+        }
+        Ok(Some(Self {
+            has_peer: first == "tyk",
+            benchmarks,
+            counts,
+        }))
+    }
+
+    fn counts_or<'a>(&'a self, usual: &'a [usize]) -> &'a [usize] {
+        if self.counts.is_empty() {
+            usual
+        } else {
+            &self.counts
+        }
+    }
+
+    fn count_or(&self, usual: usize) -> usize {
+        self.counts.first().copied().unwrap_or(usual)
+    }
+}
+
+/// Runs the selected benchmarks and writes the results of each; returns their folder.
+///
+/// # Errors
+/// When something does not run; never for a figure.
+pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<PathBuf> {
+    let (folder, wants) = (folder()?, |benchmark| selection.benchmarks.contains(&benchmark));
+    let missing =
+        || Error::Missing("TYK_GATEWAY_BIN and TYK_GATEWAY_TEMPLATES, for the part `served`".to_owned());
+    let real = match wants(Benchmark::Served) {
+        true => Some(Which::given()?.ok_or_else(missing)?),
+        false => None,
+    };
+    cluster.gateway_crds("standard").await?;
+    cluster.product_crds().await?;
+    let count = selection.count_or(1_000);
+    let mut race = None;
+    if wants(Benchmark::Race) {
+        say(format!("{count} routes: Routewright"));
+        race = Some(measure::measure_race(cluster, count).await?);
+    }
+    if wants(Benchmark::Edits) {
+        say("one edit a second");
+        let edits = measure::measure_edits(cluster, selection.count_or(5_000)).await?;
+        write_results(&folder, "edits", json!(edits), &tables::format_edits(&edits))?;
+    }
+    if wants(Benchmark::Growth) {
+        let mut all = Vec::new();
+        for &count in selection.counts_or(&[1_000, 5_000, 20_000]) {
+            for has_extensions in [false, true] {
+                all.push(measure::measure_growth(cluster, count, has_extensions).await?);
+                // A row takes minutes, so a failure must not lose the earlier rows.
+                write_results(&folder, "growth", json!(all), &tables::format_growth(&all))?;
+            }
+        }
+    }
+    if let Some(which) = real {
+        let all = measure::measure_served(cluster, which, selection.counts_or(&[1, 100, 1_000])).await?;
+        write_results(&folder, "served", json!(all), &tables::format_served(&all))?;
+    }
+    if let Some(ours) = race {
+        // The peer comes last, because it keeps running.
+        let theirs = match selection.has_peer {
+            true => Some(peer::measure_envoy_gateway(cluster, count).await?),
+            false => None,
+        };
+        let figures = json!({"routewright": ours, "envoy_gateway": theirs});
+        write_results(
+            &folder,
+            "race",
+            figures,
+            &tables::format_race(&ours, theirs.as_ref()),
+        )?;
+    }
+    Ok(folder)
+}
+
+/// Writes `tyk-NAME.json` and `tyk-NAME.md`, and prints the table.
+fn write_results(folder: &Path, name: &str, figures: Value, table: &str) -> Result<()> {
+    let date = Timestamp::now().to_string().chars().take(10).collect::<String>();
+    let machine = machine();
+    let whole = json!({"date": date, "machine": machine, "figures": figures});
+    for (ending, text) in [
+        ("json", format!("{whole:#}")),
+        ("md", format!("{date}, {machine}\n\n{table}")),
+    ] {
+        let path = folder.join(format!("tyk-{name}.{ending}"));
+        fs::write(&path, text).at("write", &path)?;
+    }
+    table.lines().for_each(say);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_choose_the_peer_the_parts_and_the_sizes() {
+        let parse = |text: &str| Selection::parse(&text.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let usual = parse("tyk").unwrap().unwrap();
+        assert!(usual.has_peer && usual.benchmarks == [Benchmark::Race, Benchmark::Edits]);
+        let chosen = parse("tyk-alone growth 10 20").unwrap().unwrap();
+        assert!(!chosen.has_peer && chosen.benchmarks == [Benchmark::Growth]);
+        assert_eq!(
+            (chosen.counts_or(&[1]), usual.counts_or(&[1])),
+            (&[10, 20][..], &[1][..])
+        );
+        assert_eq!(parse("1000").unwrap(), None);
+        assert!(parse("tyk fast").is_err() && parse("tyk 0").is_err());
+    }
+}

@@ -1,0 +1,177 @@
+//! Creates, counts and deletes the objects of the benchmarks, for any controller. Starts no controller.
+
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
+use serde_json::{Value, json};
+
+use crate::bench::{LIMIT, PREPARING, kind, object};
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+use crate::tools::Part;
+use crate::tyk::HTTP;
+use crate::{image, wait};
+
+const GATEWAY: &str = "front";
+
+pub(super) fn namespace(cluster: &Cluster, ns: &str) -> Result<()> {
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "backend", "namespace": ns},
+                         "spec": {"selector": {"app": "backend"}, "ports": [{"port": 80, "targetPort": 8080}]}});
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ns}});
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": [namespace, service]});
+    cluster.apply(&list.to_string()).map(drop)
+}
+
+/// Runs a Pod behind the Service `backend`, which answers `/readyz` with 200.
+pub(super) async fn start_backend(cluster: &'static Cluster, ns: &str) -> Result<()> {
+    cluster.load_part(Part::TestApp).await?;
+    let pod = json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "backend", "namespace": ns, "labels": {"app": "backend"}},
+        "spec": {"terminationGracePeriodSeconds": 1, "containers": [
+            {"name": "app", "image": image::TESTAPP, "imagePullPolicy": "Never",
+             "readinessProbe": {"httpGet": {"path": "/readyz", "port": 8080}, "periodSeconds": 1}}]},
+    });
+    cluster.apply(&pod.to_string())?;
+    cluster
+        .kubectl([
+            "-n",
+            ns,
+            "wait",
+            "--for=condition=Ready",
+            "pod/backend",
+            "--timeout=300s",
+        ])
+        .map(drop)
+}
+
+fn api(client: &kube::Client, ns: &str, what: &str, plural: &str) -> Api<DynamicObject> {
+    let kind = kind("gateway.networking.k8s.io", "v1", what, plural);
+    Api::namespaced_with(client.clone(), ns, &kind)
+}
+
+pub(super) fn routes(client: &kube::Client, ns: &str) -> Api<DynamicObject> {
+    api(client, ns, "HTTPRoute", "httproutes")
+}
+
+pub(super) fn name(n: usize) -> String {
+    format!("route-{n:05}")
+}
+
+pub(super) fn host(n: usize) -> String {
+    format!("host-{n:05}.bench.test")
+}
+
+pub(super) fn route(n: usize, path: &str) -> Value {
+    json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"name": name(n)},
+        "spec": {"parentRefs": [{"name": GATEWAY}], "hostnames": [host(n)], "rules": [{
+            "matches": [{"path": {"type": "PathPrefix", "value": path}}],
+            "backendRefs": [{"name": "backend", "port": 80}]}]},
+    })
+}
+
+/// The Gateway; waits until it is accepted.
+pub(super) async fn front(
+    cluster: &'static Cluster,
+    client: &kube::Client,
+    ns: &str,
+    class: &str,
+) -> Result<()> {
+    let gateway = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+        "metadata": {"name": GATEWAY, "namespace": ns},
+        "spec": {"gatewayClassName": class, "listeners": [{"name": "http", "protocol": "HTTP", "port": HTTP}]},
+    });
+    cluster.apply(&gateway.to_string())?;
+    let gateways = api(client, ns, "Gateway", "gateways");
+    wait::eventually("the Gateway accepted", LIMIT, || async {
+        let gateway = gateways.get(GATEWAY).await.map_err(|e| e.to_string())?;
+        let conditions = gateway
+            .data
+            .pointer("/status/conditions")
+            .and_then(Value::as_array);
+        let good = |c: &&Value| {
+            c.get("type").is_some_and(|t| t == "Accepted") && c.get("status").is_some_and(|s| s == "True")
+        };
+        match conditions.and_then(|all| all.iter().find(good)) {
+            Some(_) => Ok(()),
+            None => Err(gateway
+                .data
+                .get("status")
+                .cloned()
+                .unwrap_or_default()
+                .to_string()),
+        }
+    })
+    .await
+}
+
+/// Waits until the Gateway reports `wanted` attached routes, and returns that instant.
+pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> Result<Instant> {
+    let gateways = api(client, ns, "Gateway", "gateways");
+    let end = Instant::now() + LIMIT;
+    loop {
+        let gateway = gateways.get(GATEWAY).await?;
+        let count = gateway
+            .data
+            .pointer("/status/listeners/0/attachedRoutes")
+            .and_then(Value::as_u64);
+        if count.and_then(|c| usize::try_from(c).ok()) == Some(wanted) {
+            return Ok(Instant::now());
+        }
+        if Instant::now() > end {
+            return Err(Error::other(format!(
+                "{count:?} routes attached, and not {wanted}"
+            )));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+pub(super) async fn create(client: &kube::Client, ns: &str, numbers: std::ops::Range<usize>) -> Result<()> {
+    let api = routes(client, ns);
+    futures::stream::iter(numbers)
+        .map(Ok)
+        .try_for_each_concurrent(PREPARING, |n| {
+            let api = api.clone();
+            async move {
+                api.create(&PostParams::default(), &object(route(n, "/"))?)
+                    .await?;
+                Ok::<_, Error>(())
+            }
+        })
+        .await
+}
+
+/// Deletes all routes; returns the seconds from the last DELETE to a count of 0, and to the last route being gone.
+pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<(f64, f64)> {
+    let api = routes(client, ns);
+    let all = api.list_metadata(&ListParams::default()).await?;
+    let names = all.items.into_iter().filter_map(|r| r.metadata.name);
+    futures::stream::iter(names)
+        .map(Ok)
+        .try_for_each_concurrent(PREPARING, |name| {
+            let api = api.clone();
+            async move {
+                api.delete(&name, &DeleteParams::default()).await?;
+                Ok::<_, Error>(())
+            }
+        })
+        .await?;
+    let last = Instant::now();
+    let seconds = counted(client, ns, 0).await?.duration_since(last).as_secs_f64();
+    wait::eventually("every route gone", LIMIT, || async {
+        let left = api
+            .list_metadata(&ListParams::default().limit(1))
+            .await
+            .map_err(|e| e.to_string())?;
+        if left.items.is_empty() {
+            Ok(())
+        } else {
+            Err("a route is left".to_owned())
+        }
+    })
+    .await?;
+    Ok((seconds, last.elapsed().as_secs_f64()))
+}

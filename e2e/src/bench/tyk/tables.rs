@@ -1,0 +1,154 @@
+//! Formats the figures as Markdown tables. Pure.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use super::installation::Reloads;
+use super::measure::{Burst, Edits, Growth, Served};
+
+pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
+    let mut text = format!(
+        "| {} routes at once on one Gateway | Routewright | Envoy Gateway | ratio |\n|---|---|---|---|\n",
+        ours.routes
+    );
+    let mut row = |what: &str, unit: &str, value: &dyn Fn(&Burst) -> f64| {
+        let digits = if unit == " s" { 2 } else { 0 };
+        let shown = |b: &Burst| format!("{:.digits$}{unit}", value(b));
+        let (peer, ratio) = theirs.map_or(("–".to_owned(), "–".to_owned()), |b| {
+            let ratio = if value(ours) > 0.0 {
+                format!("{:.1}", value(b) / value(ours))
+            } else {
+                "–".to_owned()
+            };
+            (shown(b), ratio)
+        });
+        let _ = writeln!(text, "| {what} | {} | {peer} | {ratio} |", shown(ours));
+    };
+    let count = |n: usize| f64::from(u32::try_from(n).unwrap_or(u32::MAX));
+    row("all POSTs", " s", &|b| b.create_seconds);
+    row("last POST to the right count (goal ≤ 2 s)", " s", &|b| {
+        b.attached_seconds
+    });
+    row("last POST to the last write (goal ≤ 7 s)", " s", &|b| {
+        b.last_status_seconds
+    });
+    row("status writes of the Gateway (goal ≤ 20)", "", &|b| {
+        count(b.gateway_status_writes)
+    });
+    row("status writes of routes (goal: 1 each)", "", &|b| {
+        count(b.route_status_writes)
+    });
+    row("other writes", "", &|b| count(b.other_writes));
+    row("writes of a restart (goal 0)", "", &|b| count(b.restart_writes));
+    row("CPU time", " s", &|b| b.cpu_seconds);
+    row("resident memory", " MiB", &|b| b.rss_mib);
+    row("its peak", " MiB", &|b| b.peak_rss_mib);
+    row("last DELETE to a count of 0", " s", &|b| b.detached_seconds);
+    row("last DELETE to the last route gone (goal ≤ 4 s)", " s", &|b| {
+        b.gone_seconds
+    });
+    let (creating, deleting) = ours.reloads.unwrap_or_default();
+    for (what, reloads) in [("create", creating), ("delete", deleting)] {
+        let _ = writeln!(
+            text,
+            "| reloads of Tyk to {what} (goal ≤ 2) | {} | – | – |",
+            format_reloads(reloads)
+        );
+    }
+    text
+}
+
+fn format_reloads(reloads: Reloads) -> String {
+    format!("{:.0} in {:.2} s", reloads.count, reloads.seconds)
+}
+
+pub(super) fn format_edits(edits: &Edits) -> String {
+    let list = |requests: &BTreeMap<String, usize>| {
+        let all: Vec<String> = requests.iter().map(|(k, n)| format!("{n} × {k}")).collect();
+        if all.is_empty() {
+            "none".to_owned()
+        } else {
+            all.join(", ")
+        }
+    };
+    format!(
+        "| {} routes, {} edits in a minute | Routewright |\n|---|---|\n\
+         | last POST to the right count | {:.2} s |\n| CPU while edited (goal ≤ 0.10 cores) | {:.3} cores |\n\
+         | resident memory (goal ≤ 70 MiB) | {:.0} MiB, peak {:.0} MiB |\n| requests for the edits | {} |\n\
+         | CPU in the idle minute after it | {:.2} s |\n| requests in it | {} |\n",
+        edits.routes,
+        edits.edits,
+        edits.attached_seconds,
+        edits.cpu_cores,
+        edits.rss_mib,
+        edits.peak_rss_mib,
+        list(&edits.requests),
+        edits.idle_cpu_seconds,
+        list(&edits.idle_requests)
+    )
+}
+
+pub(super) fn format_growth(all: &[Growth]) -> String {
+    let mut text = "| routes | extensions | all POSTs | last POST to the last write | reloads | CPU time | memory, peak | \
+                    one edit | its reloads | last DELETE to the last route gone | reloads |\n"
+        .to_owned();
+    let _ = writeln!(text, "{}|", "|---".repeat(11));
+    for one in all {
+        let (burst, (creating, deleting)) = (&one.burst, one.burst.reloads.unwrap_or_default());
+        let cells = [
+            burst.routes.to_string(),
+            if one.has_extensions { "all" } else { "none" }.to_owned(),
+            format!("{:.2} s", burst.create_seconds),
+            format!("{:.2} s", burst.last_status_seconds),
+            format_reloads(creating),
+            format!("{:.2} s", burst.cpu_seconds),
+            format!("{:.0} MiB, {:.0} MiB", burst.rss_mib, burst.peak_rss_mib),
+            format!("{:.2} s", one.edit_seconds),
+            format_reloads(one.edit_reloads),
+            format!("{:.2} s", burst.gone_seconds),
+            format_reloads(deleting),
+        ];
+        let _ = writeln!(text, "| {} |", cells.join(" | "));
+    }
+    text
+}
+
+pub(super) fn format_served(all: &[Served]) -> String {
+    let mut text = "| new routes on Tyk Gateway | all POSTs | first POST to the first route served | to the last route served | \
+                    Tyk's reloads | their share |\n|---|---|---|---|---|---|\n"
+        .to_owned();
+    for one in all {
+        let _ = writeln!(
+            text,
+            "| {} | {:.2} s | {:.2} s | {:.2} s | {} | {:.0} % |",
+            one.routes,
+            one.create_seconds,
+            one.first_seconds,
+            one.last_seconds,
+            format_reloads(one.reloads),
+            100.0 * one.reloads.seconds / one.last_seconds
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_ratio_is_theirs_over_ours_and_none_without_them() {
+        let ours = Burst {
+            attached_seconds: 0.5,
+            ..Burst::default()
+        };
+        let theirs = Burst {
+            attached_seconds: 16.5,
+            ..Burst::default()
+        };
+        let text = format_race(&ours, Some(&theirs));
+        assert!(text.contains("| 0.50 s | 16.50 s | 33.0 |"), "{text}");
+        let text = format_race(&ours, None);
+        assert!(text.contains("| 0.50 s | – | – |"), "{text}");
+    }
+}

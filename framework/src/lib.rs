@@ -31,6 +31,7 @@ pub mod prelude;
 pub mod pruned;
 mod request;
 pub mod run;
+pub mod slot;
 pub mod stack;
 pub mod status;
 

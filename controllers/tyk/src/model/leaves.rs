@@ -194,7 +194,7 @@ impl Choice<'_> {
             .iter()
             .map(|method| (*method, action.operation.clone()))
             .collect();
-        plan.operations = operations;
+        plan.operations = operations.into();
         plan.targets.clone_from(&action.targets);
         let rewrite = self
             .rule

@@ -210,7 +210,7 @@ impl<'a> Matching<'a> {
             certificates: Vec::new(),
             targets: Vec::new(),
             prefix: None,
-            operations: BTreeMap::new(),
+            operations: Default::default(),
             base: None,
             ranked: None,
         }

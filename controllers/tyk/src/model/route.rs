@@ -271,7 +271,7 @@ impl<'a> RoutePlanner<'a> {
                 certificates: Vec::new(),
                 targets: targets(route, group.backends, self.resolved),
                 prefix: group.prefix.clone(),
-                operations: group.operations.clone(),
+                operations: group.operations.clone().into(),
                 base: base.clone(),
                 ranked: None,
             };

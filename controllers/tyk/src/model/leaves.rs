@@ -25,6 +25,9 @@ pub(super) struct Choice<'a> {
     pub(super) port: Option<TykPort>,
 }
 
+/// The key of an API in front of a leaf, and its role for the id of that leaf.
+type Front = (String, fn(String) -> Role);
+
 /// Hashes texts so that no two lists read alike.
 fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
     let mut digest = Sha256::new();
@@ -155,8 +158,7 @@ impl Choice<'_> {
                 true => Entrance::Public(public),
                 false => Entrance::Internal,
             };
-            // The key of the leaf, and the key and role of an API in front of the leaf.
-            let (key, front): (_, Option<(_, fn(String) -> Role)>) = if leaf.location.is_some() {
+            let (key, front): (_, Option<Front>) = if leaf.location.is_some() {
                 (format!("{key} answer"), Some((key, Role::QueryCarrier)))
             } else if own != Entrance::Internal && !leaf.keeps_path {
                 // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's

@@ -147,7 +147,7 @@ pub struct Branch {
     /// `None` for every method.
     pub method: Option<Method>,
     /// The request must pass all of them.
-    pub checks: Vec<Check>,
+    pub checks: Vec<RequestCheck>,
     /// The id of the API that serves the request.
     pub target: Arc<str>,
 }
@@ -161,7 +161,7 @@ impl Branch {
 
 /// A condition on a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Check {
+pub enum RequestCheck {
     /// The path is this path, or lies below it unless the kind is exact.
     Path(PathKind, String),
     /// The whole path matches this regular expression.
@@ -178,7 +178,7 @@ pub enum Check {
     SliceBelow(u32),
 }
 
-impl Check {
+impl RequestCheck {
     /// Estimates the bytes of the check for one method of a selector. A regular expression also counts what it may expand to.
     pub(crate) fn estimate_bytes(&self) -> usize {
         const FRAME: usize = 80;

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     objects::Key,
     translate::identity,
-    verdict::{ApiPlan, Disposition, ParentVerdict, RouteVerdict},
+    verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict},
 };
 
 /// How many dropped rules are listed: as many as a route has.
@@ -36,6 +36,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         notices: draft.notices,
         ..RouteVerdict::default()
     };
+    let mut dispositions = BTreeMap::new();
     let mut counted: BTreeSet<(Key, usize)> = BTreeSet::new();
     let mut hosts: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
     let mut kept: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
@@ -58,8 +59,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             Disposition::Keep => kept.entry(&parent.gateway).or_default().extend(&parent.hosts),
             Disposition::Remove => {}
         }
-        let entry = verdict.gateways.entry(parent.gateway.clone());
-        let known = entry.or_insert(disposition);
+        let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
@@ -81,9 +81,8 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             claims,
         ));
     }
-    verdict.apis.shrink_to_fit();
     let answer = RouteAnswer {
-        verdict,
+        verdict: compact(verdict, dispositions),
         claims: own_claims.into(),
         contributions: offers
             .iter()
@@ -124,6 +123,14 @@ fn sort_out(
     let mut offers = gateway.offers;
     offers.retain(|offer| (served.contains(&offer.host) || keeps(&offer.host)) && is_won(&offer.claim));
     offers
+}
+
+/// Adds the dispositions and drops spare capacity: the model keeps a verdict for each route.
+fn compact(mut verdict: RouteVerdict, dispositions: BTreeMap<Key, Disposition>) -> RouteVerdict {
+    verdict.gateways = Dispositions(dispositions.into_iter().collect());
+    verdict.apis.shrink_to_fit();
+    verdict.parents.shrink_to_fit();
+    verdict
 }
 
 /// Combines two parents of one Gateway: serving outweighs keeping, and keeping outweighs removing.

@@ -11,7 +11,7 @@ use crate::{
         hex,
         route::{Match, Method, PathRewrite, Refinement, Rule},
     },
-    ranked::{Branch, Check, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, Role, TykPort},
+    ranked::{Branch, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, RequestCheck, Role, TykPort},
     translate::{identity, identity_of},
     verdict::{ApiPlan, Target},
 };
@@ -24,6 +24,9 @@ pub(super) struct Choice<'a> {
     pub(super) actions: &'a [Action],
     pub(super) port: Option<TykPort>,
 }
+
+/// The key of an API in front of a leaf, and its role for the id of that leaf.
+type Front = (String, fn(String) -> Role);
 
 /// Hashes texts so that no two lists read alike.
 fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
@@ -74,15 +77,15 @@ impl Choice<'_> {
         key
     }
 
-    fn list_checks(&self) -> Vec<Check> {
+    fn list_checks(&self) -> Vec<RequestCheck> {
         let Some(refinement) = &self.matched.refinement else {
             return Vec::new();
         };
-        let regex = refinement.regex.iter().cloned().map(Check::PathRegex);
-        let headers = refinement.headers.iter().cloned().map(Check::Header);
+        let regex = refinement.regex.iter().cloned().map(RequestCheck::PathRegex);
+        let headers = refinement.headers.iter().cloned().map(RequestCheck::Header);
         regex
             .chain(headers)
-            .chain(refinement.query.iter().cloned().map(Check::Query))
+            .chain(refinement.query.iter().cloned().map(RequestCheck::Query))
             .collect()
     }
 
@@ -155,8 +158,7 @@ impl Choice<'_> {
                 true => Entrance::Public(public),
                 false => Entrance::Internal,
             };
-            // The key of the leaf, and the key and role of an API in front of the leaf.
-            let (key, front): (_, Option<(_, fn(String) -> Role)>) = if leaf.location.is_some() {
+            let (key, front): (_, Option<Front>) = if leaf.location.is_some() {
                 (format!("{key} answer"), Some((key, Role::QueryCarrier)))
             } else if own != Entrance::Internal && !leaf.keeps_path {
                 // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's
@@ -194,7 +196,7 @@ impl Choice<'_> {
             .iter()
             .map(|method| (*method, action.operation.clone()))
             .collect();
-        plan.operations = operations;
+        plan.operations = operations.into();
         plan.targets.clone_from(&action.targets);
         let rewrite = self
             .rule

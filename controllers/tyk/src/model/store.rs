@@ -17,7 +17,8 @@ pub(super) struct Store {
     pub(super) classes: BTreeMap<Key, GatewayClass>,
     pub(super) gateways: BTreeMap<Key, Gateway>,
     pub(super) listener_sets: BTreeMap<Key, ListenerSet>,
-    pub(super) routes: BTreeMap<Key, HttpRoute>,
+    /// Boxed, because half of the places in a tree are empty.
+    pub(super) routes: BTreeMap<Key, Box<HttpRoute>>,
     pub(super) grants: BTreeMap<Key, ReferenceGrant>,
     pub(super) contexts: BTreeMap<Key, OperatorContext>,
     pub(super) definitions: BTreeMap<Key, TykOasApiDefinition>,
@@ -153,7 +154,11 @@ impl Store {
                 }
             }
             Kind::HttpRoute => {
-                swap!(routes, HttpRoute)?;
+                let new = match object {
+                    Some(Object::HttpRoute(new)) => Some(Box::new(new)),
+                    _ => None,
+                };
+                swap(&mut self.routes, key, new)?;
                 self.invalidate(CellKind::Route, key);
             }
             Kind::ReferenceGrant => {

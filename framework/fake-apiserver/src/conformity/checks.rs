@@ -7,8 +7,10 @@ use http::Method;
 use kube::Client;
 use serde_json::{Value, json};
 
-use super::DENIED_USER;
 use super::notes::{Ask, Kind, Notes};
+
+/// User without any right that the RBAC check impersonates. A test server has to deny it everything.
+pub const DENIED_USER: &str = "conformity-denied";
 
 const CONFIG_MAP: Kind = Kind {
     kind: "ConfigMap",

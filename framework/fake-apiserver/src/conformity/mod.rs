@@ -9,6 +9,7 @@ mod notes;
 
 use kube::Client;
 
+pub use checks::DENIED_USER;
 pub use notes::Notes;
 
 /// What came of one check.
@@ -47,9 +48,6 @@ impl std::fmt::Display for CheckResult {
         }
     }
 }
-
-/// User without any right that the RBAC check impersonates. A test server has to deny it everything.
-pub const DENIED_USER: &str = "conformity-denied";
 
 const EXPECTED: &str = include_str!("expected.txt");
 

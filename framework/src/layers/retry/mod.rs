@@ -1,123 +1,22 @@
 //! The only retry: counts failures per object, and requeues by their class. A trigger during a back-off may bring the
 //! remedy, so it runs within 5 s, at once if the spec changed, and less often while triggers keep coming. Writes no status.
 
+mod counts;
 mod delays;
 
-use std::{
-    future::{Ready, ready},
-    sync::Arc,
-    time::Duration,
-};
+use std::future::{Ready, ready};
+use std::sync::Arc;
 
 use futures::future::Either;
 use kube::Resource;
 use tokio::time::Instant;
 use tower::Service;
 
-pub use self::delays::delay;
-use self::delays::hold_off;
+pub use self::{counts::FailureCounts, delays::delay};
 use crate::error::ReconcileError;
 use crate::middleware::{Middleware, Then, impl_layer};
 use crate::outcome::Outcome;
-use crate::per_object::PerObject;
 use crate::request::{ObjectId, Request};
-
-/// The consecutive failures of each object of one controller. Clones share the counts.
-#[derive(Clone, Debug, Default)]
-pub struct FailureCounts(PerObject<ObjectFailures>);
-
-#[derive(Debug, Default)]
-struct ObjectFailures {
-    /// Reports with [`Outcome::Failed`] since the last success. They delay no trigger.
-    reported: u32,
-    errors: Option<ErrorStreak>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct ErrorStreak {
-    generation: Option<i64>,
-    failures: u32,
-    /// When the first failure in a row began.
-    since: Instant,
-    /// Triggers wait until then.
-    not_before: Instant,
-    /// The timer does not fire before this.
-    timer: Instant,
-    /// Failures in a row of reconciles that a trigger asked for, before the timer was due.
-    triggered: u32,
-}
-
-impl FailureCounts {
-    /// Drops the failures of an object.
-    pub fn forget(&self, namespace: &str, name: &str) {
-        self.0.remove(namespace, name);
-    }
-
-    /// Counts the objects that are failing now.
-    pub fn failing(&self) -> usize {
-        self.0.count()
-    }
-
-    fn find_streak(&self, id: ObjectId<'_>) -> Option<ErrorStreak> {
-        id.find(&self.0, |known| known.errors).flatten()
-    }
-
-    /// Records the end of the reconcile that started at `begun`, and returns its outcome with the delay of the retry.
-    fn record_result(
-        &self,
-        id: ObjectId<'_>,
-        begun: Instant,
-        result: Result<Outcome, ReconcileError>,
-    ) -> Outcome {
-        match result {
-            // A skipped reconcile is no success.
-            Ok(outcome @ Outcome::Skipped(_)) => outcome,
-            Ok(outcome @ Outcome::Failed { class, .. }) => id.update(&self.0, |known| {
-                // The reconcile ran to its end, so the errors before it are over.
-                known.errors = None;
-                known.reported = known.reported.saturating_add(1);
-                outcome.no_later_than(delay(class, known.reported))
-            }),
-            Ok(outcome) => {
-                self.forget(id.namespace, id.name);
-                outcome
-            }
-            Err(error) => {
-                let retry = self.record_error(id, begun, &error);
-                if let Some(detail) = &error.detail {
-                    tracing::info!(error = %error, "the API server said: {detail}");
-                }
-                tracing::debug!(class = error.class.label(), retry = ?retry, error = %error, "reconcile failed");
-                Outcome::Failed {
-                    class: error.class,
-                    retry,
-                }
-            }
-        }
-    }
-
-    /// Counts an error of the reconcile that started at `begun`, and returns the delay of the retry.
-    fn record_error(&self, id: ObjectId<'_>, begun: Instant, error: &ReconcileError) -> Option<Duration> {
-        let known = self.find_streak(id);
-        let failures = known.map_or(0, |e| e.failures).saturating_add(1);
-        let triggered = known
-            .filter(|e| begun < e.timer)
-            .map_or(0, |e| e.triggered.saturating_add(1));
-        let wait = delay(error.class, failures)?.min(error.no_later_than.unwrap_or(Duration::MAX));
-        // Timers have a jitter of their own: one that fires a little early is not sent back to wait.
-        let early = |wait: Duration| Instant::now() + wait * 85 / 100;
-        let streak = ErrorStreak {
-            generation: id.generation,
-            failures,
-            since: known.map_or(begun, |e| e.since),
-            not_before: early(wait.min(hold_off(error.class, failures, triggered)?)),
-            timer: early(wait),
-            triggered,
-        };
-        id.update(&self.0, |known| known.errors = Some(streak));
-        Some(wait)
-    }
-}
 
 /// Schedules retries by error class, and counts failures per object to back off.
 #[derive(Clone, Debug, Default)]
@@ -166,8 +65,8 @@ mod tests {
     };
     use crate::error::ErrorClass;
     use k8s_openapi::api::core::v1::ConfigMap;
-    use std::pin::Pin;
     use std::sync::atomic::{AtomicU32, Ordering};
+    use std::{pin::Pin, time::Duration};
     use tower::Layer;
     use tower::{ServiceBuilder, ServiceExt, service_fn};
 

@@ -255,7 +255,7 @@ fn cors_answers_preflights_and_marks_answers_for_allowed_origins_only() {
                 "OPTIONS h/x",
                 &[&[("Origin", "https://shop.test")], &asking[..]].concat()
             ),
-            "a; "
+            "204; "
         );
         assert_eq!(cors("GET h/x", &[]), "a; ");
     });

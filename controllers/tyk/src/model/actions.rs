@@ -244,7 +244,7 @@ fn chain_edits(edit: &mut HeaderEdit, later: &HeaderEdit) {
     }
 }
 
-/// Puts a preflight and the actions for an allowed origin in front of the plain actions. Tyk's own CORS answers every
+/// Puts the preflights and the actions for an allowed origin in front of the plain actions. Tyk's own CORS answers every
 /// OPTIONS request, and words its headers differently from Gateway API.
 fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
     let allow = |mut action: Action| {
@@ -269,14 +269,16 @@ fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
         }
         action
     };
-    let mut preflight = allow(Action {
-        label: "-preflight".to_owned(),
+    // A preflight of another origin gets the same answer without the headers.
+    let mut refused = Action {
+        label: "preflight".to_owned(),
         checks: vec![RequestCheck::Preflight],
         is_preflight: true,
         ..Action::default()
-    });
+    };
     let (location, status) = (String::new(), 204);
-    preflight.operation.redirect = Some(StaticRedirect { location, status });
+    refused.operation.redirect = Some(StaticRedirect { location, status });
+    let mut preflight = allow(refused.clone());
     let edit = Arc::make_mut(&mut preflight.operation.response_headers);
     set_list(edit, "Access-Control-Max-Age", [cors.max_age.to_string()]);
     for (list, name, asked) in [
@@ -297,7 +299,7 @@ fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
         }
     }
     let allowed: Vec<Action> = plain.iter().cloned().map(allow).collect();
-    [vec![preflight], allowed, plain].concat()
+    [vec![preflight, refused], allowed, plain].concat()
 }
 
 fn set_list(edit: &mut HeaderEdit, name: &str, values: impl IntoIterator<Item = impl AsRef<str>>) {

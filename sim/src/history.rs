@@ -6,7 +6,7 @@ use std::{fmt, time::Duration};
 use serde_json::{Value, json};
 
 use crate::{
-    cluster, episode,
+    cluster, episode, extensions,
     net::{How, Kill, Sort, Which},
     others,
     outside::Mood,
@@ -27,6 +27,16 @@ pub struct History {
 }
 
 impl History {
+    /// Whether an installation has Tyk extensions at some time.
+    pub fn has_extensions(&self) -> bool {
+        let upgrades = self.steps.iter().filter_map(|step| match &step.action {
+            Action::Cluster(cluster::Event::Upgrade { flags, .. }) => Some(flags),
+            _ => None,
+        });
+        let first = self.installations.iter().map(|(flags, _)| flags);
+        first.chain(upgrades).any(|flags| flags.extensions)
+    }
+
     /// Keeps only the steps with these numbers, each at the time that it had.
     #[must_use]
     pub fn select_steps(mut self, numbers: &[usize]) -> Self {
@@ -485,11 +495,11 @@ pub fn write(seed: u64) -> History {
             },
         );
     }
-    History {
+    extensions::extend(History {
         seed,
         installations,
         steps,
-    }
+    })
 }
 
 /// Draws a fault that waits for the next requests.
@@ -527,7 +537,7 @@ pub(crate) fn how(random: &mut Random) -> How {
     }
 }
 
-fn pause(random: &mut Random) -> Duration {
+pub(crate) fn pause(random: &mut Random) -> Duration {
     Duration::from_millis(match random.below(4) {
         0 => random.between(1, 100),
         1 => random.between(100, 3_000),
@@ -547,6 +557,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         gateway_api: random.chance(4, 5),
         buckets: random.chance(3, 4),
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
+        extensions: false,
         namespaces,
     };
     let mut all = vec![(first, replicas(random))];
@@ -558,6 +569,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             gateway_api: false,
             buckets: false,
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
+            extensions: false,
             namespaces: None,
         };
         all.push((second, replicas(random)));

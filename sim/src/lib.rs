@@ -9,7 +9,7 @@
 //! schema        edits of any field of a kind          rights    what the service account may do, from the page
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
-//! coverage      which write of which controller met which fault
+//! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
 //! ```
 #![allow(
@@ -24,6 +24,7 @@ pub mod cluster;
 pub mod coverage;
 pub mod determinism;
 pub mod episode;
+pub mod extensions;
 pub mod history;
 pub mod host;
 pub mod judge;

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, clippy::expect_used)] // a program for the terminal
 
 use std::{
+    collections::BTreeMap,
     process::{Command, ExitCode, Stdio},
     sync::{
         Mutex,
@@ -32,6 +33,9 @@ struct Arguments {
     /// Seed of the first one.
     #[arg(long, default_value_t = 1)]
     from: u64,
+    /// Play only the seeds whose histories have Tyk extensions.
+    #[arg(long, conflicts_with = "seed")]
+    extensions: bool,
     /// Play this one alone and tell it whole.
     #[arg(long)]
     seed: Option<u64>,
@@ -70,6 +74,10 @@ struct Sum {
     played: u64,
     simulated: u64,
     coverage: Coverage,
+    /// How often the oracle applied each rule.
+    judged: BTreeMap<String, u64>,
+    /// How often the oracle skipped a judgement, by reason.
+    skipped: BTreeMap<String, u64>,
     bad: Vec<Played>,
 }
 
@@ -132,6 +140,9 @@ fn play_many(arguments: &Arguments) -> ExitCode {
                     if seed >= end || locked().bad.len() >= arguments.most {
                         return;
                     }
+                    if arguments.extensions && !history::write(seed).has_extensions() {
+                        continue;
+                    }
                     let counts = play_apart(seed, None);
                     let mut sum = locked();
                     if let Some(bad) = add(&mut sum, seed, &counts) {
@@ -163,6 +174,12 @@ fn play_many(arguments: &Arguments) -> ExitCode {
         );
     }
     println!("{}", sum.coverage);
+    for (title, counts) in [("judged", &sum.judged), ("skipped", &sum.skipped)] {
+        println!("the oracle {title} {}:", counts.values().sum::<u64>());
+        for (name, count) in counts {
+            println!("{count:>10}  {name}");
+        }
+    }
     let (seconds, bad) = (begun.elapsed().as_secs_f64(), sum.bad.len());
     println!(
         "{} histories in {seconds:.0} s ({:.2} a second), {:.0} hours simulated, {bad} with violations",
@@ -203,6 +220,8 @@ fn counted(verdict: &Verdict) -> Value {
         "rule": verdict.violations.first().map(|found| found.rule),
         "simulated": verdict.simulated.as_secs(),
         "coverage": verdict.coverage.0,
+        "judged": verdict.judgement.judged,
+        "skipped": verdict.judgement.skipped,
     })
 }
 
@@ -214,6 +233,11 @@ fn add(sum: &mut Sum, seed: u64, counts: &Value) -> Option<Played> {
     sum.coverage.merge(&Coverage(
         serde_json::from_value(counts["coverage"].clone()).unwrap_or_default(),
     ));
+    for (field, total) in [("judged", &mut sum.judged), ("skipped", &mut sum.skipped)] {
+        for (name, count) in counts[field].as_object().into_iter().flatten() {
+            *total.entry(name.clone()).or_default() += count.as_u64().unwrap_or(0);
+        }
+    }
     let rule = counts["rule"].as_str().map(str::to_owned);
     if counts.is_null() {
         let text = format!("seed {seed}: the process that plays it ended without a word");

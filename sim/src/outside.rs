@@ -340,9 +340,26 @@ impl Sites {
         }
         answer.map_or_else(
             || Err(unreachable_error()),
-            |answer| Ok(answer.map(|body| body.to_vec()).into()),
+            |answer| Ok(answer.map(|body| shorten_list(&body)).into()),
         )
     }
+}
+
+/// Leaves the operations out of a long list of APIs. The operator reads only ids and owners from a list, and parses a list of
+/// more than 256 KiB on a thread, which would make one seed several histories.
+fn shorten_list(body: &[u8]) -> Vec<u8> {
+    let long = Some(body).filter(|body| body.len() > 128 << 10);
+    let Some(mut list) = long.and_then(|body| serde_json::from_slice::<serde_json::Value>(body).ok()) else {
+        return body.to_vec();
+    };
+    let pointer = if list.is_array() { "" } else { "/apis" };
+    let apis = list.pointer_mut(pointer).and_then(|apis| apis.as_array_mut());
+    for api in apis.into_iter().flatten() {
+        for part in ["/paths", "/x-tyk-api-gateway/middleware"] {
+            api.pointer_mut(part).map(serde_json::Value::take);
+        }
+    }
+    list.to_string().into_bytes()
 }
 
 fn latency(random: &Mutex<Random>) -> Duration {

@@ -32,6 +32,8 @@ pub struct Verdict {
     pub writes: u64,
     /// Writes and the faults that they met.
     pub coverage: Coverage,
+    /// The oracle's judgement; empty if the world never came to rest.
+    pub judgement: oracle::Judgement,
 }
 
 /// Nothing is written for so long: the world is quiet. Usage figures follow a bucket after 15 minutes, and a look at it.
@@ -76,6 +78,7 @@ pub fn play(history: &History) -> Verdict {
             simulated: Duration::ZERO,
             writes: 0,
             coverage: Coverage::default(),
+            judgement: oracle::Judgement::default(),
         }
     })
 }
@@ -101,7 +104,7 @@ fn run(history: &History) -> Verdict {
     world.calm();
     cluster::mend(&mut world);
     world.judge.tell("* everything works again".to_owned());
-    come_to_rest(&mut world);
+    let judgement = come_to_rest(&mut world);
     // The process ends with the history, which frees the memory faster.
     let world = std::mem::ManuallyDrop::new(world);
     let judge = &world.judge;
@@ -112,6 +115,7 @@ fn run(history: &History) -> Verdict {
         simulated: world.now(),
         writes: judge.writes(),
         coverage: judge.coverage(),
+        judgement,
     }
 }
 
@@ -215,7 +219,7 @@ fn walk(world: &mut World, until: Duration) {
     }
 }
 
-fn come_to_rest(world: &mut World) {
+fn come_to_rest(world: &mut World) -> oracle::Judgement {
     let begun = world.now();
     walk(world, begun + RECOVERY);
     cluster::divert_leases(world);
@@ -226,7 +230,7 @@ fn come_to_rest(world: &mut World) {
         if world.now() - begun > LIMIT {
             let detail = format!("writes go on for {} minutes", LIMIT.as_secs() / 60);
             world.judge.violated("the world comes to rest", detail);
-            return;
+            return oracle::Judgement::default();
         }
         let next = world.now() + Duration::from_secs(20);
         walk(world, next);
@@ -252,6 +256,7 @@ fn come_to_rest(world: &mut World) {
             .judge
             .violated("nothing is written while nothing changes", detail);
     }
+    judgement
 }
 
 fn act(

@@ -54,8 +54,7 @@ impl Switch {
             Self::Buckets => flags.buckets,
             Self::Tyk | Self::Definitions => flags.tyk.is_some(),
             Self::Election => true,
-            // The simulator plays no ListenerSets.
-            Self::ListenerSets => false,
+            Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
         }
     }
 }
@@ -265,6 +264,7 @@ mod tests {
             gateway_api: false,
             buckets: false,
             tyk: None,
+            extensions: false,
             namespaces: None,
         }
     }

@@ -296,7 +296,7 @@ fn class(name: &str, controller: &str, context: &str) -> Value {
                                       "name": context}}})
 }
 
-fn service(namespace: &str, name: &str) -> Value {
+pub(crate) fn service(namespace: &str, name: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": namespace, "name": name},
            "spec": {"clusterIP": "10.0.0.9", "ports": [{"name": "http", "port": 80}]}})
 }

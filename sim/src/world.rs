@@ -19,6 +19,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     contexts::record_name,
     controllers,
+    extension::Extensions,
     metrics::TykMeter,
     objects::Key,
 };
@@ -50,6 +51,8 @@ pub struct Flags {
     pub buckets: bool,
     /// `--enable-tyk` with this controller name.
     pub tyk: Option<String>,
+    /// `--tyk-extensions all`
+    pub extensions: bool,
     /// `--watch-namespaces`
     pub namespaces: Option<Vec<String>>,
 }
@@ -75,6 +78,8 @@ pub struct Installation {
     pub flags: Flags,
     /// It answered for buckets before its last upgrade.
     had_buckets: bool,
+    /// An upgrade enabled or disabled the extensions.
+    has_switched: bool,
     /// Its processes.
     pub replicas: Vec<Replica>,
 }
@@ -160,6 +165,7 @@ impl World {
                     .collect(),
                 flags,
                 had_buckets: false,
+                has_switched: false,
             })
             .collect();
         let mut world = Self {
@@ -456,6 +462,7 @@ impl World {
         let now = self.now;
         let one = &mut self.installations[installation];
         one.had_buckets |= one.flags.buckets;
+        one.has_switched |= one.flags.extensions != flags.extensions;
         one.flags = flags;
         let replicas = one.replicas.iter().filter(|replica| !replica.retired).count();
         if surge {
@@ -678,6 +685,8 @@ impl World {
                 controller_name,
                 cluster_id: Some(CLUSTER.to_owned()),
                 definitions: true,
+                extensions: one.flags.extensions,
+                has_switched: one.has_switched,
             }),
             namespaces: one.flags.namespaces.clone(),
             cluster_domain: DOMAIN.to_owned(),
@@ -781,6 +790,10 @@ fn options(flags: &Flags) -> Options {
             settings: match &flags.tyk {
                 Some(name) => tyk::Settings {
                     controller_name: name.clone(),
+                    extensions: match flags.extensions {
+                        true => Extensions::all(),
+                        false => Extensions::default(),
+                    },
                     ..tyk::Settings::default()
                 },
                 None => tyk::Settings::default(),

@@ -63,6 +63,14 @@ pub(crate) fn in_common(one: &str, other: &str) -> Option<String> {
     }
 }
 
+/// Stands for the hosts that are ids of APIs. A route for any host has a guard for them.
+pub(crate) const ID_HOST: &str = "gwapi-0";
+
+/// Whether every name of `host` is a name of `wide`. `None` is any host.
+pub(crate) fn covers(wide: Option<&str>, host: &str) -> bool {
+    wide.is_none_or(|wide| in_common(wide, host).as_deref() == Some(host))
+}
+
 /// The hosts that a listener yields for a route. `None` is any host. An empty list: nothing in common.
 pub(crate) fn effective(route: &[String], listener: Option<&str>) -> Vec<Option<String>> {
     let Some(listener) = listener else {
@@ -80,8 +88,15 @@ pub(crate) fn effective(route: &[String], listener: Option<&str>) -> Vec<Option<
     }
 }
 
-/// The host of a document in Tyk: `{h:.+}.example.com` is a wildcard.
+/// The host of a document in Tyk: `{h:.+}.example.com` is a wildcard. With extensions, the host is a pattern for any case.
 pub(crate) fn of_custom_domain(name: &str) -> String {
+    if let Some(pattern) = name.strip_prefix("{h:(?i)") {
+        if pattern.contains("gwapi-") {
+            return ID_HOST.to_owned();
+        }
+        let pattern = pattern.trim_end_matches("[.]?}");
+        return pattern.replace(".+", "*").replace("[.]", ".");
+    }
     match name.strip_prefix("{h:.+}") {
         Some(rest) => format!("*{rest}"),
         None => name.to_owned(),
@@ -147,5 +162,6 @@ mod tests {
         assert_eq!(effective(&[], Some("a.b")), [Some("a.b".to_owned())]);
         assert!(effective(&["c.d".to_owned()], Some("a.b")).is_empty());
         assert_eq!(of_custom_domain("{h:.+}.a.b"), "*.a.b");
+        assert_eq!(of_custom_domain("{h:(?i).+[.]a[.]b[.]?}"), "*.a.b");
     }
 }

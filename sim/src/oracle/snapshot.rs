@@ -114,6 +114,10 @@ pub struct TykFlags {
     pub cluster_id: Option<String>,
     /// `--enable-tyk-definitions`
     pub definitions: bool,
+    /// `--tyk-extensions all`; otherwise no extension is enabled.
+    pub extensions: bool,
+    /// An upgrade enabled or disabled the extensions, so a kept API may have the other form.
+    pub has_switched: bool,
 }
 
 /// Group of GarageBucket, GarageCluster, GarageReferenceGrant.

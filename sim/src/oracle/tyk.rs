@@ -7,12 +7,23 @@
 //! claims      host and path on a data plane -> winner  documents  what Tyk holds against what is wanted
 //! definitions documents attached to routes
 //! ```
+//!
+//! With extensions, the oracle derives no documents. It judges their meaning:
+//!
+//! ```text
+//! matches     matches of a rule, and the requests that they take   requests   who must get a request, and who gets it
+//! interpreter the way of a request through the documents           chains     references, copies and leftovers
+//! ```
 
 mod backends;
+mod chains;
 mod claims;
 mod definitions;
 mod documents;
+mod interpreter;
+mod matches;
 mod platform;
+mod requests;
 mod routes;
 mod rules;
 
@@ -95,7 +106,12 @@ fn judge_installation(
     platform::judge_classes(world, installation, &platform, judgement);
     platform::judge_gateways(world, installation, &platform, &routes, &claims, judgement);
     routes::judge_routes(world, installation, &platform, &routes, &claims, judgement);
-    documents::judge_documents(world, installation, &platform, &routes, &claims, judgement);
+    if installation.tyk.extensions {
+        chains::judge(world, installation, &platform, &routes, &claims, judgement);
+        requests::judge(world, installation, &platform, &routes, &claims, judgement);
+    } else {
+        documents::judge_documents(world, installation, &platform, &routes, &claims, judgement);
+    }
     match several {
         // A definition has room for one opinion.
         true => judgement.skip("tyk: definitions beside another installation"),

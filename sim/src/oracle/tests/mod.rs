@@ -3,6 +3,7 @@
 mod buckets;
 mod exposure;
 mod tyk;
+mod tyk_extensions;
 
 use std::collections::BTreeSet;
 
@@ -39,6 +40,7 @@ fn world(objects: Vec<Value>) -> Snapshot {
                 controller_name: "routewright.dev/tyk".to_owned(),
                 cluster_id: Some("c-1".to_owned()),
                 definitions: true,
+                ..TykFlags::default()
             }),
             ..Flags::default()
         }],

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const URL: &str = "http://tyk.web:8080";
+pub(super) const URL: &str = "http://tyk.web:8080";
 const TIME: &str = "2026-01-01T00:00:00Z";
 
 fn good(types: &[&str]) -> Value {
@@ -13,7 +13,7 @@ fn good(types: &[&str]) -> Value {
         .collect()
 }
 
-fn platform() -> Vec<Value> {
+pub(super) fn platform() -> Vec<Value> {
     let service = |name: &str| {
         json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "web", "name": name},
                "spec": {"type": "ClusterIP", "clusterIP": "10.0.0.7", "ports": [{"port": 80}]}})
@@ -64,7 +64,7 @@ fn gateway(name: &str) -> Value {
     })
 }
 
-fn route(name: &str) -> Value {
+pub(super) fn route(name: &str) -> Value {
     json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
         "metadata": {"namespace": "web", "name": name, "uid": format!("u-{name}"), "generation": 1, "creationTimestamp": TIME,
@@ -86,7 +86,7 @@ fn entry(gateway: &str) -> Value {
            "parentRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": gateway}})
 }
 
-fn document(route: &str) -> Value {
+pub(super) fn document(route: &str) -> Value {
     let id = "gwapi-00112233445566778899";
     let target = |name: &str, weight: u64| json!({"url": format!("http://{name}.web.svc.cluster.local:80/orders"), "weight": weight});
     json!({

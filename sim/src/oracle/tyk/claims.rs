@@ -18,7 +18,10 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     pub(super) gateway: usize,
+    /// `None` for Tyk's main port.
+    pub(super) port: Option<i64>,
     pub(super) host: Option<String>,
+    /// With extensions, the key of a whole match.
     pub(super) path: String,
 }
 
@@ -150,6 +153,7 @@ impl Claims {
                     for path in route.paths() {
                         places.insert(Place {
                             gateway: parent.gateway,
+                            port: one.port,
                             host: one.host.clone(),
                             path,
                         });
@@ -287,6 +291,10 @@ fn contenders<'b>(routes: &'b [Route<'_>]) -> Vec<Contender<'b>> {
             let base = match parent.apis {
                 _ if parent.open.is_some() => Tri::Maybe,
                 Apis::Written => Tri::Yes,
+                // With extensions, a kept route writes the selectors and forwarders in front of its leaves.
+                Apis::Stay if route.rules.is_extended && parent.accepted != ["EnvironmentUnresolved"] => {
+                    Tri::Yes
+                }
                 Apis::Open | Apis::Stay => Tri::Maybe,
                 Apis::Removed => continue,
             };
@@ -294,6 +302,7 @@ fn contenders<'b>(routes: &'b [Route<'_>]) -> Vec<Contender<'b>> {
                 for path in route.paths() {
                     let place = Place {
                         gateway: parent.gateway,
+                        port: one.port,
                         host: one.host.clone(),
                         path,
                     };
@@ -329,6 +338,7 @@ fn outcome(
     let rivals = winners.iter().filter(|(winner, _)| {
         let (one, other) = (&winner.place, &contender.place);
         winner.route != contender.route
+            && one.port == other.port
             && one.host == other.host
             && one.path == other.path
             && platform.share(one.gateway, other.gateway)

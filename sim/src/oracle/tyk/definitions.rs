@@ -50,6 +50,18 @@ pub(super) fn of_route(
     }
 }
 
+/// Whether the definition that applies to a route on a Gateway enables authentication.
+pub(super) fn has_authentication(world: &World<'_>, route: Object<'_>, gateway: Object<'_>) -> bool {
+    let read = || {
+        let definition = oldest(world, "HTTPRoute", route).or_else(|| oldest(world, "Gateway", gateway))?;
+        let reference = at(definition.spec(), "/tykOAS/configmapRef");
+        let map = world.get("", "ConfigMap", definition.namespace(), text(reference, "/name")?)?;
+        let content = at(map.0, "/data").get(text(reference, "/keyName")?)?;
+        serde_json::from_str::<Value>(content.as_str()?).ok()
+    };
+    read().is_some_and(|document| at(&document, "/x-tyk-api-gateway/server/authentication/enabled") == true)
+}
+
 /// Of the definitions with one target the oldest counts, then by name, also if it is not valid.
 fn oldest<'a>(world: &World<'a>, kind: &str, target: Object<'_>) -> Option<Object<'a>> {
     let aims = |definition: &Object<'a>| {
@@ -257,8 +269,7 @@ fn attaches(
     }
     let led = |gateway: usize| {
         let gateway = &platform.gateways[gateway];
-        let state = &platform.classes[gateway.class].state;
-        matches!(state, ClassState::Connected(..)) && gateway.open.is_none()
+        matches!(gateway.state, ClassState::Connected(..)) && gateway.open.is_none()
     };
     match kind {
         "Gateway" => match platform.find(namespace, name) {

@@ -14,7 +14,7 @@ use super::{
     backends::{self, Shares, UNRESOLVED},
     claims::{Claims, Held, Outcome, Place, held},
     definitions::Attached,
-    platform::{ClassState, Platform},
+    platform::Platform,
     routes::{Apis, Route},
     rules::Rewrite,
 };
@@ -46,12 +46,20 @@ pub(super) fn judge_documents(
         }
     }
     for document in &held {
-        judge_reason(world, platform, routes, claims, document, judgement);
+        let Some(index) = find_route(world, platform, routes, document, judgement) else {
+            continue;
+        };
+        let route = &routes[index];
+        if installation.tyk.has_switched && (route.is_kept() || route.is_unknown(platform)) {
+            judgement.skip("tyk: a kept document that may have been written with extensions");
+        } else {
+            judge_reason(platform, (index, route), claims, document, judgement);
+        }
     }
     judge_once(&held, judgement);
 }
 
-fn is_of(held: &Held<'_>, route: &Route<'_>) -> bool {
+pub(super) fn is_of(held: &Held<'_>, route: &Route<'_>) -> bool {
     held.owner
         .as_ref()
         .is_some_and(|owner| owner.namespace == route.object.namespace() && owner.name == route.object.name())
@@ -114,6 +122,17 @@ fn judge_place(
     judgement.check("tyk.document", route.object, true, &shown, "");
     let attached = parents().any(|(_, parent)| parent.definition != Attached::None);
     judge_frame(route, found, &shown, judgement);
+    let extension = at(found.document, "/x-tyk-api-gateway");
+    for flag in ["/server/listenPath/strip", "/upstream/preserveHostHeader/enabled"] {
+        let value = at(extension, flag);
+        judgement.check(
+            "tyk.document.frame",
+            route.object,
+            value == true,
+            format!("{shown}: {flag}"),
+            value,
+        );
+    }
     judge_upstream(world, installation, (route, place), found, &shown, judgement);
     if attached {
         judgement.skip("tyk: methods of a document with a definition");
@@ -122,8 +141,8 @@ fn judge_place(
     }
 }
 
-/// Identity, owner, strip, state, Host header.
-fn judge_frame(route: &Route<'_>, held: &Held<'_>, shown: &str, judgement: &mut Judgement) {
+/// Identity, owner, state.
+pub(super) fn judge_frame(route: &Route<'_>, held: &Held<'_>, shown: &str, judgement: &mut Judgement) {
     let extension = at(held.document, "/x-tyk-api-gateway");
     let id = text(extension, "/info/id").unwrap_or_default();
     let hex = id.strip_prefix("gwapi-").unwrap_or_default();
@@ -153,16 +172,6 @@ fn judge_frame(route: &Route<'_>, held: &Held<'_>, shown: &str, judgement: &mut 
             "active",
             at(extension, "/info/state/active") == &Value::Bool(true),
             at(extension, "/info/state").to_string(),
-        ),
-        (
-            "strip",
-            at(extension, "/server/listenPath/strip") == &Value::Bool(true),
-            at(extension, "/server/listenPath").to_string(),
-        ),
-        (
-            "the Host header preserved",
-            at(extension, "/upstream/preserveHostHeader/enabled") == &Value::Bool(true),
-            at(extension, "/upstream/preserveHostHeader").to_string(),
         ),
     ] {
         judgement.check(
@@ -234,7 +243,7 @@ fn with_path(shares: &Shares, path: &str) -> BTreeMap<String, f64> {
 }
 
 /// URLs of a document and their shares.
-fn upstream(document: &Value) -> BTreeMap<String, f64> {
+pub(super) fn upstream(document: &Value) -> BTreeMap<String, f64> {
     let upstream = at(document, "/x-tyk-api-gateway/upstream");
     let balancing = at(upstream, "/loadBalancing");
     let normal = |url: &str| url.trim_end_matches('/').to_owned();
@@ -286,59 +295,60 @@ fn allowed(document: &Value) -> Option<BTreeSet<String>> {
     (!methods.is_empty()).then_some(methods)
 }
 
-/// Every document with our owner key is wanted by its route, or stays as last written.
-fn judge_reason(
+/// Describes a document for a message.
+pub(super) fn describe(held: &Held<'_>) -> String {
+    let id = text(held.document, "/x-tyk-api-gateway/info/id").unwrap_or_default();
+    format!(
+        "document {id} at host {:?}, path {:.40} of {}",
+        held.host, held.path, held.url
+    )
+}
+
+/// Returns the index of the route that owns a document. Reports a document with our owner key whose route is gone or has no
+/// parent of this installation.
+pub(super) fn find_route(
     world: &World<'_>,
     platform: &Platform<'_>,
     routes: &[Route<'_>],
+    held: &Held<'_>,
+    judgement: &mut Judgement,
+) -> Option<usize> {
+    let owner = held.owner.as_ref()?;
+    if !platform.leads_to(&held.url) {
+        judgement.skip("tyk: a document at a Tyk that no class leads to");
+        return None;
+    }
+    let name = format!("HTTPRoute {}/{}", owner.namespace, owner.name);
+    let index = routes.iter().position(|route| is_of(held, route));
+    match world.get(GATEWAY, "HTTPRoute", &owner.namespace, &owner.name) {
+        None => {
+            let expected = format!("no document of {name}, which is gone");
+            judgement.check("tyk.orphan", describe(held), false, expected, "it");
+        }
+        Some(object) if object.is_deleting() => {
+            judgement.skip("tyk: a document of a route that is being deleted");
+        }
+        Some(_) if index.is_none() => {
+            let expected = format!("none: {name} has no parent of this installation");
+            judgement.check("tyk.leftover", describe(held), false, expected, "it");
+        }
+        Some(_) => {}
+    }
+    index
+}
+
+/// Every document of a route is wanted by the route, or stays as last written.
+fn judge_reason(
+    platform: &Platform<'_>,
+    (index, route): (usize, &Route<'_>),
     claims: &Claims,
     held: &Held<'_>,
     judgement: &mut Judgement,
 ) {
-    let Some(owner) = &held.owner else { return };
-    let connected = platform.classes.iter().any(|class| match &class.state {
-        ClassState::Connected(_, connection) => connection.url == held.url,
-        _ => false,
-    });
-    if !connected {
-        return judgement.skip("tyk: a document at a Tyk that no class leads to");
-    }
-    let shown = format!(
-        "document at host {:?}, path {} of {}",
-        held.host, held.path, held.url
-    );
-    let name = format!("HTTPRoute {}/{}", owner.namespace, owner.name);
-    let Some(object) = world.get(GATEWAY, "HTTPRoute", &owner.namespace, &owner.name) else {
-        return judgement.check(
-            "tyk.orphan",
-            shown,
-            false,
-            format!("no document of {name}, which is gone"),
-            "it",
-        );
-    };
-    if object.is_deleting() {
-        return judgement.skip("tyk: a document of a route that is being deleted");
-    }
-    let Some(index) = routes.iter().position(|route| is_of(held, route)) else {
-        return judgement.check(
-            "tyk.leftover",
-            shown,
-            false,
-            format!("none: {name} has no parent of this installation"),
-            "it",
-        );
-    };
-    let route = &routes[index];
     let at_place = |place: &&Place| is_at(platform, held, place);
     let wanted = claims.places(index).iter().any(at_place) || may_have(platform, claims, index, route, held);
-    judgement.check(
-        "tyk.leftover",
-        shown,
-        wanted,
-        format!("nothing that {name} does not want"),
-        "it",
-    );
+    let expected = format!("nothing that {} does not want", route.object);
+    judgement.check("tyk.leftover", describe(held), wanted, expected, "it");
 }
 
 /// Lenient: documents of open places, and those that stay as last written.
@@ -362,6 +372,7 @@ fn may_have(
             .any(|one| {
                 let place = Place {
                     gateway: parent.gateway,
+                    port: one.port,
                     host: one.host.clone(),
                     path: held.path.clone(),
                 };

@@ -7,7 +7,9 @@ use serde_json::Value;
 use super::{
     super::{
         Judgement, hosts,
-        snapshot::{GATEWAY, Object, TYK, World, at, condition, list, secret_value, selects, text, texts},
+        snapshot::{
+            GATEWAY, Object, TYK, World, at, condition, list, secret_value, selects, text, text_map, texts,
+        },
     },
     Installation, Tri,
     claims::Claims,
@@ -55,6 +57,16 @@ pub(super) enum ClassState<'a> {
     Connected(Object<'a>, Connection),
 }
 
+impl<'a> ClassState<'a> {
+    /// Returns the context, if it can be read.
+    pub(super) fn context(&self) -> Option<Object<'a>> {
+        match self {
+            Self::Connected(context, _) | Self::NoConnection(context) => Some(*context),
+            Self::Unreadable | Self::Open => None,
+        }
+    }
+}
+
 /// A class of our controllerName.
 pub(super) struct Class<'a> {
     pub(super) object: Object<'a>,
@@ -64,7 +76,8 @@ pub(super) struct Class<'a> {
 /// A Gateway of a class of this installation.
 pub(super) struct Gateway<'a> {
     pub(super) object: Object<'a>,
-    pub(super) class: usize,
+    /// The state of its class, or of the context that its entry of `spec.dataPlanes` names.
+    pub(super) state: ClassState<'a>,
     /// The Gateway's own context is wrong.
     pub(super) bad_context: bool,
     pub(super) connection: Option<Connection>,
@@ -80,6 +93,8 @@ pub(super) struct Listener<'a> {
     pub(super) value: &'a Value,
     pub(super) name: &'a str,
     pub(super) port: i64,
+    /// The port that Tyk opens for it; `None` for Tyk's main port.
+    pub(super) tyk_port: Option<i64>,
     pub(super) hostname: Option<String>,
     /// Reasons that `Accepted` may have; `Accepted` for True.
     accepted: Vec<&'static str>,
@@ -117,16 +132,8 @@ impl<'a> Platform<'a> {
             .into_iter()
             .filter_map(|gateway| {
                 let name = text(gateway.spec(), "/gatewayClassName");
-                let class = classes
-                    .iter()
-                    .position(|class| Some(class.object.name()) == name)?;
-                Some(gateway_state(
-                    world,
-                    installation,
-                    gateway,
-                    class,
-                    &classes[class],
-                ))
+                let class = classes.iter().find(|class| Some(class.object.name()) == name)?;
+                Some(gateway_state(world, installation, gateway, class))
             })
             .collect();
         Self { classes, gateways }
@@ -137,6 +144,14 @@ impl<'a> Platform<'a> {
         self.gateways
             .iter()
             .position(|gateway| gateway.object.namespace() == namespace && gateway.object.name() == name)
+    }
+
+    /// Whether a class or a Gateway leads to the Tyk at this normalised URL.
+    pub(super) fn leads_to(&self, url: &str) -> bool {
+        let states = self.classes.iter().map(|class| &class.state);
+        states
+            .chain(self.gateways.iter().map(|gateway| &gateway.state))
+            .any(|state| matches!(state, ClassState::Connected(_, connection) if connection.url == url))
     }
 
     /// Whether two Gateways share a data plane: one Tyk, and open source, or either untagged, or a tag in common.
@@ -160,7 +175,11 @@ fn class_state<'a>(world: &World<'a>, class: Object<'_>) -> ClassState<'a> {
     let Some(namespace) = text(reference, "/namespace") else {
         return ClassState::Unreadable;
     };
-    let Some(context) = context(world, reference, namespace) else {
+    context_state(world, context(world, reference, namespace))
+}
+
+fn context_state<'a>(world: &World<'a>, context: Option<Object<'a>>) -> ClassState<'a> {
+    let Some(context) = context else {
         return ClassState::Unreadable;
     };
     match connection(world, context) {
@@ -232,25 +251,76 @@ fn connection(world: &World<'_>, context: Object<'_>) -> Found<Connection> {
     })
 }
 
+/// Returns the first entry of `spec.dataPlanes` that selects a Gateway.
+fn find_entry<'a>(world: &World<'_>, context: Object<'a>, gateway: Object<'_>) -> Option<&'a Value> {
+    let name = format!("{}/{}", gateway.namespace(), gateway.name());
+    let labels = [
+        ("/selector", text_map(gateway.0, "/metadata/labels")),
+        ("/namespaceSelector", world.namespace_labels(gateway.namespace())),
+    ];
+    list(context.spec(), "/dataPlanes").iter().find(|entry| {
+        (entry.get("gateways").is_none() || texts(entry, "/gateways").contains(&name))
+            && labels
+                .iter()
+                .all(|(field, labels)| selects(at(entry, field), labels) == Some(true))
+    })
+}
+
+/// Gives each listener its port of Tyk, and refuses the listeners that the entry's `ports` lack or lead to a reserved port.
+fn assign_ports(listeners: &mut [Listener<'_>], entry: &Value, context: Option<Object<'_>>) {
+    let ports = list(entry, "/ports");
+    let settings = context.map_or(&Value::Null, |context| at(context.spec(), "/gateway"));
+    let reserved = match at(settings, "/reservedPorts").as_array() {
+        Some(ports) => ports.iter().filter_map(Value::as_i64).collect(),
+        None => vec![8080, 9696],
+    };
+    for listener in listeners.iter_mut().filter(|_| !ports.is_empty()) {
+        let fits = |one: &&Value| {
+            ["/port", "/protocol"]
+                .iter()
+                .all(|f| at(one, f) == at(listener.value, f))
+        };
+        let target = ports
+            .iter()
+            .find(fits)
+            .and_then(|one| at(one, "/targetPort").as_i64());
+        listener.tyk_port =
+            target.filter(|port| !reserved.contains(port) && at(settings, "/hopPort") != port);
+        if listener.tyk_port.is_none() {
+            listener.accepted.retain(|reason| *reason != "Accepted");
+            listener.accepted.push("PortUnavailable");
+            listener.valid = Tri::No;
+        }
+    }
+}
+
 /// The Gateway with its data plane: its own context field by field over that of the class.
 fn gateway_state<'a>(
     world: &World<'a>,
     installation: &Installation<'_>,
     gateway: Object<'a>,
-    class_index: usize,
     class: &Class<'a>,
 ) -> Gateway<'a> {
     let reference = at(gateway.spec(), "/infrastructure/parametersRef");
     let own = context(world, reference, gateway.namespace());
     let bad_context = reference.is_object() && own.is_none();
-    let (class_context, connection) = match &class.state {
-        ClassState::Connected(context, connection) => (Some(*context), Some(connection.clone())),
-        ClassState::NoConnection(context) => (Some(*context), None),
-        ClassState::Unreadable | ClassState::Open => (None, None),
+    let planes = class.state.context().filter(|_| installation.tyk.extensions);
+    let entry = planes.and_then(|context| find_entry(world, context, gateway));
+    let (entry, home) = (
+        entry.unwrap_or(&Value::Null),
+        planes.map_or("", Object::namespace),
+    );
+    let state = match text(entry, "/contextName") {
+        Some(name) => context_state(world, world.get(TYK, "OperatorContext", home, name)),
+        None => class.state.clone(),
+    };
+    let connection = match &state {
+        ClassState::Connected(_, connection) => Some(connection.clone()),
+        _ => None,
     };
     let mut tags = BTreeSet::new();
     let mut service = None;
-    for context in [class_context, own].into_iter().flatten() {
+    for context in [state.context(), own].into_iter().flatten() {
         let plane = at(context.spec(), "/dataPlane");
         if plane.get("tags").is_some_and(Value::is_array) {
             tags = texts(plane, "/tags").into_iter().collect();
@@ -260,20 +330,26 @@ fn gateway_state<'a>(
             service = Some((namespace.to_owned(), name.to_owned()));
         }
     }
+    if let Some(name) = text(entry, "/serviceRef/name") {
+        let namespace = text(entry, "/serviceRef/namespace").unwrap_or(home);
+        service = Some((namespace.to_owned(), name.to_owned()));
+    }
     let ports = service.as_ref().and_then(|(namespace, name)| {
         let service = world.get("", "Service", namespace, name)?;
         let ports = list(service.spec(), "/ports").iter();
         let ports: Vec<i64> = ports.filter_map(|port| at(port, "/port").as_i64()).collect();
         (!ports.is_empty()).then_some(ports)
     });
+    let mut listeners = listeners(world, gateway, ports.as_deref());
+    assign_ports(&mut listeners, entry, state.context());
     Gateway {
         object: gateway,
-        class: class_index,
+        state,
         bad_context,
         connection,
         tags,
         service,
-        listeners: listeners(world, gateway, ports.as_deref()),
+        listeners,
         open: gateway_is_open(installation, gateway, class),
     }
 }
@@ -368,6 +444,7 @@ fn alone<'a>(
         value,
         name: text(value, "/name").unwrap_or_default(),
         port,
+        tyk_port: None,
         hostname,
         accepted: if accepted.is_empty() {
             vec!["Accepted"]
@@ -614,16 +691,15 @@ pub(super) fn judge_gateways(
     judgement: &mut Judgement,
 ) {
     for (index, gateway) in platform.gateways.iter().enumerate() {
-        let class = &platform.classes[gateway.class];
         if let Some(reason) = gateway.open {
             judgement.skip(reason);
             continue;
         }
-        if matches!(class.state, ClassState::Open) {
+        if matches!(gateway.state, ClassState::Open) {
             judgement.skip("tyk: a Gateway of a class with an odd context");
             continue;
         }
-        let unreadable = matches!(class.state, ClassState::Unreadable);
+        let unreadable = matches!(gateway.state, ClassState::Unreadable);
         judge_gateway(world, installation, gateway, unreadable, judgement);
         if !unreadable && !gateway.bad_context {
             for listener in &gateway.listeners {

@@ -25,9 +25,13 @@ const DEFAULT_CONTROLLER: &str = "routewright.dev/tyk";
 /// A host that a listener yields for a route.
 pub(super) struct Yield {
     pub(super) listener: usize,
+    /// `None` for Tyk's main port.
+    pub(super) port: Option<i64>,
     pub(super) host: Option<String>,
-    /// Whether APIs are served through the listener.
+    /// Whether APIs for the host are served through the listener.
     pub(super) valid: Tri,
+    /// The hostnames of more specific listeners that the host covers. Empty without extensions.
+    pub(super) narrower: Vec<String>,
 }
 
 /// What becomes of the APIs of a parent.
@@ -69,6 +73,36 @@ impl Route<'_> {
         }
         paths
     }
+
+    /// Whether some of its APIs stay as last written.
+    pub(super) fn is_kept(&self) -> bool {
+        self.parents.iter().any(|parent| parent.apis == Apis::Stay)
+    }
+
+    /// Whether the oracle cannot tell which documents the route has, or the operator cannot reach them.
+    pub(super) fn is_unknown(&self, platform: &Platform<'_>) -> bool {
+        self.parents.iter().any(|parent| {
+            let is_cut_off = platform.gateways[parent.gateway].connection.is_none();
+            parent.open.is_some() || (is_cut_off && parent.apis != Apis::Removed)
+        })
+    }
+
+    /// Lists the hosts that the route must not serve through a parent, because a more specific listener owns them.
+    pub(super) fn list_guards<'p>(&self, parent: &'p Parent<'_>) -> Vec<(&'p Yield, &'p str)> {
+        let is_served = |port, name: &str| {
+            let same = self
+                .parents
+                .iter()
+                .filter(|other| other.gateway == parent.gateway);
+            let mut yields = same.flat_map(|other| &other.yields);
+            yields.any(|one| one.valid != Tri::No && one.port == port && one.host.as_deref() == Some(name))
+        };
+        let valid = parent.yields.iter().filter(|one| one.valid != Tri::No);
+        valid
+            .flat_map(|one| one.narrower.iter().map(move |name| (one, name.as_str())))
+            .filter(|(one, name)| !is_served(one.port, name))
+            .collect()
+    }
 }
 
 /// Every route with such a parent that is not being deleted.
@@ -91,7 +125,12 @@ fn verdict<'a>(
     platform: &Platform<'a>,
     object: Object<'a>,
 ) -> Option<Route<'a>> {
-    let rules = rules::rules(object);
+    let gateways = list(object.spec(), "/parentRefs").iter().filter_map(|reference| {
+        let (namespace, name) = gateway_of(object, reference)?;
+        platform.gateways[platform.find(namespace, name)?].state.context()
+    });
+    let settings: Vec<&Value> = gateways.map(|context| at(context.spec(), "/gateway")).collect();
+    let rules = rules::rules(object, installation.tyk.extensions.then_some(&settings));
     let mut parents = Vec::new();
     for reference in list(object.spec(), "/parentRefs") {
         let Some((namespace, name)) = gateway_of(object, reference) else {
@@ -141,7 +180,10 @@ fn parent<'a>(
     index: usize,
 ) -> Parent<'a> {
     let gateway = &platform.gateways[index];
-    let yields = yields(world, gateway, route, reference);
+    let mut yields = yields(world, gateway, route, reference);
+    if let (Yields::Hosts(all), true) = (&mut yields, installation.tyk.extensions) {
+        all.iter_mut().for_each(|one| isolate(gateway, one));
+    }
     let definition = definitions::of_route(world, installation, route, gateway.object);
     let mut parent = Parent {
         reference,
@@ -152,7 +194,7 @@ fn parent<'a>(
         open: gateway.open,
         definition,
     };
-    let state = &platform.classes[gateway.class].state;
+    let state = &gateway.state;
     let early: &[&'static str] = match (state, yields) {
         (ClassState::Unreadable, _) => &["NoMatchingParent"],
         // Lenient: without a connection and with a wrong context of its own, either may be the reason.
@@ -274,14 +316,37 @@ fn yields(world: &World<'_>, gateway: &Gateway<'_>, route: Object<'_>, reference
         for host in hosts::effective(&hostnames, listener.hostname.as_deref()) {
             all.push(Yield {
                 listener: index,
+                port: listener.tyk_port,
                 host,
                 valid: listener.valid,
+                narrower: Vec::new(),
             });
         }
     }
     match all.is_empty() {
         true => Yields::NoHostname,
         false => Yields::Hosts(all),
+    }
+}
+
+/// Applies listener isolation: the most specific listener of a port owns a host.
+fn isolate(gateway: &Gateway<'_>, one: &mut Yield) {
+    let own = &gateway.listeners[one.listener];
+    let others = gateway.listeners.iter();
+    let names = others
+        .filter(|other| other.port == own.port && other.hostname != own.hostname)
+        .filter_map(|other| other.hostname.as_deref())
+        .filter(|name| hosts::covers(own.hostname.as_deref(), name));
+    for name in names.chain(one.host.is_none().then_some(hosts::ID_HOST)) {
+        if one
+            .host
+            .as_deref()
+            .is_some_and(|host| hosts::covers(Some(name), host))
+        {
+            one.valid = Tri::No;
+        } else if hosts::covers(one.host.as_deref(), name) {
+            one.narrower.push(name.to_owned());
+        }
     }
 }
 
@@ -308,14 +373,14 @@ fn shared_planes(platform: &Platform<'_>, parents: &mut [Parent<'_>]) {
         if parent.apis != Apis::Written {
             continue;
         }
-        let keeps = |host: &Option<String>| {
+        let keeps = |own: &Yield| {
             let mut keeps = Tri::No;
             for other in earlier.iter() {
                 let shares = other.gateway != parent.gateway && platform.share(other.gateway, parent.gateway);
                 let serves = other
                     .yields
                     .iter()
-                    .any(|one| one.host == *host && one.valid != Tri::No);
+                    .any(|one| (one.port, &one.host) == (own.port, &own.host) && one.valid != Tri::No);
                 match other.apis {
                     _ if !shares || !serves => {}
                     Apis::Written if other.accepted == ["Accepted"] => keeps = Tri::Yes,
@@ -327,7 +392,7 @@ fn shared_planes(platform: &Platform<'_>, parents: &mut [Parent<'_>]) {
             keeps
         };
         let served: Vec<&Yield> = parent.yields.iter().filter(|one| one.valid != Tri::No).collect();
-        let taken: Vec<Tri> = served.iter().map(|one| keeps(&one.host)).collect();
+        let taken: Vec<Tri> = served.iter().map(|one| keeps(one)).collect();
         if taken.iter().all(|taken| *taken == Tri::No) {
             continue;
         }
@@ -521,11 +586,16 @@ fn judge_partially(
     let accepted = condition(entry, "Accepted").unwrap_or(&Value::Null);
     if serves_none {
         let message = text(accepted, "/message").unwrap_or_default();
+        let none = if route.rules.is_extended {
+            "0 matches"
+        } else {
+            "0 APIs"
+        };
         judgement.check(
             "tyk.route.message",
             route.object,
-            message.contains("0 APIs"),
-            "0 APIs",
+            message.contains(none),
+            none,
             message,
         );
     }

@@ -4,12 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::super::snapshot::{Object, at, list, map, text};
+use super::{
+    super::snapshot::{Object, at, list, map, text},
+    matches::Match,
+};
 
 /// Methods that a path is matched with; `None` for all.
 pub(super) type Methods = Option<BTreeSet<String>>;
 
-const METHODS: [&str; 8] = [
+pub(super) const METHODS: [&str; 8] = [
     "GET", "PUT", "POST", "DELETE", "OPTIONS", "HEAD", "PATCH", "TRACE",
 ];
 
@@ -24,7 +27,12 @@ pub(super) enum Rewrite {
 /// A rule that can be served.
 #[derive(Clone, Debug)]
 pub(super) struct Rule<'a> {
+    /// With extensions, the keys of the matches.
     pub(super) paths: BTreeMap<String, Methods>,
+    /// Empty without extensions.
+    pub(super) matches: Vec<Match>,
+    /// The status of a redirect.
+    pub(super) redirect: Option<u64>,
     pub(super) backends: &'a Vec<Value>,
     /// Header filters and a full path, in a form that compares by meaning.
     filters: BTreeSet<String>,
@@ -36,6 +44,8 @@ pub(super) struct Rule<'a> {
 pub(super) struct Rules<'a> {
     pub(super) kept: Vec<Rule<'a>>,
     pub(super) dropped: usize,
+    /// Decoded with extensions.
+    pub(super) is_extended: bool,
     /// Why the rules cannot be judged.
     pub(super) open: Option<&'static str>,
     /// Paths that the route may serve, if it is open.
@@ -49,11 +59,13 @@ enum Decoded<'a> {
     Open(&'static str),
 }
 
-/// Decodes the rules, and drops those that do not agree with an earlier one about a path.
-pub(super) fn rules<'a>(route: Object<'a>) -> Rules<'a> {
+/// Decodes the rules, and drops those that do not agree with an earlier one about a path. With extensions, rules need not
+/// agree, and `settings` holds `spec.gateway` of each parent's context.
+pub(super) fn rules<'a>(route: Object<'a>, settings: Option<&[&Value]>) -> Rules<'a> {
     let mut all = Rules {
         kept: Vec::new(),
         dropped: 0,
+        is_extended: settings.is_some(),
         open: None,
         literal: BTreeSet::new(),
     };
@@ -64,21 +76,32 @@ pub(super) fn rules<'a>(route: Object<'a>) -> Rules<'a> {
         if matches.is_empty() {
             all.literal.insert("/".to_owned());
         }
-        match decode(route, value) {
+        if all.is_extended {
+            let matches = match_all(value);
+            all.literal.extend(
+                matches
+                    .iter()
+                    .filter_map(|one| Some(Match::decode(one).ok()?.key())),
+            );
+        }
+        match decode(value, settings) {
             Decoded::Open(reason) => all.open = Some(reason),
             Decoded::Dropped => all.dropped += 1,
-            Decoded::Rule(rule) => match all.kept.iter().all(|earlier| agree(route, earlier, &rule)) {
-                true => all.kept.push(rule),
-                false => all.dropped += 1,
-            },
+            Decoded::Rule(rule) => {
+                match all.is_extended || all.kept.iter().all(|earlier| agree(route, earlier, &rule)) {
+                    true => all.kept.push(rule),
+                    false => all.dropped += 1,
+                }
+            }
         }
     }
     all
 }
 
-fn decode<'a>(route: Object<'_>, value: &'a Value) -> Decoded<'a> {
+fn decode<'a>(value: &'a Value, settings: Option<&[&Value]>) -> Decoded<'a> {
     let known = ["name", "matches", "filters", "backendRefs"];
-    let unknown = |key: &&String| !known.contains(&key.as_str());
+    let unknown =
+        |key: &&String| !known.contains(&key.as_str()) && (settings.is_none() || *key != "timeouts");
     if let Some(key) = value.as_object().and_then(|fields| fields.keys().find(unknown)) {
         return match at(value, &format!("/{key}")) {
             // Lenient: an empty field may count as left out.
@@ -91,10 +114,15 @@ fn decode<'a>(route: Object<'_>, value: &'a Value) -> Decoded<'a> {
     }
     let mut rule = Rule {
         paths: BTreeMap::new(),
+        matches: Vec::new(),
+        redirect: None,
         backends: list(value, "/backendRefs"),
         filters: BTreeSet::new(),
         rewrite: Rewrite::None,
     };
+    if let Some(settings) = settings {
+        return decode_extended(&mut rule, value, settings).map_or_else(Into::into, |()| Decoded::Rule(rule));
+    }
     let matches = match_all(value);
     for one in &matches {
         match decode_match(one) {
@@ -114,8 +142,80 @@ fn decode<'a>(route: Object<'_>, value: &'a Value) -> Decoded<'a> {
     {
         return Decoded::Dropped;
     }
-    let _ = route;
     Decoded::Rule(rule)
+}
+
+/// Decodes the matches and filters of a rule with all extensions.
+fn decode_extended(rule: &mut Rule<'_>, value: &Value, settings: &[&Value]) -> Result<(), Unserved> {
+    for one in match_all(value) {
+        let decoded = Match::decode(&one)?;
+        rule.paths.insert(decoded.key(), None);
+        rule.matches.push(decoded);
+    }
+    for filter in list(value, "/filters") {
+        let mut filter = filter.clone();
+        for modifier in ["/requestHeaderModifier", "/responseHeaderModifier"] {
+            // For a request without the header, adding and setting are the same.
+            let (set, add) = (at(&filter, modifier), list(at(&filter, modifier), "/add"));
+            if !add.is_empty() {
+                require(settings, "/rawHeaderNames")?;
+                let all = [list(set, "/set").as_slice(), add].concat();
+                filter[&modifier[1..]] = serde_json::json!({"set": all, "remove": at(set, "/remove")});
+            }
+        }
+        if let Some(rewrite) = filter["urlRewrite"].as_object_mut()
+            && rewrite.remove("hostname").is_some()
+        {
+            require(settings, "/hopPort")?;
+            if rewrite.is_empty() {
+                continue;
+            }
+        }
+        match text(&filter, "/type").unwrap_or_default() {
+            "CORS" => {}
+            "RequestRedirect" => rule.redirect = Some(decode_redirect(at(&filter, "/requestRedirect"))?),
+            _ => decode_filter(rule, &filter)?,
+        }
+    }
+    let mut of_backends = rule.backends.iter().flat_map(|backend| list(backend, "/filters"));
+    match of_backends.all(|filter| map(filter, "/responseHeaderModifier").keys().eq(["set"])) {
+        true => Ok(()),
+        false => Err(Unserved::Open(
+            "tyk: a filter of a backend that the oracle does not know",
+        )),
+    }
+}
+
+/// Drops a rule that needs a field of `spec.gateway` that its Gateways lack.
+fn require(settings: &[&Value], field: &str) -> Result<(), Unserved> {
+    let is_set = |one: &&&Value| !matches!(at(one, field), Value::Null | Value::Bool(false));
+    match settings.iter().filter(is_set).count() {
+        0 => Err(Unserved::Dropped),
+        count if count == settings.len() => Ok(()),
+        _ => Err(Unserved::Open(
+            "tyk: a rule that only some of its Gateways can serve",
+        )),
+    }
+}
+
+/// Returns the status of a redirect to HTTPS or to another path. Other redirects depend on the listeners.
+fn decode_redirect(redirect: &Value) -> Result<u64, Unserved> {
+    let is_relative = redirect.get("scheme").is_none() && redirect.get("hostname").is_none();
+    match redirect.get("port").is_none() && (is_relative || redirect["scheme"] == "https") {
+        true => Ok(redirect["statusCode"].as_u64().unwrap_or(302)),
+        false => Err(Unserved::Open("tyk: a redirect")),
+    }
+}
+
+impl Rule<'_> {
+    /// Lists the request headers that the rule sets, as `name=value`.
+    pub(super) fn list_request_headers(&self) -> BTreeSet<String> {
+        let set = self
+            .filters
+            .iter()
+            .filter_map(|filter| filter.strip_prefix("request set "));
+        set.map(str::to_owned).collect()
+    }
 }
 
 /// The matches of a rule; without any it matches every path.
@@ -127,7 +227,7 @@ fn match_all(rule: &Value) -> Vec<Value> {
 }
 
 /// Why a part of a rule is not served.
-enum Unserved {
+pub(super) enum Unserved {
     Dropped,
     Open(&'static str),
 }
@@ -172,6 +272,12 @@ fn decode_match(value: &Value) -> Result<(String, Option<String>), Unserved> {
         return Err(Unserved::Dropped);
     }
     let path = text(value, "/path/value").unwrap_or("/");
+    check_path(path)?;
+    Ok((path.to_owned(), method.map(str::to_owned)))
+}
+
+/// Accepts the literal paths that the oracle knows.
+pub(super) fn check_path(path: &str) -> Result<(), Unserved> {
     if path.contains(['%', '{', '}']) {
         return Err(Unserved::Dropped);
     }
@@ -180,7 +286,7 @@ fn decode_match(value: &Value) -> Result<(String, Option<String>), Unserved> {
     if odd || (path.len() > 1 && path.ends_with('/')) {
         return Err(Unserved::Open("tyk: a path that the oracle does not know"));
     }
-    Ok((path.to_owned(), method.map(str::to_owned)))
+    Ok(())
 }
 
 fn decode_filter(rule: &mut Rule<'_>, filter: &Value) -> Result<(), Unserved> {

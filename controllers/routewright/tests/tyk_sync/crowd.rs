@@ -34,6 +34,10 @@ struct Ticking {
     write_time: Duration,
     /// If set: a call for a reload is cut off after 30 s, and the files are loaded at this time.
     loads_at: Mutex<Option<Instant>>,
+    /// If set: another client edits every document before the next reload, and later reloads fail at once.
+    is_edited: Mutex<bool>,
+    /// If set: a call for a reload fails with this class after this time, and loads nothing.
+    refusal: Mutex<Option<(TykErrorClass, Duration)>>,
 }
 
 #[async_trait]
@@ -64,6 +68,17 @@ impl TykClient for Ticking {
     }
     async fn reload(&self) -> Result<(), TykError> {
         self.reloads.fetch_add(1, Ordering::SeqCst);
+        let refusal = *self.refusal.lock().unwrap();
+        if let Some((class, after)) = refusal {
+            sleep(after).await;
+            return Err(TykError::new(class, "no reload"));
+        }
+        if *self.is_edited.lock().unwrap() {
+            for document in self.files.lock().unwrap().values_mut() {
+                document["x-tyk-api-gateway"]["upstream"]["url"] = "http://elsewhere".into();
+            }
+            *self.refusal.lock().unwrap() = Some((TykErrorClass::Failing, Duration::ZERO));
+        }
         if self.loads_at.lock().unwrap().is_some() {
             sleep(Duration::from_secs(30)).await;
             return Err(TykError::new(TykErrorClass::Unreachable, "connection closed"));
@@ -261,6 +276,25 @@ async fn a_reload_that_outlasts_its_call_is_over_when_the_written_api_is_served(
         assert_eq!(done.is_clean(), is_served, "{done:?}");
         assert_eq!(tyk.loaded.lock().unwrap().contains_key(&id(1)), is_served);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_mark_of_an_edited_document_does_not_prove_the_reload_of_its_repair() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.is_edited.lock().unwrap() = true;
+    let done = actors
+        .submit(&connection(), job("first", vec![api(0, "/second")]))
+        .await;
+    assert!(!done.is_clean(), "{done:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_asks_for_a_pause_is_not_asked_for_a_reload_every_second() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.refusal.lock().unwrap() = Some((TykErrorClass::Busy, Duration::from_secs(6)));
+    let done = actors.submit(&connection(), job("r", vec![api(1, "/a")])).await;
+    assert!(!done.is_clean(), "{done:?}");
+    assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
 }
 
 /// A connector whose Tyk is always unreachable. Counts the attempts.

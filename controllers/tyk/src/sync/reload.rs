@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 use super::{SyncSettings, document};
-use crate::client::{TykClient, TykError};
+use crate::client::{TykClient, TykError, TykErrorClass};
 
 /// The pause between two reads of the witness, and between two calls for a reload.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -24,6 +24,11 @@ impl Witness {
     }
 }
 
+/// Whether a reload may run although its call failed. A Tyk that asks for a pause has refused the call.
+fn may_have_started(error: &TykError) -> bool {
+    error.is_transient() && error.class != TykErrorClass::Busy
+}
+
 /// Returns when the call for the reload succeeds, or when Tyk serves the witness.
 pub(super) async fn await_reload(
     api: &dyn TykClient,
@@ -32,7 +37,7 @@ pub(super) async fn await_reload(
 ) -> Result<(), TykError> {
     let began = Instant::now();
     let (error, witness) = match (api.reload().await, witness) {
-        (Err(error), Some(witness)) if error.is_transient() => (error, witness),
+        (Err(error), Some(witness)) if may_have_started(&error) => (error, witness),
         (result, _) => return result,
     };
     let (slow, longest) = settings.slow_reload;
@@ -57,7 +62,7 @@ pub(super) async fn await_reload(
         loop {
             sleep(PAUSE).await;
             match api.reload().await {
-                Err(error) if error.is_transient() => {}
+                Err(error) if may_have_started(&error) => {}
                 result => return result,
             }
         }

@@ -73,8 +73,8 @@ impl Batch<'_> {
                     self.changes += 1;
                     self.wrote = true;
                     self.shared.state().loading.record_write();
-                    // A repair writes the mark that Tyk shows already.
-                    if write.known || !write.exists {
+                    // A repair writes the mark that Tyk shows already, and so does the second write of an altered document.
+                    if self.altered.is_some() && (write.known || !write.exists) {
                         let (id, mark) = (Arc::clone(&write.id), write.wanted.hash);
                         self.witness = Some(Witness { id, mark });
                     }

@@ -56,7 +56,7 @@ fn redirects_keep_the_parts_of_the_request_that_the_filter_leaves_out() {
                 "{path: {type: ReplacePrefixMatch, replacePrefixMatch: /new}}",
             ),
             (
-                "/root",
+                "/top",
                 "{path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}",
             ),
         ];
@@ -102,14 +102,14 @@ fn redirects_keep_the_parts_of_the_request_that_the_filter_leaves_out() {
             ),
             ("GET h/full/x?q", 302, "/new?q"),
             ("GET h/old?q", 302, "/new?q"),
-            ("GET h/root?q", 302, "/?q"),
+            ("GET h/top?q", 302, "/?q"),
             ("GET h/fixed/x?q", 302, "http://other.test/new"),
             ("GET h/full/x", 302, "/new"),
             ("GET h/old", 302, "/new"),
             ("GET h/old/x/", 302, "/new/x/"),
-            ("GET h/root", 302, "/"),
-            ("GET h/root/%5Cevil.test", 302, "/evil.test"),
-            ("GET h/root/%09/evil.test", 302, "/evil.test"),
+            ("GET h/top", 302, "/"),
+            ("GET h/top/%5Cevil.test", 302, "/evil.test"),
+            ("GET h/top/%09/evil.test", 302, "/evil.test"),
         ] {
             let answer = site.ask(request, &[]);
             assert_eq!(

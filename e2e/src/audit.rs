@@ -6,6 +6,7 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::PathBuf;
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::StatusDetails;
 use serde::Deserialize;
 
 use crate::error::{IoContext, Result};
@@ -40,6 +41,8 @@ pub struct Request {
     pub name: String,
     /// Status code.
     pub code: u16,
+    /// Whether the API server refused it because its namespace is being deleted.
+    pub namespace_terminating: bool,
     /// Field manager that the request named.
     pub field_manager: Option<String>,
     /// What the client calls itself.
@@ -54,6 +57,11 @@ impl Request {
     /// Whether it reads objects: get and list, not watch.
     pub fn is_read(&self) -> bool {
         matches!(self.verb.as_str(), "get" | "list")
+    }
+
+    /// Whether the user lacked a permission. A namespace that is being deleted also answers 403, to every user.
+    pub fn is_denied(&self) -> bool {
+        self.code == 403 && !self.namespace_terminating
     }
 
     /// Whether it changes objects, successfully or not.
@@ -107,6 +115,8 @@ struct ObjectRef {
 struct Status {
     #[serde(default)]
     code: u16,
+    #[serde(default)]
+    details: StatusDetails,
 }
 
 impl AuditLog {
@@ -207,7 +217,13 @@ fn request(line: Line) -> Option<Request> {
         (resource, sub) => format!("{resource}/{sub}"),
     };
     let pod = line.user.extra.get(POD).and_then(|names| names.first());
+    let mut causes = line
+        .response_status
+        .iter()
+        .flat_map(|s| &s.details.causes)
+        .flatten();
     Some(Request {
+        namespace_terminating: causes.any(|cause| cause.reason.as_deref() == Some("NamespaceTerminating")),
         pod: pod.cloned().unwrap_or_default(),
         received: line.request_received_timestamp,
         user: line.user.username,
@@ -233,6 +249,17 @@ mod tests {
                "responseStatus": {"code": code}, "requestReceivedTimestamp": "2026-01-01T00:00:00.000001Z"})
         .to_string()
             + "\n"
+    }
+
+    #[test]
+    fn a_terminating_namespace_is_no_missing_permission() {
+        let mut refused: serde_json::Value =
+            serde_json::from_str(&line("ResponseComplete", "create", "/x", 403)).unwrap();
+        let is_denied =
+            |line: &serde_json::Value| request(Line::deserialize(line).unwrap()).unwrap().is_denied();
+        assert!(is_denied(&refused));
+        refused["responseStatus"]["details"] = json!({"causes": [{"reason": "NamespaceTerminating"}]});
+        assert!(!is_denied(&refused));
     }
 
     #[test]

@@ -38,7 +38,7 @@ async fn it_runs_as_a_pod_from_its_chart_and_can_be_upgraded() {
         if let Ok(log) = s.cluster.audit() {
             let asked = log.of_account(routewright_e2e::audit::Mark::START, operator.ns(), RELEASE)?;
             assert!(!asked.is_empty());
-            let refused: Vec<_> = asked.into_iter().filter(|r| r.code == 403).collect();
+            let refused: Vec<_> = asked.into_iter().filter(|r| r.is_denied()).collect();
             assert!(refused.is_empty(), "{refused:#?}");
         }
         // When the toggle is switched off, then the rights go with it

@@ -206,7 +206,7 @@ impl Release {
         let all = self.cluster.audit()?.of_user(Mark::START, &self.user())?;
         Ok(all
             .iter()
-            .filter(|r| r.code == 403)
+            .filter(|r| r.is_denied())
             .map(|r| format!("{} {} {}", r.verb, r.resource, r.name))
             .collect())
     }

@@ -95,7 +95,7 @@ async fn without(s: &Scenario, off: Kind) -> Result<()> {
         .filter(|r| r.resource.contains(off.plural()) || r.resource == "ingressclasses")
         .collect();
     assert!(about.is_empty(), "{about:#?}");
-    let refused: Vec<_> = all.iter().filter(|r| r.code == 403).collect();
+    let refused: Vec<_> = all.iter().filter(|r| r.is_denied()).collect();
     assert!(refused.is_empty(), "{refused:#?}");
     say(format!(
         "{} off: {} requests, none about {}",

@@ -382,8 +382,7 @@ async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes
             let refused: Vec<_> = stage
                 .everything(&operator, routewright_e2e::audit::Mark::START)?
                 .into_iter()
-                // A namespace on its way out, of an earlier scenario, takes nothing new.
-                .filter(|r| r.code == 403 && (r.namespace.is_empty() || r.namespace == s.ns()))
+                .filter(|r| r.is_denied())
                 .collect();
             assert!(refused.is_empty(), "{refused:#?}");
             Ok(())

@@ -8,6 +8,7 @@ pub mod annotation;
 pub mod client;
 pub mod contexts;
 pub mod controllers;
+mod digest;
 pub mod extension;
 pub mod index;
 pub mod markers;

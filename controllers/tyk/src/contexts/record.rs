@@ -17,13 +17,13 @@ use kube::{
 use parking_lot::Mutex;
 use reconcile_kit::{ErrorClass, error::classify};
 use serde_json::json;
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
 use crate::{
     client::{TykError, TykErrorClass},
-    objects::{Key, hex},
+    digest::hash_fields,
+    objects::Key,
     sync::{Contexts, Secrets},
     verdict::{Connection, Mode},
 };
@@ -70,12 +70,7 @@ pub fn hash_tyk(connection: &Connection) -> String {
         Mode::OpenSource => "ce",
         Mode::Dashboard => "pro",
     };
-    let mut digest = Sha256::new();
-    for part in [mode, url, org] {
-        digest.update((part.len() as u64).to_be_bytes());
-        digest.update(part.as_bytes());
-    }
-    hex(digest.finalize().iter())
+    hash_fields([mode, url, org], 32)
 }
 
 /// Why a context is not followed.

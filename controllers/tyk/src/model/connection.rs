@@ -1,10 +1,9 @@
 //! Resolves the connection to Tyk from an OperatorContext and its Secret. Sees only the fingerprint of the credential.
 
-use sha2::{Digest, Sha256};
-
 use super::text;
 use crate::{
-    objects::{Fingerprint, Key, OperatorContext, Secret, context::ConnectionFields, hex},
+    digest::hash_fields,
+    objects::{Fingerprint, Key, OperatorContext, Secret, context::ConnectionFields},
     verdict::{Connection, Mode},
 };
 
@@ -59,21 +58,21 @@ pub(super) fn resolve<'a>(
     let users = owners(&secret.user_owners, &env.user_owners);
     let groups = owners(&secret.user_group_owners, &env.user_group_owners);
 
-    let mut digest = Sha256::new();
-    let mut field = |value: &str| {
-        digest.update((value.len() as u64).to_be_bytes());
-        digest.update(value.as_bytes());
-    };
-    field(if mode == Mode::OpenSource { "ce" } else { "pro" });
-    field(&url);
-    field(&auth.0);
-    field(&org);
-    field(if insecure { "insecure" } else { "" });
-    for list in [users, groups] {
-        field(&list.len().to_string());
-        list.iter().for_each(|owner| field(owner));
-    }
-    let fingerprint = hex(digest.finalize().iter().take(16));
+    let mode_name = if mode == Mode::OpenSource { "ce" } else { "pro" };
+    let fields = [
+        mode_name,
+        &url,
+        &auth.0,
+        &org,
+        if insecure { "insecure" } else { "" },
+    ];
+    let lists = [users, groups].map(|list| [&[list.len().to_string()], list].concat());
+    let fingerprint = hash_fields(
+        fields
+            .into_iter()
+            .chain(lists.iter().flatten().map(String::as_str)),
+        16,
+    );
     Ok(Connection {
         url,
         org,

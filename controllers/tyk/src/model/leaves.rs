@@ -3,14 +3,10 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
-use sha2::{Digest as _, Sha256};
-
 use super::{actions::Action, fronts::derive_plan};
 use crate::{
-    objects::{
-        hex,
-        route::{Match, Method, PathRewrite, Refinement, Rule},
-    },
+    digest::hash_fields,
+    objects::route::{Match, Method, PathRewrite, Refinement, Rule},
     ranked::{Branch, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, RequestCheck, Role, TykPort},
     translate::{identity, identity_of},
     verdict::{ApiPlan, Target},
@@ -25,18 +21,36 @@ pub(super) struct Choice<'a> {
     pub(super) port: Option<TykPort>,
 }
 
+/// A second API that an action may need. A route keeps an API only if [`Choice::list_keys`] lists its key.
+#[derive(Clone, Copy)]
+pub(super) enum Companion {
+    /// Passes public requests to a leaf that cannot carry a rank.
+    Forwarder,
+    /// Answers with a redirect, behind the API that carries the query.
+    Answer,
+    /// Sends the request on with a changed Host.
+    Hop,
+}
+
+impl Companion {
+    const ALL: [Self; 3] = [Self::Forwarder, Self::Answer, Self::Hop];
+
+    /// Returns the key of this API for the key of its action.
+    pub(super) fn name(self, key: &str) -> String {
+        let suffix = match self {
+            Self::Forwarder => "forwarder",
+            Self::Answer => "answer",
+            Self::Hop => "hop",
+        };
+        format!("{key} {suffix}")
+    }
+}
+
 /// The key of an API in front of a leaf, and its role for the id of that leaf.
 type Front = (String, fn(String) -> Role);
 
-/// Hashes texts so that no two lists read alike.
-fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
-    let mut digest = Sha256::new();
-    for text in texts {
-        digest.update((text.len() as u64).to_be_bytes());
-        digest.update(text);
-    }
-    hex(digest.finalize().iter().take(12))
-}
+/// The length of a digest in a key or a hop's path.
+const DIGEST_BYTES: usize = 12;
 
 impl Choice<'_> {
     pub(super) fn kind(&self) -> PathKind {
@@ -58,7 +72,7 @@ impl Choice<'_> {
         if let Some(method) = self.matched.method {
             let _ = write!(key, " {}", method.as_str());
         }
-        if !self.list_checks().is_empty()
+        if self.has_checks()
             && let Some(Refinement {
                 regex,
                 headers,
@@ -72,9 +86,14 @@ impl Choice<'_> {
                     .flat_map(move |one| [kind, &one.name, if one.is_regex { "~" } else { "=" }, &one.value])
             });
             let regex = regex.iter().flat_map(|regex| ["path", regex]);
-            let _ = write!(key, " {}", digest(regex.chain(values)));
+            let _ = write!(key, " {}", hash_fields(regex.chain(values), DIGEST_BYTES));
         }
         key
+    }
+
+    fn has_checks(&self) -> bool {
+        let (is_regex, _, headers, query) = self.specificity();
+        is_regex || headers + query > 0
     }
 
     fn list_checks(&self) -> Vec<RequestCheck> {
@@ -118,12 +137,10 @@ impl Choice<'_> {
     /// Lists the keys of all APIs that the match may have in Tyk, with or without an attached definition.
     pub(super) fn list_keys(&self) -> Vec<String> {
         let keys = self.list_actions().flat_map(|(_, key, _)| {
-            [
-                format!("{key} forwarder"),
-                format!("{key} answer"),
-                format!("{key} hop"),
-                key,
-            ]
+            Companion::ALL
+                .map(|companion| companion.name(&key))
+                .into_iter()
+                .chain([key])
         });
         keys.collect()
     }
@@ -147,7 +164,7 @@ impl Choice<'_> {
         hop_port: Option<u16>,
     ) -> Vec<ApiPlan> {
         let mut plans = Vec::new();
-        let has_checks = !self.list_checks().is_empty();
+        let has_checks = self.has_checks();
         for (action, key, method) in self.list_actions() {
             let (mut plan, mut leaf) = self.plan_leaf(frame, action, method);
             if let (Some(host), Some(port), false) = (&self.rule.filters.host, hop_port, action.is_preflight)
@@ -159,11 +176,14 @@ impl Choice<'_> {
                 false => Entrance::Internal,
             };
             let (key, front): (_, Option<Front>) = if leaf.location.is_some() {
-                (format!("{key} answer"), Some((key, Role::QueryCarrier)))
+                (Companion::Answer.name(&key), Some((key, Role::QueryCarrier)))
             } else if own != Entrance::Internal && !leaf.keeps_path {
                 // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's
                 // keys name the id of the API that authenticates, so the leaf keeps its id.
-                (key.clone(), Some((format!("{key} forwarder"), Role::Forwarder)))
+                (
+                    key.clone(),
+                    Some((Companion::Forwarder.name(&key), Role::Forwarder)),
+                )
             } else {
                 (key, None)
             };
@@ -228,7 +248,7 @@ pub(super) fn name_on_port(key: &str, port: Option<TykPort>) -> String {
 /// Moves the targets of a leaf to a second API, and returns that API. Tyk sends a changed Host only to a forward proxy, so the
 /// gateway acts as its own proxy.
 fn insert_hop(plan: &mut ApiPlan, leaf: &mut Leaf, key: &str, host: &str, port: u16) -> ApiPlan {
-    let key = format!("{key} hop");
+    let key = Companion::Hop.name(key);
     let behind = Leaf {
         keeps_path: true,
         is_h2c: std::mem::take(&mut leaf.is_h2c),
@@ -237,7 +257,10 @@ fn insert_hop(plan: &mut ApiPlan, leaf: &mut Leaf, key: &str, host: &str, port: 
     };
     // The hop skips authentication, so its path depends on the credential for Tyk and cannot be guessed.
     let id = identity_of(&plan.route, &plan.gateway, plan.host.as_deref(), &key);
-    let path = format!("/rw-{}", digest([plan.connection.fingerprint.0.as_str(), &id]));
+    let path = format!(
+        "/rw-{}",
+        hash_fields([plan.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES)
+    );
     let authority = Some(format!("{host}{path}"));
     let mut hop = derive_plan(
         plan,

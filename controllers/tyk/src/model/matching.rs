@@ -15,7 +15,7 @@ use super::{
     draft::{Base, DraftGateway, build_claimant, certificates},
     facts::GatewayFacts,
     fronts::{Offer, derive_plan, name_fronts},
-    leaves::{Choice, name_on_port},
+    leaves::{Choice, Companion, name_on_port},
     limits::RouteSize,
     rules, text,
     view::View,
@@ -147,20 +147,19 @@ impl<'a> Matching<'a> {
             draft.refusal = base.as_ref().err().cloned();
         }
         for (port, door) in &self.doors {
-            if let Some((connection, site)) = reachable {
-                let site = port.map_or_else(
-                    || Arc::clone(site),
-                    |port| format!("{site}\n{}", port.number).into(),
-                );
-                let frame = ApiPlan {
-                    base: base.clone().unwrap_or_default(),
-                    ..self.build_frame(connection)
-                };
-                self.plan_door(&mut draft, (*port, door), &site, &frame);
-            }
-            if reachable.is_none() {
+            let Some((connection, site)) = reachable else {
                 self.list_unplanned(&mut draft, *port, door);
-            }
+                continue;
+            };
+            let site = port.map_or_else(
+                || Arc::clone(site),
+                |port| format!("{site}\n{}", port.number).into(),
+            );
+            let frame = ApiPlan {
+                base: base.clone().unwrap_or_default(),
+                ..self.build_frame(connection)
+            };
+            self.plan_door(&mut draft, (*port, door), &site, &frame);
         }
         if let (Ok(_), Some(refusal)) = (&base, draft.refusal.clone()) {
             // A conflict shows only in a plan, and changes what all matches keep.
@@ -310,7 +309,7 @@ impl<'a> Matching<'a> {
             // The kept leaf may be missing, or have no rank yet. Its requests must not fall through to an open route.
             let key = choice.name_match();
             let leaf = self.identify(frame.host.as_deref(), &key);
-            (format!("{key} forwarder"), Role::Forwarder(leaf))
+            (Companion::Forwarder.name(&key), Role::Forwarder(leaf))
         } else {
             return None;
         };

@@ -10,6 +10,7 @@ use rustls::{
 use sha2::{Digest, Sha256};
 
 use super::{hex, text::parse_hostname};
+use crate::digest::hash_fields;
 
 /// A digest that detects changes without revealing content: hex SHA-256, or a part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -82,16 +83,11 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
         .clone();
     let private = PrivateKeyDer::from_pem_slice(key).map_err(|_| "tls.key holds no valid PEM private key")?;
 
-    let mut bundle = Sha256::new();
-    for part in certificates
+    let parts = certificates
         .iter()
         .map(AsRef::as_ref)
-        .chain([private.secret_der()])
-    {
-        // Lengths keep two different bundles from having one digest.
-        bundle.update((part.len() as u64).to_be_bytes());
-        bundle.update(part);
-    }
+        .chain([private.secret_der()]);
+    let bundle = Fingerprint(hash_fields(parts, 32));
 
     let signing = default_provider()
         .key_provider
@@ -109,7 +105,7 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
         })?;
     Ok(Certificate {
         leaf: Fingerprint::of(leaf.as_ref()),
-        bundle: Fingerprint(hex(&bundle.finalize())),
+        bundle,
         names: read_names(&leaf),
     })
 }

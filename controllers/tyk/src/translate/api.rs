@@ -1,7 +1,6 @@
 //! The result of a translation: the API, its ids and well-known keys, or a refusal. No document is built here.
 
 use serde_json::{Map, Value};
-use sha2::{Digest, Sha256};
 
 use crate::{
     objects::{Key, document},
@@ -93,12 +92,7 @@ pub fn identity_of(route: &Key, gateway: &Key, host: Option<&str>, path: &str) -
         &gateway.name,
         host.unwrap_or_default(),
     ];
-    let mut digest = Sha256::new();
-    for field in fields {
-        digest.update((field.len() as u64).to_be_bytes());
-        digest.update(field.as_bytes());
-    }
-    format!("{ID}{}", crate::objects::hex(digest.finalize().iter().take(10)))
+    format!("{ID}{}", crate::digest::hash_fields(fields, 10))
 }
 
 /// Tyk's id of a certificate: the organisation and the digest of the leaf. Known without asking Tyk.

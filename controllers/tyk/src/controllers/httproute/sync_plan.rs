@@ -9,12 +9,11 @@ use std::{
     sync::Arc,
 };
 
-use sha2::{Digest as _, Sha256};
-
 use crate::{
     Settings,
     annotation::{MAX_IDS, RecordedIds, TykPlace},
-    objects::{Key, hex},
+    digest::hash_fields,
+    objects::Key,
     sync::PackedApi,
     translate::{self, Owner, attach, identity},
     verdict::{ApiPlan, CertificateUse, Connection, RouteVerdict},
@@ -92,18 +91,11 @@ impl WantedApis {
             })
             .collect();
         parts.sort();
-        let mut digest = Sha256::new();
-        let mut part = |text: &str| {
-            digest.update((text.len() as u64).to_be_bytes());
-            digest.update(text.as_bytes());
-        };
-        for text in [&owner.cluster, &owner.controller, &owner.uid] {
-            part(text);
-        }
-        for (id, tyk, document) in &parts {
-            [*id, tyk.as_str(), *document].into_iter().for_each(&mut part);
-        }
-        hex(digest.finalize().iter().take(4))
+        let owner = [&owner.cluster, &owner.controller, &owner.uid].map(|text| &**text);
+        let apis = parts
+            .iter()
+            .flat_map(|(id, tyk, document)| [*id, tyk.as_str(), *document]);
+        hash_fields(owner.into_iter().chain(apis), 4)
     }
 }
 

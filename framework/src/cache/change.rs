@@ -2,7 +2,8 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc};
 
-/// A change that listeners receive. Between two `Ready` of one start, no change is delivered twice.
+/// A change that listeners receive. Between two `Ready` of one start, no change is delivered twice. After a change of
+/// the kind's CRD, each object is delivered again, with an `old` that has no resourceVersion and no generation.
 #[derive(Debug)]
 pub enum Change<K> {
     /// An object is new (`old` is `None`) or differs by resourceVersion. Under a new uid it is a `Deleted` first.

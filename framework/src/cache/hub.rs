@@ -40,11 +40,21 @@ type WatchList = Mutex<Vec<Arc<dyn AnyWatch>>>;
 
 /// A [`Handle`] of any type.
 trait AnyWatch: Any + Send + Sync {
+    fn refresh_if_kind(&self, kind: &str);
     fn status(&self) -> WatchStatus;
     fn relist(&self) -> BoxFuture<'static, ()>;
 }
 
 impl<K: Cached> AnyWatch for Handle<K> {
+    fn refresh_if_kind(&self, kind: &str) {
+        if self.0.label.kind == kind
+            && let Some(writer) = &mut self.0.gate.lock().writer
+        {
+            self.0.relists.send_modify(|count| *count += 1);
+            writer.distrust_versions_until(*self.0.relists.borrow());
+        }
+    }
+
     fn status(&self) -> WatchStatus {
         Handle::status(self)
     }
@@ -74,6 +84,13 @@ impl Relister {
         let Some(watches) = self.0.upgrade() else { return };
         let lists: Vec<_> = watches.lock().iter().map(|watch| watch.relist()).collect();
         futures::future::join_all(lists).await;
+    }
+
+    /// Begins a list for each watch of one kind. Listeners hear of every object, even at the same resourceVersion.
+    pub(crate) fn refresh_kind(&self, kind: ApiKind) {
+        let Some(watches) = self.0.upgrade() else { return };
+        let (name, watches) = (kind.to_string(), watches.lock().clone());
+        watches.iter().for_each(|watch| watch.refresh_if_kind(&name));
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    WatchHub,
+    Relister, WatchHub,
     change::{Change, Listener},
     handle::Handle,
     scope::{Scope, Selector},
@@ -64,6 +64,9 @@ const AFTER_CHANGE: [Duration; 4] = [
 /// A served kind must be missing for this long before it counts as absent; longer while its CRD is there (a version that is
 /// switched off, or an API server that is just starting).
 const ABSENT_AFTER: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(10));
+
+/// The delay of the relist after a CRD's spec changes. The API server ends the old watches after about a second.
+const RELIST_AFTER: Duration = Duration::from_secs(5);
 
 /// The provider of a kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,6 +159,10 @@ impl Presence {
                     &Selector::fields(format!("metadata.name={name}")),
                 )
             });
+            if let Some(crd) = &crd {
+                let task = tokio::spawn(relist_after_upgrades(crd.clone(), kind, hub.relister()));
+                self.tasks.lock().push(AbortOnDropHandle::new(task));
+            }
             groups
                 .entry((kind.group, kind.version))
                 .or_default()
@@ -276,6 +283,26 @@ fn build_crd_listener<K>(changed: Arc<Notify>, listed: Arc<Notify>) -> Listener<
         _ if first.load(Ordering::Relaxed) => {}
         Change::Applied { .. } | Change::Deleted { .. } => changed.notify_one(),
     })
+}
+
+/// Lists a kind again after each change of its CRD's spec. An open watch keeps the old schema for a moment, and prunes the new
+/// fields of the objects written meanwhile. The next watch resumes behind those writes, so the cache would lack the fields.
+async fn relist_after_upgrades(crd: CrdWatch, kind: ApiKind, relister: Relister) {
+    let upgraded = Arc::new(Notify::new());
+    let signal = Arc::clone(&upgraded);
+    let _guard = crd.listen(Box::new(move |change| {
+        if let Change::Applied { old: Some(old), new } = change
+            && old.metadata.generation != new.metadata.generation
+            && new.metadata.deletion_timestamp.is_none()
+        {
+            signal.notify_one();
+        }
+    }));
+    loop {
+        upgraded.notified().await;
+        tokio::time::sleep(RELIST_AFTER).await;
+        relister.refresh_kind(kind);
+    }
 }
 
 /// Follows the kinds of one group version: one discovery answer is about all of them.

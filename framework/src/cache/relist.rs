@@ -1,4 +1,4 @@
-//! Begins a new list for a watch that is open, when a new leader asks for one (decision 44). Never touches the store.
+//! Begins a new list for a watch that is open, for a new leader (decision 44) or after the upgrade of a CRD. Never touches the store.
 
 use std::time::Duration;
 

@@ -39,6 +39,8 @@ pub(super) struct StoreWriter<K: Cached> {
     /// The first list, until every namespace is complete. Boxed, or each spare slot would have the size of an object.
     first_list: Option<HashMap<ObjectName, Box<K>>>,
     sources: Vec<SourceProgress>,
+    /// Until the relist with this number, a listed object may differ from the cached one of the same resourceVersion.
+    trusted_from: u64,
 }
 
 #[derive(Clone, Default)]
@@ -77,6 +79,7 @@ impl<K: Cached> StoreWriter<K> {
             writer,
             first_list: Some(HashMap::new()),
             sources: vec![SourceProgress::default(); namespaces.len()],
+            trusted_from: 0,
         }
     }
 
@@ -85,6 +88,11 @@ impl<K: Cached> StoreWriter<K> {
         let statuses = self.cache.sources.lock();
         let mut all = self.sources.iter().zip(statuses.iter());
         all.any(|(source, status)| status.synced && !status.refused && source.relists < relists)
+    }
+
+    /// Makes every listed object count as changed, up to and including the relist with this number.
+    pub(super) fn distrust_versions_until(&mut self, relists: u64) {
+        self.trusted_from = relists;
     }
 
     pub(super) fn record_relist(&mut self, source: usize, relists: u64) {
@@ -127,16 +135,17 @@ impl<K: Cached> StoreWriter<K> {
     }
 
     pub(super) fn apply_event(&mut self, source: usize, event: Event<Decoded<K>>, notify: Broadcast<'_, K>) {
-        let Some(SourceProgress { seen, .. }) = self.sources.get_mut(source) else {
+        let Some(SourceProgress { seen, relists, .. }) = self.sources.get_mut(source) else {
             return;
         };
         match event {
             Event::Init => *seen = HashSet::new(),
             Event::InitApply(object) => {
                 seen.insert(ObjectName::of(object.meta()));
-                self.upsert_object(object, notify);
+                let is_distrusted = *relists < self.trusted_from;
+                self.upsert_object(object, is_distrusted, notify);
             }
-            Event::Apply(object) => self.upsert_object(object, notify),
+            Event::Apply(object) => self.upsert_object(object, false, notify),
             Event::Delete(object) => self.remove_object(&ObjectName::of(object.meta()), notify),
             Event::InitDone => {
                 let seen = std::mem::take(seen);
@@ -196,7 +205,7 @@ impl<K: Cached> StoreWriter<K> {
         notify(Change::Ready);
     }
 
-    fn upsert_object(&mut self, object: Decoded<K>, notify: Broadcast<'_, K>) {
+    fn upsert_object(&mut self, object: Decoded<K>, is_distrusted: bool, notify: Broadcast<'_, K>) {
         let key = ObjectName::of(object.meta());
         let mut object = match object {
             Decoded::Good(object) => object,
@@ -211,6 +220,11 @@ impl<K: Cached> StoreWriter<K> {
         let mut old = self.get_stored(&key);
         if let Some(old) = old.take_if(|old| old.meta().uid != object.meta().uid) {
             notify(Change::Deleted { old });
+        }
+        if let Some(old) = old.as_mut().filter(|_| is_distrusted) {
+            // Listeners also skip a change by these two fields.
+            let meta = Arc::make_mut(old).meta_mut();
+            (meta.resource_version, meta.generation) = (None, None);
         }
         let version = &object.meta().resource_version;
         let has_changed = old.as_ref().is_none_or(|o| o.meta().resource_version != *version);

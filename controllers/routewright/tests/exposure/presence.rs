@@ -101,6 +101,31 @@ async fn a_switch_away_from_a_kind_that_is_not_served_leaves_nothing_to_say() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_schema_replaces_cached_objects_of_the_same_version() {
+    // Given a bucket with a hostname of its own
+    let mut story = Story::exposed(by_ingress()).await;
+    story.edit(json!({"spec": {"websiteExposure": {"hostnames": ["blog"]}}}));
+    story.settle().await;
+    let host = |story: &Story| story.ingress().unwrap()["spec"]["rules"][0]["host"].clone();
+    assert_eq!(host(&story), "blog");
+    // When a new schema changes what the API server returns, but not the resourceVersion
+    let name = "garagebuckets.garage.rajsingh.info";
+    let mut spec = story.server.get("CustomResourceDefinition", "", name).unwrap()["spec"].clone();
+    let fields = "/versions/0/schema/openAPIV3Schema/properties/spec/properties/websiteExposure/properties";
+    spec.pointer_mut(fields)
+        .unwrap()
+        .as_object_mut()
+        .unwrap()
+        .remove("hostnames");
+    story
+        .server
+        .edit("CustomResourceDefinition", "", name, json!({"spec": spec}));
+    // Then the Ingress follows without a restart
+    story.pass(Duration::from_secs(60)).await;
+    assert_eq!(host(&story), "blog.site.test");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_upgrade_of_the_crds_in_place_loses_nothing() {
     let mut story = Story::exposed(by_route()).await;
     story.gateway_says("True");

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use kube::ResourceExt as _;
 use reconcile_kit::{
     Condition, Controller, Effects, End, Outcome, Plan, ReconcileError, Report, Request, StatusField, Undone,
     cache::Listener,
@@ -32,13 +33,17 @@ pub const CONTRACT: StatusContract = StatusContract {
     mode: StatusMode::Apply,
 };
 
+/// garage-operator's finalizer. That operator reports on each cluster that carries it, in conditions of other types, so no
+/// conflict of field managers would stop this controller.
+const FOREIGN_FINALIZER: &str = "garagecluster.garage.rajsingh.info/finalizer";
+
 /// The alias that is looked up to see whether a token may read buckets.
 const PROBE_ALIAS: &str = "routewright-probe";
 
 /// The result of planning a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClusterPlan {
-    /// Not a handle, or being deleted.
+    /// Not a handle, another operator's, or being deleted.
     NotOurs,
     /// Probe the Admin API in the spec of this cluster.
     Probe(Followed),
@@ -58,7 +63,8 @@ impl Controller for ClusterController {
 
     async fn plan(&self, request: &Request<GarageCluster>) -> Result<Plan<ClusterPlan>, ReconcileError> {
         let cluster = &request.object;
-        if HandleSpec::of(cluster).is_none() || cluster.metadata.deletion_timestamp.is_some() {
+        let is_foreign = cluster.finalizers().iter().any(|name| name == FOREIGN_FINALIZER);
+        if HandleSpec::of(cluster).is_none() || is_foreign || cluster.metadata.deletion_timestamp.is_some() {
             return Ok(Plan::new(ClusterPlan::NotOurs));
         }
         let found = follow(cluster, &|namespace, name| self.0.cluster(namespace, name))?;

@@ -55,6 +55,19 @@ async fn a_handle_that_answers_is_running_and_then_costs_one_look_a_minute() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_handle_with_the_finalizer_of_garage_operator_is_neither_probed_nor_written() {
+    let world = World::new();
+    let mut theirs = handle();
+    theirs["metadata"]["finalizers"] = json!(["garagecluster.garage.rajsingh.info/finalizer"]);
+    let mut story = world.story([token(TOKEN), theirs]).await;
+    assert_eq!(story.settle().await, NOTHING);
+    // When the finalizer is removed after a migration, then the handle is ours
+    let patch = json!({"metadata": {"finalizers": null}});
+    story.server.edit("GarageCluster", "web", "garage", patch);
+    turns(&mut story, "Running").await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_is_wrong_with_the_token_is_said_and_heals() {
     let world = World::new();
     let mut story = world.story([handle()]).await;

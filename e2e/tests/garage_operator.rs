@@ -1,0 +1,210 @@
+//! Runs the real garage-operator 0.7.5 beside Routewright. Each step is a row of docs/src/how-to/coexistence.md, which also
+//! says how to run this file. Stories with a scripted operator live in `buckets/companion.rs`.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing
+)]
+
+use routewright_e2e::{
+    Result, Scenario,
+    garage::{ADMIN, Garage, GarageOptions},
+    operator::Operator,
+    scenario,
+    sh::Process,
+    stage::{GARAGE, Kind, SOON, Stage},
+    wait,
+};
+use serde_json::{Value, json};
+
+const BUCKET: &str = "GarageBucket";
+const BUCKET_CRD: &str = "garagebuckets.garage.rajsingh.info";
+const THEIRS: &str = "garagebucket.garage.rajsingh.info/finalizer";
+const ACCOUNT: &str = "garage-operator";
+
+fn read_variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: see docs/src/how-to/coexistence.md"))
+}
+
+/// Replaces our CRDs by garage-operator's. Only the storage versions are used, so no conversion webhook is needed.
+fn install_crds(s: &Scenario) -> Result<()> {
+    for file in std::fs::read_dir(read_variable("GARAGE_OPERATOR_CRDS")).unwrap() {
+        let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+        let mut crd: Value = serde_saphyr::from_str(&text).unwrap();
+        crd["spec"]["conversion"] = json!({"strategy": "None"});
+        s.cluster.apply(&crd.to_string())?;
+    }
+    s.cluster.established()
+}
+
+async fn start_theirs(s: &Scenario) -> Result<Process> {
+    s.cluster
+        .kubectl(["-n", s.ns(), "create", "serviceaccount", ACCOUNT])?;
+    let account = format!("--serviceaccount={}:{ACCOUNT}", s.ns());
+    s.cluster.kubectl([
+        "create",
+        "clusterrolebinding",
+        ACCOUNT,
+        "--clusterrole=cluster-admin",
+        &account,
+    ])?;
+    let kubeconfig = s.cluster.kubeconfig_as(s.ns(), ACCOUNT).await?;
+    let words = [
+        "env".to_owned(),
+        format!("KUBECONFIG={}", kubeconfig.display()),
+        read_variable("GARAGE_OPERATOR_BIN"),
+        format!("--watch-namespaces={}", s.ns()),
+        "--leader-elect=false".to_owned(),
+        "--unsafe-allow-no-leader-election".to_owned(),
+        "--health-probe-bind-address=0".to_owned(),
+    ];
+    let node = s.cluster.own_node()?;
+    node.spawn(words, &node.state().join("log/garage-operator.log"))
+}
+
+/// Adds our two fields to garage-operator's CRD.
+async fn widen_crd(s: &Scenario, stage: &Stage) -> Result<()> {
+    let crd = stage.there("CustomResourceDefinition", BUCKET_CRD).await?;
+    let mut versions = crd["spec"]["versions"].as_array().unwrap().iter();
+    let at = versions.position(|version| version["name"] == "v1beta1").unwrap();
+    let patch = ["spec", "status"].map(|part| json!({
+        "op": "add", "path": format!("/spec/versions/{at}/schema/openAPIV3Schema/properties/{part}/properties/websiteExposure"),
+        "value": {"type": "object", "x-kubernetes-preserve-unknown-fields": true},
+    }));
+    s.cluster
+        .kubectl([
+            "patch",
+            "crd",
+            BUCKET_CRD,
+            "--type=json",
+            "-p",
+            &json!(patch).to_string(),
+        ])
+        .map(drop)
+}
+
+fn build_handle(garage: &Garage, name: &str) -> Value {
+    json!({
+        "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"name": name},
+        "spec": {"webApi": {"rootDomain": ".example.test"}, "connectTo": {
+            "adminApiEndpoint": format!("http://{}", garage.address(ADMIN)),
+            "adminTokenSecretRef": {"name": "store-admin-token", "key": "token"},
+        }},
+    })
+}
+
+fn build_exposure() -> Value {
+    let mut exposure = Kind::Ingress.exposure(&[], json!({}));
+    exposure["backendRef"] = json!({"name": "store", "port": 3902});
+    exposure
+}
+
+/// Waits until garage-operator has the bucket ready, and returns the object.
+async fn await_theirs(stage: &Stage, name: &str) -> Result<Value> {
+    let is_theirs = |bucket: &Value| {
+        bucket["metadata"]["finalizers"]
+            .as_array()
+            .is_some_and(|names| names.contains(&json!(THEIRS)))
+            && bucket["status"]["managedGlobalAlias"] == name
+            && bucket["status"]["conditions"]
+                .to_string()
+                .contains("Bucket is ready")
+    };
+    stage
+        .until("ready by garage-operator", BUCKET, name, |bucket| {
+            is_theirs(bucket).then(|| bucket.clone())
+        })
+        .await
+}
+
+async fn count_in_garage(garage: &Garage, call: &str) -> Result<usize> {
+    Ok(garage.admin("GET", call, None).await?.as_array().unwrap().len())
+}
+
+#[tokio::test]
+#[ignore = "needs GARAGE_OPERATOR_BIN and GARAGE_OPERATOR_CRDS"]
+async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
+    scenario("beside_the_real_garage_operator_no_bucket_is_lost_or_doubled", async |s| {
+        // Given Routewright alone with an exposed bucket
+        let stage = Stage::new(&s).await?;
+        let garage = Garage::deploy(s.cluster, s.ns(), "store", &GarageOptions::default()).await?;
+        let values = json!({"ingress": {"enabled": true}, "garageBuckets": {"enabled": true}, "watchNamespaces": [s.ns()]});
+        let ours = Operator::process(s.cluster, values).await?;
+        stage.apply(build_handle(&garage, GARAGE)).await?;
+        stage.new_bucket("first", &build_exposure()).await?;
+        stage.there("Ingress", "first-website").await?;
+        stage.calm(&ours).await?;
+        let id = garage.bucket_id("first").await?;
+
+        // Row 1: when garage-operator's CRDs replace ours, then the API server refuses the field
+        install_crds(&s)?;
+        let refused = wait::eventually("the field is refused", SOON, || async {
+            stage.new_bucket("first", &build_exposure()).await.err().ok_or_else(|| "accepted".to_owned())
+        })
+        .await?;
+        assert!(refused.to_string().contains("websiteExposure"), "{refused}");
+
+        // Row 2: when a handle is created under these CRDs, then the API server refuses our status
+        let mark = stage.mark()?;
+        stage.apply(build_handle(&garage, "early")).await?;
+        wait::eventually("the status is refused", SOON, || async {
+            let asked = stage.asked(&ours, mark).map_err(|e| e.to_string())?;
+            asked.iter().any(|r| r.name == "early" && r.code == 422).then_some(()).ok_or_else(|| format!("{asked:?}"))
+        })
+        .await?;
+
+        // Row 3: when garage-operator starts, then it keeps the bucket, and the site's Ingress goes with the field
+        let _theirs = start_theirs(&s).await?;
+        let first = await_theirs(&stage, "first").await?;
+        assert_eq!(first["status"]["bucketId"], id);
+        assert_eq!(first["spec"].get("websiteExposure"), None);
+        stage.gone("Ingress", "first-website").await?;
+
+        // Row 4: when a handle carries its finalizer, then a change costs us no write
+        stage.until("running", "GarageCluster", "early", |handle| (handle["status"]["phase"] == "Running").then_some(())).await?;
+        stage.calm(&ours).await?;
+        let mark = stage.mark()?;
+        let changed = stage.merge("GarageCluster", "early", json!({"spec": {"webApi": {"rootDomain": ".other.test"}}})).await?;
+        let is_seen = |handle: &Value| (handle["status"]["observedGeneration"] == changed["metadata"]["generation"]).then_some(());
+        stage.until("the change is seen", "GarageCluster", "early", is_seen).await?;
+        stage.calm(&ours).await?;
+        let asked = stage.asked(&ours, mark)?;
+        assert!(!asked.iter().any(|r| r.is_write() && r.name == "early"), "{asked:#?}");
+
+        // Row 5: when the CRD accepts the field and both operators see a new bucket, then garage-operator wins it and removes the field
+        widen_crd(&s, &stage).await?;
+        wait::eventually("the field is accepted", SOON, || async {
+            stage.new_bucket("second", &build_exposure()).await.map_err(|e| e.to_string())
+        })
+        .await?;
+        let second = await_theirs(&stage, "second").await?;
+        assert_eq!(second["spec"].get("websiteExposure"), None);
+        assert_eq!(second["status"]["bucketId"], garage.bucket_id("second").await?);
+
+        // Row 6: when the field is set again, then the Ingress comes, and the two operators contest the status
+        stage.new_bucket("second", &build_exposure()).await?;
+        stage.there("Ingress", "second-website").await?;
+        let quota = std::cell::Cell::new(0);
+        wait::eventually("an event reports the contest", SOON, || async {
+            quota.set(quota.get() + 1);
+            let patch = json!({"spec": {"quotas": {"maxObjects": quota.get()}}});
+            stage.merge(BUCKET, "second", patch).await.map_err(|e| e.to_string())?;
+            let words = ["-n", s.ns(), "get", "events", "--field-selector=involvedObject.name=second"];
+            let events = s.cluster.kubectl(words).map_err(|e| e.to_string())?;
+            ["StatusContested", "StatusOwnedByAnother"].iter().any(|reason| events.contains(reason)).then_some(()).ok_or(events)
+        })
+        .await?;
+        assert!(stage.get("Ingress", "second-website").await?.is_some());
+
+        // Row 7: when the objects are deleted, then no finalizer holds them
+        assert_eq!(count_in_garage(&garage, "/v2/ListBuckets").await?, 2);
+        for name in ["first", "second"] {
+            stage.delete(BUCKET, name).await?;
+            stage.gone(BUCKET, name).await?;
+        }
+        assert_eq!(count_in_garage(&garage, "/v2/ListBuckets").await?, 0);
+        Ok(())
+    })
+    .await;
+}

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use routewright::cli::{self, Command, Failure};
 
 // glibc does not return memory to the operating system after a relist; jemalloc does.
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -18,6 +19,9 @@ fn main() -> ExitCode {
         }
         Command::Crds => to_exit_code(cli::crds::print()),
         Command::Translate(args) => cli::translate::run(&args),
+        Command::Probe(args) => {
+            to_exit_code(build_runtime().and_then(|runtime| runtime.block_on(cli::probe::run(args))))
+        }
         Command::Completions { shell } => {
             cli::print_completions(shell);
             Ok(0)

@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use reqwest::{Certificate, Client, ClientBuilder, Url};
+use reqwest::{Certificate, Client, ClientBuilder, Proxy, Url};
 
-use super::message::describe_error;
+use super::{message::describe_error, proxy::HttpsProxy};
 
 /// Whether this process may write now: usually [`may_act`](crate::run::Leadership::may_act). Ask before each write.
 pub type MayWrite = Arc<dyn Fn() -> bool + Send + Sync>;
@@ -32,8 +32,11 @@ pub fn parse_ca_bundle(pem: Option<&[u8]>) -> Result<Vec<Certificate>, CaError> 
     }
 }
 
-/// Builds a client that trusts the system's certificates and `extra_ca`. The client ignores proxy variables, never
-/// retries, and follows no redirect, which would forward the credential.
+/// Builds a client that trusts the system's certificates and `extra_ca`. The client never retries, and follows no
+/// redirect, which would forward the credential.
+///
+/// The client uses the [`HttpsProxy`] of the environment, if that is valid. Where `configure` turns the verification of
+/// certificates off, it must also call `no_proxy`: a proxy could then read the credential.
 ///
 /// # Errors
 /// The TLS library rejects a certificate.
@@ -42,10 +45,14 @@ pub fn build_client(
     configure: impl Fn(ClientBuilder) -> ClientBuilder,
 ) -> reqwest::Result<Client> {
     let base = || {
-        configure(Client::builder().pool_idle_timeout(Duration::from_secs(30)))
+        let mut builder = Client::builder().no_proxy();
+        if let Ok(Some(proxy)) = HttpsProxy::from_env() {
+            let choose = move |url: &Url| proxy.for_external_system(&url.as_str().parse().ok()?).cloned();
+            builder = builder.proxy(Proxy::custom(choose));
+        }
+        configure(builder.pool_idle_timeout(Duration::from_secs(30)))
             .redirect(reqwest::redirect::Policy::none())
             .retry(reqwest::retry::never())
-            .no_proxy()
     };
     let merged = base().tls_certs_merge(extra_ca.to_vec()).build();
     // In an image without system certificates, http must still work; https then trusts only the extra CAs.

@@ -14,8 +14,10 @@
 
 mod client;
 mod message;
+mod proxy;
 mod response;
 
 pub use client::{CaError, MayWrite, build_client, join_url, parse_ca_bundle};
 pub use message::{Credential, describe_error, one_line};
+pub use proxy::{HttpsProxy, ProxyError};
 pub use response::{BodyError, LimitedBody, redirect_target, retry_after};

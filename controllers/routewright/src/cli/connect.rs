@@ -8,7 +8,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
 };
 
-use super::failure::Failure;
+use super::{failure::Failure, proxy};
 
 /// The configuration of the client.
 ///
@@ -25,7 +25,8 @@ pub async fn config() -> Result<Config, Failure> {
         (None, Some(file)) => (file.display().to_string(), Kubeconfig::read_from(&file).map(Some)),
         (None, None) if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() => {
             return Config::incluster()
-                .map_err(|error| Failure::usage(format!("the account of this Pod: {}", one_line(&error))));
+                .map_err(|error| Failure::usage(format!("the account of this Pod: {}", one_line(&error))))
+                .and_then(proxy::apply);
         }
         (None, None) => {
             return Err(Failure::usage(
@@ -40,6 +41,7 @@ pub async fn config() -> Result<Config, Failure> {
     Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
         .await
         .map_err(|error| failed(one_line(&error)))
+        .and_then(proxy::apply)
 }
 
 /// An error and its causes in one line, without the excerpts that parsers draw.

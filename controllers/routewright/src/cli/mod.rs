@@ -6,6 +6,8 @@ pub mod crds;
 mod failure;
 pub mod logging;
 pub mod namespaces;
+pub mod probe;
+mod proxy;
 pub mod run;
 pub mod translate;
 
@@ -39,6 +41,9 @@ pub enum Command {
     Cleanup(cleanup::CleanupArgs),
     /// Print what Tyk would serve for manifests, and the statuses that they would get. Needs no cluster.
     Translate(translate::TranslateArgs),
+    /// Fail unless every replica at an address is ready and has its CRDs; `helm test` runs this.
+    #[command(hide = true)]
+    Probe(probe::ProbeArgs),
     /// Print a completion script for a shell, e.g. `source <(routewright completions bash)`.
     Completions {
         /// The shell.

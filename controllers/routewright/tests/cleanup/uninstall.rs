@@ -191,6 +191,10 @@ async fn only_the_deployment_of_the_own_helm_release_is_stopped() {
     refuse_unless_released(&server.client_as(OPERATOR), PLACE.0, PLACE.1, "rw")
         .await
         .unwrap_err();
+    // Unless the Job names that namespace, as with `namespaceOverride`
+    refuse_unless_released(&server.client_as(OPERATOR), PLACE.0, PLACE.1, "elsewhere/rw")
+        .await
+        .unwrap();
 }
 
 #[tokio::test(start_paused = true)]

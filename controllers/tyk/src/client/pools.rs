@@ -111,6 +111,8 @@ impl Pools {
             return Ok(client.clone());
         }
         let client = build_client(&self.extra_ca, |builder| {
+            // Without verification, a proxy could pose as Tyk and read the credential.
+            let builder = if insecure { builder.no_proxy() } else { builder };
             builder
                 .connect_timeout(self.limits.connect)
                 .pool_max_idle_per_host(IDLE_CONNECTIONS)

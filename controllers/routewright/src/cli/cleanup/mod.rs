@@ -90,7 +90,8 @@ pub struct CleanupArgs {
     #[arg(long, value_name = "NAME", requires = "namespace")]
     pub stop_deployment: Option<String>,
 
-    /// With --stop-deployment: do nothing and fail if the Deployment does not belong to this Helm release.
+    /// With --stop-deployment: do nothing and fail if the Deployment does not belong to this Helm release:
+    /// NAME, or NAMESPACE/NAME.
     #[arg(long, value_name = "RELEASE", requires = "stop_deployment")]
     pub helm_release: Option<String>,
 

@@ -85,6 +85,7 @@ pub async fn refuse_while_deployed(
 }
 
 /// Refuses to touch a Deployment that Helm did not install with this release: then the Job is no hook that Helm runs.
+/// `release` is `NAME`, or `NAMESPACE/NAME` for a release of another namespace.
 ///
 /// # Errors
 /// The refusal; or the API server cannot be asked.
@@ -94,15 +95,16 @@ pub async fn refuse_unless_released(
     name: &str,
     release: &str,
 ) -> Result<(), Failure> {
+    let (home, release) = release.split_once('/').unwrap_or((namespace, release));
     check_deployment(client, namespace, name, |deployment| {
         let annotation = |key: &str| deployment.annotations().get(key).map(String::as_str);
         let owner = annotation("meta.helm.sh/release-name");
-        if owner == Some(release) && annotation("meta.helm.sh/release-namespace") == Some(namespace) {
+        if owner == Some(release) && annotation("meta.helm.sh/release-namespace") == Some(home) {
             return Ok(());
         }
         Err(match owner {
             None => format!("was not installed by Helm, and so not by release {release}"),
-            Some(owner) => format!("belongs to Helm release {owner}, not to {namespace}/{release}"),
+            Some(owner) => format!("belongs to Helm release {owner}, not to {home}/{release}"),
         })
     })
     .await

@@ -36,3 +36,25 @@ jobs:
       - run: sudo --preserve-env=HOME,CARGO_TERM_COLOR env "PATH=$PATH" .ci/run
       - if: always()
         run: sudo chown -R "$(id -u):$(id -g)" target ~/.cargo ~/.cache
+  msrv:
+    # The oldest compiler that Cargo.toml promises.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal
+          cargo "+$version" check --locked --workspace --all-targets --all-features
+  macos:
+    # A release has the kubectl plugin for macOS.
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install stable --profile minimal
+      - run: cargo +stable run --locked -p routewright --bin routewright -- version

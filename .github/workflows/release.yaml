@@ -1,18 +1,19 @@
-# A tag vX.Y.Z becomes an image for two platforms and a chart, each with SBOM, provenance and a keyless signature.
-# Actions are pinned by commit: who may sign must not run what a tag can be moved to. Nothing here runs without Docker;
-# what can be checked without it is (e2e/tests/chart/image.rs).
+# Turns a tag vX.Y.Z into a release: see RELEASE.md. The steps that need no registry are in .ci/release, where a test runs them
+# (e2e/tests/chart/assets.rs). Actions are pinned by commit, because a job that may sign must not run a tag that can move.
 name: release
 on:
   push:
     tags: ["v*.*.*"]
 permissions:
   contents: read
+concurrency:
+  group: release-${{ github.ref }}
 env:
   IMAGE: ghcr.io/${{ github.repository_owner }}/routewright
   CHARTS: ghcr.io/${{ github.repository_owner }}/charts
 jobs:
   version:
-    # The tag, the crates, the chart and its appVersion say the same.
+    # The tag, the crates, the chart and the changelog name the same version, and the chart can be signed.
     runs-on: ubuntu-24.04
     outputs:
       version: ${{ steps.version.outputs.version }}
@@ -22,11 +23,11 @@ jobs:
           persist-credentials: false
       - id: version
         run: |
-          version=${GITHUB_REF_NAME#v}
-          grep -qx "version = \"$version\"" Cargo.toml
-          grep -qx "version: $version" charts/routewright/Chart.yaml
-          grep -qx "appVersion: \"$version\"" charts/routewright/Chart.yaml
+          [ "$HAS_KEY" = true ] || { echo "::error::the secret CHART_SIGNING_KEY is missing: see RELEASE.md"; exit 1; }
+          version=$(.ci/release version "$GITHUB_REF_NAME")
           echo "version=$version" >> "$GITHUB_OUTPUT"
+        env:
+          HAS_KEY: ${{ secrets.CHART_SIGNING_KEY != '' }}
   gates:
     # The workflow ci has passed for this very commit, on main.
     runs-on: ubuntu-24.04
@@ -74,18 +75,53 @@ jobs:
           sbom: true
           provenance: mode=max
           outputs: type=image,name=${{ env.IMAGE }},push-by-digest=true,name-canonical=true,push=true
-      - run: |
-          mkdir -p digests
-          touch "digests/$(echo "$DIGEST" | cut -d: -f2)"
+      - name: The digest, and the image's binary for the Linux archive
+        run: |
+          mkdir -p digests "binaries/linux-$ARCH"
+          touch "digests/${DIGEST#sha256:}"
+          container=$(docker create "$IMAGE@$DIGEST")
+          docker cp "$container:/usr/local/bin/routewright" "binaries/linux-$ARCH/routewright"
+          "binaries/linux-$ARCH/routewright" version
         env:
+          ARCH: ${{ matrix.name }}
           DIGEST: ${{ steps.build.outputs.digest }}
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: digest-${{ matrix.name }}
           path: digests/*
           retention-days: 1
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: binary-linux-${{ matrix.name }}
+          path: binaries
+          retention-days: 1
+  macos:
+    needs: [version, gates]
+    strategy:
+      matrix:
+        include:
+          - {runner: macos-15-intel, name: amd64}
+          - {runner: macos-15, name: arm64}
+    runs-on: ${{ matrix.runner }}
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - run: |
+          rustup toolchain install 1.95 --profile minimal
+          cargo +1.95 build --locked --release -p routewright --bin routewright
+          target/release/routewright version
+          mkdir -p "binaries/darwin-$ARCH"
+          cp target/release/routewright "binaries/darwin-$ARCH/"
+        env:
+          ARCH: ${{ matrix.name }}
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: binary-darwin-${{ matrix.name }}
+          path: binaries
+          retention-days: 1
   publish:
-    needs: [version, image]
+    needs: [version, image, macos]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -94,6 +130,7 @@ jobs:
       id-token: write
     env:
       VERSION: ${{ needs.version.outputs.version }}
+      DIST: dist
     steps:
       - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
@@ -103,6 +140,11 @@ jobs:
           pattern: digest-*
           path: digests
           merge-multiple: true
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with:
+          pattern: binary-*
+          path: binaries
+          merge-multiple: true
       - uses: docker/setup-buildx-action@8d2750c68a42422c14e847fe6c8ac0403b4cbd6f # v3.12.0
       - uses: docker/login-action@c94ce9fb468520275223c153574b00df6fe4bcc9 # v3.7.0
         with:
@@ -110,30 +152,46 @@ jobs:
           username: ${{ github.actor }}
           password: ${{ secrets.GITHUB_TOKEN }}
       - uses: sigstore/cosign-installer@7e8b541eb2e61bf99390e1afd4be13a184e9ebc5 # v3.10.1
-      - uses: anchore/sbom-action/download-syft@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
+      - id: syft
+        uses: anchore/sbom-action/download-syft@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
       - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+        with:
+          version: v4.2.4
       - name: One name for both platforms
         id: index
         run: |
-          # shellcheck disable=SC2046 # one word per digest
-          docker buildx imagetools create -t "$IMAGE:$VERSION" $(ls digests | sed "s|^|$IMAGE@sha256:|")
+          mapfile -t images < <(find digests -type f -printf "$IMAGE@sha256:%f\n")
+          docker buildx imagetools create -t "$IMAGE:$VERSION" "${images[@]}"
           digest=$(docker buildx imagetools inspect "$IMAGE:$VERSION" --format '{{json .Manifest}}' | jq -r .digest)
           echo "digest=$digest" >> "$GITHUB_OUTPUT"
-      - name: SBOM and signature of the image
+      - name: SBOMs and signature of the image
         run: |
-          syft scan "registry:$IMAGE@$DIGEST" -o spdx-json=image.spdx.json
+          mkdir -p "$DIST"
+          "$SYFT" scan "registry:$IMAGE@$DIGEST" -o "spdx-json=$DIST/image.spdx.json"
+          # A scan of the image does not see the crates inside the binary.
+          "$SYFT" scan file:Cargo.lock --source-name routewright --source-version "$VERSION" -o "spdx-json=$DIST/crates.spdx.json"
           cosign sign --yes --recursive "$IMAGE@$DIGEST"
-          cosign attest --yes --type spdxjson --predicate image.spdx.json "$IMAGE@$DIGEST"
+          cosign attest --yes --type spdxjson --predicate "$DIST/image.spdx.json" "$IMAGE@$DIGEST"
+          cosign attest --yes --type spdxjson --predicate "$DIST/crates.spdx.json" "$IMAGE@$DIGEST"
         env:
           DIGEST: ${{ steps.index.outputs.digest }}
-      - name: Chart and its signature
+          SYFT: ${{ steps.syft.outputs.cmd }}
+      - name: Archives, chart, manifests and checksums
+        run: .ci/release assemble binaries
+        env:
+          IMAGE_DIGEST: ${{ steps.index.outputs.digest }}
+          CHART_SIGNING_KEY: ${{ secrets.CHART_SIGNING_KEY }}
+      - name: Push and sign the chart
         run: |
-          helm lint --strict charts/routewright
-          helm package charts/routewright
-          helm push "routewright-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee push.log
+          set -o pipefail
+          helm push "$DIST/routewright-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee push.log
           digest=$(awk '/^Digest:/ {print $2}' push.log)
           cosign sign --yes "$CHARTS/routewright@$digest"
-      - name: Release
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "routewright-$VERSION.tgz" image.spdx.json
+      - name: Sign the checksums, and publish
+        run: |
+          cosign sign-blob --yes --bundle "$DIST/checksums.txt.bundle" "$DIST/checksums.txt"
+          .ci/release notes > notes.md
+          case $VERSION in *-*) prerelease=true ;; *) prerelease=false ;; esac
+          gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$prerelease" --notes-file notes.md "$DIST"/*
         env:
           GH_TOKEN: ${{ github.token }}

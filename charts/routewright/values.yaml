@@ -70,10 +70,11 @@ crds:
   keep: true
   garage:
     # Install and upgrade the CRDs of `garage.rajsingh.info`. One that another release or hand installed is left as it is; a
-    # rendering without a cluster (`helm template`, kustomize, Argo CD) cannot see such a one: switch it off there.
-    enabled: true
+    # rendering without a cluster (`helm template`, kustomize, Argo CD) cannot see such a one: switch it off there. When empty: true,
+    # except in a release for Tyk alone.
+    enabled: ""
   tyk:
-    # The same for the CRDs of `tyk.tyk.io`.
+    # Install and upgrade the CRDs of `tyk.tyk.io`, unless another release or a user installed them.
     enabled: false
 
 image:
@@ -88,6 +89,12 @@ image:
 
 # Secrets for pulling the image, as in a Pod.
 imagePullSecrets: []
+
+global:
+  # Registry that replaces the one in `image.repository`, e.g. a mirror. A parent chart shares this value with its subcharts.
+  imageRegistry: ""
+  # Pull secrets in addition to `imagePullSecrets`: names, or objects with a `name`.
+  imagePullSecrets: []
 
 # Replicas. More than one needs `leaderElection.enabled`; one acts, the others follow with warm caches.
 replicaCount: 1
@@ -134,22 +141,74 @@ extraCA:
   # Key in the Secret or ConfigMap.
   key: ca.crt
 
+proxy:
+  # Forward proxy for `https` connections to Garage and Tyk, e.g. `http://proxy.example.com:3128`. Plain `http`, Services, private
+  # addresses and the cluster's API server are always reached directly.
+  url: ""
+  # More domains, addresses and networks that are reached directly.
+  noProxy: []
+  credentialsSecret:
+    # Secret with `user:password` for the proxy, percent-encoded, in the operator's namespace.
+    name: ""
+    # Key in that Secret.
+    key: credentials
+
 metrics:
   # Port of /metrics.
   port: 8080
   service:
     # A headless Service for scrapers.
     enabled: true
+    # More labels of the Service.
+    labels: {}
+    # Annotations of the Service.
+    annotations: {}
+  # Add the `prometheus.io/scrape`, `port` and `path` annotations to the operator's Pods.
+  scrapeAnnotations: false
 
 probes:
   # Port of /livez and /readyz.
   port: 8081
+  # Timing of the liveness probe: the numeric fields of a Probe.
+  liveness: {periodSeconds: 10}
+  # Timing of the readiness probe.
+  readiness: {periodSeconds: 3}
+  # Timing of a startup probe; no startup probe when empty.
+  startup: {}
+
+podMonitor:
+  # A PodMonitor for the Prometheus Operator, in place of a ServiceMonitor.
+  enabled: false
+  # How often to scrape.
+  interval: 30s
+  # Time limit of a scrape; Prometheus's default when empty.
+  scrapeTimeout: ""
+  # Namespace of the PodMonitor; the operator's when empty.
+  namespace: ""
+  # More labels, e.g. those that your Prometheus selects by.
+  labels: {}
+  # Annotations of the PodMonitor.
+  annotations: {}
+  # Relabelings of the targets, before the scrape.
+  relabelings: []
+  # Relabelings of the samples, after the scrape.
+  metricRelabelings: []
 
 serviceMonitor:
   # A ServiceMonitor for the Prometheus Operator. Needs its CRDs and `metrics.service.enabled`.
   enabled: false
   # How often to scrape.
   interval: 30s
+  # Time limit of a scrape; Prometheus's default when empty.
+  scrapeTimeout: ""
+  # Namespace of the ServiceMonitor; the operator's when empty.
+  namespace: ""
+  # Annotations of the ServiceMonitor.
+  annotations: {}
+  # Relabelings of the targets, before the scrape.
+  relabelings: []
+  # Relabelings of the samples, after the scrape.
+  metricRelabelings: []
   # Further labels, e.g. those that your Prometheus selects by.
   labels: {}
 
@@ -184,10 +243,34 @@ networkPolicy:
   # Further egress rules.
   extraEgress: []
 
-# Further environment variables, as in a Pod. One of a name that the chart sets too takes its place.
+# Further environment variables, as in a Pod. One of a name that the chart sets too takes its place. The Jobs get them too.
 extraEnv: []
 
+# More arguments of `routewright run`. A flag wins over the chart's variable, but brings no rights and does not reach the Jobs.
+extraArgs: []
+
+# More volumes of the operator's Pods and the Jobs.
+extraVolumes: []
+
+# More volume mounts of the operator's container and the Jobs.
+extraVolumeMounts: []
+
+# Init containers of the operator's Pods, including native sidecars. The Jobs do not get them.
+initContainers: []
+
+# More containers in the operator's Pods. The Jobs do not get them.
+extraContainers: []
+
+# More objects of the release, each a map or a YAML string, rendered as a template. They get the chart's labels and `commonAnnotations`.
+extraObjects: []
+
+rbac:
+  # Create the roles and bindings of the operator and the Jobs. When off, grant the rights yourself.
+  create: true
+
 serviceAccount:
+  # Create the ServiceAccounts of the operator and the Jobs. When off, `serviceAccount.name` must name an existing account.
+  create: true
   # Name; the release's when empty.
   name: ""
   # Annotations of the account.
@@ -232,6 +315,63 @@ topologySpreadConstraints: []
 
 # PriorityClass of the Pods.
 priorityClassName: ""
+
+# Run the Pods in the node's network. The metrics and probe ports must be free there; the restricted Pod Security Standard forbids this.
+hostNetwork: false
+
+# DNS policy of the Pods; `ClusterFirstWithHostNet` with `hostNetwork`, and otherwise `ClusterFirst`, when empty.
+dnsPolicy: ""
+
+# DNS settings of the Pods.
+dnsConfig: {}
+
+# Entries for /etc/hosts in the Pods.
+hostAliases: []
+
+# Update strategy of the Deployment; a rolling update when empty. Without `leaderElection.enabled`, only `Recreate` is possible.
+strategy: {}
+
+# Number of old ReplicaSets to keep.
+revisionHistoryLimit: 10
+
+# Seconds that a Pod may take to stop. The operator needs up to 26 s to finish its reconciles, and then sends its last traces.
+terminationGracePeriodSeconds: 45
+
+# Annotations of the Deployment.
+deploymentAnnotations: {}
+
+# Labels of every object and every Pod.
+commonLabels: {}
+
+# Annotations of every object.
+commonAnnotations: {}
+
+jobs:
+  # Existing ServiceAccount for the clean-up Jobs. When empty, each Job gets its own, or `serviceAccount.name` if `serviceAccount.create` is off.
+  serviceAccountName: ""
+  # Annotations of the clean-up Jobs.
+  annotations: {}
+  # Seconds until Kubernetes deletes a failed Job; 0 keeps it. The chart repeats a failed clean-up only while its Job exists.
+  ttlSecondsAfterFinished: 0
+  # Labels of the Pods of the Jobs and of `helm test`, over `podLabels`.
+  podLabels: {}
+  # Annotations of these Pods, over `podAnnotations`, e.g. to turn off the sidecar of a service mesh.
+  podAnnotations: {}
+  # Environment variables of these Pods, over `extraEnv`.
+  extraEnv: []
+  # Requests and limits of these Pods; `resources` when empty.
+  resources: {}
+  # Nodes that these Pods may run on; `nodeSelector` when empty.
+  nodeSelector: {}
+  # Taints that these Pods tolerate; `tolerations` when empty.
+  tolerations: []
+  # Affinity of these Pods; the node affinity of `affinity` when empty.
+  affinity: {}
+  # PriorityClass of these Pods; `priorityClassName` when empty.
+  priorityClassName: ""
+
+# Namespace of the operator and its objects, which must exist; the release's when empty.
+namespaceOverride: ""
 
 # In place of the chart's name in names and labels.
 nameOverride: ""

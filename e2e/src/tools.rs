@@ -34,6 +34,7 @@ pub const GATEWAY_API: &str = "v1.6.3";
 /// Version of Envoy Gateway.
 pub const ENVOY_GATEWAY: &str = "v1.9.1";
 const CONTAINERD: &str = "v2.4.2";
+const ACTIONLINT: &str = "v1.7.12";
 const RUNC: &str = "v1.5.3";
 const CNI: &str = "v1.10.0";
 
@@ -66,6 +67,8 @@ pub enum Part {
     Garage,
     /// The Lua interpreter that Argo CD embeds, for its health checks.
     Lua,
+    /// The linter of GitHub's workflows.
+    Actionlint,
     /// The conformance suite of Gateway API, unmodified, and the echo server that it sends requests to.
     GatewayApi,
     /// Envoy Gateway, a peer of the benchmarks.
@@ -116,7 +119,7 @@ enum Step {
 
 impl Part {
     /// Every part.
-    pub const ALL: [Part; 15] = [
+    pub const ALL: [Part; 16] = [
         Part::Kubernetes,
         Part::Etcd,
         Part::Containerd,
@@ -130,6 +133,7 @@ impl Part {
         Part::Envoy,
         Part::Garage,
         Part::Lua,
+        Part::Actionlint,
         Part::GatewayApi,
         Part::EnvoyGateway,
     ];
@@ -164,6 +168,7 @@ impl Part {
             Part::Envoy => "envoy",
             Part::Garage => "garage",
             Part::Lua => "lua",
+            Part::Actionlint => "actionlint",
             Part::GatewayApi => "gateway-api",
             Part::EnvoyGateway => "envoy-gateway",
         }
@@ -192,6 +197,7 @@ impl Part {
             Part::Envoy => &["envoy"],
             Part::Garage => &["garage"],
             Part::Lua => &["glua"],
+            Part::Actionlint => &["actionlint"],
             Part::GatewayApi => &["conformance.test", "echo-basic"],
             Part::EnvoyGateway => &["envoy-gateway"],
         }
@@ -323,6 +329,13 @@ impl Part {
             Part::Lua => vec![install(
                 "github.com/yuin/gopher-lua/cmd/glua".to_owned(),
                 LUA,
+                "",
+                String::new(),
+                false,
+            )],
+            Part::Actionlint => vec![install(
+                "github.com/rhysd/actionlint/cmd/actionlint".to_owned(),
+                ACTIONLINT,
                 "",
                 String::new(),
                 false,

@@ -5,6 +5,11 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 */}}
 {{- define "routewright.defaults" -}}
 {{- include "routewright.fill" (dict "values" .Values "defaults" (.Files.Get "files/values.yaml" | fromYaml)) }}
+{{- /* A release for Tyk alone installs no CRD of Garage, but keeps those that it installed before. */}}
+{{- if eq (toString .Values.crds.garage.enabled) "" }}
+{{- $wanted := or (include "routewright.garage" .) (eq (include "routewright.whose" (dict "context" . "name" "garagebuckets.garage.rajsingh.info")) "ours") }}
+{{- $_ := set .Values.crds.garage "enabled" (not (empty $wanted)) }}
+{{- end }}
 {{- end }}
 
 {{- define "routewright.fill" -}}
@@ -33,20 +38,33 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 {{- end }}
 {{- end }}
 
+{{/* The namespace of the operator. Templates use this in place of the release's namespace. */}}
+{{- define "routewright.namespace" -}}
+{{- default .Release.Namespace .Values.namespaceOverride }}
+{{- end }}
+
 {{/* Names of cluster-scoped objects: two releases of one name may live in two namespaces. */}}
 {{- define "routewright.clusterName" -}}
-{{- printf "%s.%s" (include "routewright.fullname" .) .Release.Namespace }}
+{{- printf "%s.%s" (include "routewright.fullname" .) (include "routewright.namespace" .) }}
 {{- end }}
 
 {{- define "routewright.serviceAccountName" -}}
+{{- if not (or .Values.serviceAccount.create .Values.serviceAccount.name) }}
+{{- fail "serviceAccount.create=false needs serviceAccount.name: the namespace's default account must not get the operator's rights" }}
+{{- end }}
 {{- default (include "routewright.fullname" .) .Values.serviceAccount.name }}
 {{- end }}
 
 {{- define "routewright.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with .Values.global.imageRegistry }}
+{{- /* As in Docker, the first part is a registry if it has a dot or a port, or is localhost. */}}
+{{- $repository = printf "%s/%s" (trimSuffix "/" .) (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $repository "") }}
+{{- end }}
 {{- if .Values.image.digest }}
-{{- printf "%s@%s" .Values.image.repository .Values.image.digest }}
+{{- printf "%s@%s" $repository .Values.image.digest }}
 {{- else }}
-{{- printf "%s:%s" .Values.image.repository (default .Chart.AppVersion .Values.image.tag) }}
+{{- printf "%s:%s" $repository (default .Chart.AppVersion .Values.image.tag) }}
 {{- end }}
 {{- end }}
 
@@ -55,7 +73,33 @@ app.kubernetes.io/name: {{ include "routewright.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* Labels of every object: the chart's and `commonLabels`. */}}
 {{- define "routewright.labels" -}}
+{{- include "routewright.withLabels" (dict
+  "own" (include "routewright.chartLabels" . | fromYaml) "more" .Values.commonLabels "value" "commonLabels"
+  "fixed" (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/managed-by" "routewright.dev/garage-buckets" "routewright.dev/garage-keys" "routewright.dev/tyk")
+) }}
+{{- end }}
+
+{{/* The field `annotations` in an object's metadata, if it has any: `commonAnnotations`, overridden by `.more`. */}}
+{{- define "routewright.annotations" -}}
+{{- with include "routewright.overlay" (list .context.Values.commonAnnotations .more) | fromYaml }}
+  annotations: {{- toYaml . | nindent 4 }}
+{{- end }}
+{{- end }}
+
+{{/* Merges a list of maps, one level deep. A later map wins, also with an empty value. */}}
+{{- define "routewright.overlay" -}}
+{{- $merged := dict }}
+{{- range . }}
+{{- range $key, $value := . }}
+{{- $_ := set $merged $key $value }}
+{{- end }}
+{{- end }}
+{{- toYaml $merged }}
+{{- end }}
+
+{{- define "routewright.chartLabels" -}}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ include "routewright.selectorLabels" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -154,11 +198,17 @@ The release that is there may patch a resource (`.resource`): what only one of i
 */}}
 {{- define "routewright.managed" -}}
 {{- $name := include "routewright.clusterName" .context }}
-{{- $roles := list (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $name) }}
+{{- $roles := list }}
+{{- if .context.Values.rbac.create }}
+{{- $roles = list (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $name) }}
 {{- range .context.Values.watchNamespaces }}
 {{- $roles = append $roles (lookup "rbac.authorization.k8s.io/v1" "Role" . $name) }}
 {{- end }}
-{{- $managed := false }}
+{{- end }}
+{{- /* With `rbac.create=false` the release has no roles; the labels of its Pods show the same. */}}
+{{- $deployment := lookup "apps/v1" "Deployment" (include "routewright.namespace" .context) (include "routewright.fullname" .context) }}
+{{- $feature := ternary (replace "garage" "garage-" .resource) "tyk" (hasPrefix "garage" .resource) }}
+{{- $managed := hasKey (dig "spec" "template" "metadata" "labels" dict (default dict $deployment)) (printf "routewright.dev/%s" $feature) }}
 {{- $resource := .resource }}
 {{- range $roles }}
 {{- range (dig "rules" list (default dict .)) }}
@@ -172,7 +222,7 @@ The release that is there may patch a resource (`.resource`): what only one of i
 
 {{/* Helm renders for a cluster that it talks to: only then a list is an object, even an empty one. */}}
 {{- define "routewright.live" -}}
-{{- if lookup "batch/v1" "Job" .Release.Namespace "" }}true{{ end }}
+{{- if lookup "batch/v1" "Job" (include "routewright.namespace" .) "" }}true{{ end }}
 {{- end }}
 
 {{/*
@@ -184,72 +234,54 @@ A rendering without a cluster has no hook: `kubectl apply` would run it with the
 named (`hooksRunBy`).
 */}}
 {{- define "routewright.cleanupWhen" -}}
-{{- $failed := lookup "batch/v1" "Job" .context.Release.Namespace .job }}
+{{- $failed := lookup "batch/v1" "Job" (include "routewright.namespace" .context) .job }}
 {{- if .enabled }}
 {{- if or (include "routewright.live" .context) (eq .context.Values.hooksRunBy "argocd") }}{{ .uninstall }}{{ end }}
 {{- else if or $failed (include "routewright.managed" .) }}post-upgrade,{{ .uninstall }}
 {{- end }}
 {{- end }}
 
-{{/* Account, rights and Pod of a clean-up: what its two Jobs have in common. `.name`, `.when`, `.args`, `.env`, `.context`. */}}
+{{/* Annotations of a hook: `.context`, `.when`, `.policy`, `.weight`, and optionally `.more`. */}}
 {{- define "routewright.cleanupHook" -}}
-"helm.sh/hook": {{ .when }}
-"helm.sh/hook-delete-policy": {{ .policy }}
-"helm.sh/hook-weight": {{ .weight | quote }}
+{{- $own := dict "helm.sh/hook" .when "helm.sh/hook-delete-policy" .policy "helm.sh/hook-weight" .weight }}
+{{- include "routewright.overlay" (list .context.Values.commonAnnotations .more $own) }}
 {{- end }}
 
+{{/* The account of the clean-up Job `.name`. It equals `.name` if the chart creates the account. */}}
+{{- define "routewright.cleanupAccount" -}}
+{{- $values := .context.Values }}
+{{- $values.jobs.serviceAccountName | default (ternary .name $values.serviceAccount.name $values.serviceAccount.create) }}
+{{- end }}
+
+{{/* A clean-up Job: `.context`, `.name`, `.when`, `.backoffLimit`, `.args`, `.env`, and `.ca` if it uses `extraCA`. */}}
 {{- define "routewright.cleanupJob" -}}
 {{- $ := .context }}
+{{- $annotations := include "routewright.overlay" (list $.Values.jobs.annotations (dict "helm.sh/hook-output-log-policy" "hook-failed")) | fromYaml }}
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ .name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   annotations:
     {{- /* One that failed stays, so that its log can be read; the next one replaces it. */}}
-    {{- include "routewright.cleanupHook" (dict "when" .when "weight" "0" "policy" "before-hook-creation,hook-succeeded") | nindent 4 }}
-    "helm.sh/hook-output-log-policy": hook-failed
+    {{- include "routewright.cleanupHook" (dict "context" $ "when" .when "weight" "0" "policy" "before-hook-creation,hook-succeeded" "more" $annotations) | nindent 4 }}
 spec:
   backoffLimit: {{ .backoffLimit }}
   activeDeadlineSeconds: 240
+  {{- with $.Values.jobs.ttlSecondsAfterFinished }}
+  ttlSecondsAfterFinished: {{ int . }}
+  {{- end }}
   template:
     metadata:
-      # Not the labels that the Deployment's Pods are selected by.
-      labels:
-        app.kubernetes.io/name: {{ include "routewright.name" $ }}-cleanup
-        app.kubernetes.io/instance: {{ $.Release.Name }}
+      labels: {{- include "routewright.hookPodLabels" (dict "context" $ "role" "cleanup") | nindent 8 }}
+      {{- with include "routewright.overlay" (list $.Values.podAnnotations $.Values.jobs.podAnnotations) | fromYaml }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
-      restartPolicy: Never
-      serviceAccountName: {{ .name }}
+      serviceAccountName: {{ include "routewright.cleanupAccount" . }}
       automountServiceAccountToken: true
-      enableServiceLinks: false
-      {{- with $.Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext: {{- toYaml $.Values.podSecurityContext | nindent 8 }}
-      containers:
-      - name: cleanup
-        image: {{ include "routewright.image" $ | quote }}
-        imagePullPolicy: {{ $.Values.image.pullPolicy }}
-        args: {{ toJson .args }}
-        env: {{- toYaml .env | nindent 8 }}
-        resources: {{- toYaml $.Values.resources | nindent 10 }}
-        securityContext: {{- toYaml $.Values.securityContext | nindent 10 }}
-        {{- if and .ca (or $.Values.extraCA.secretName $.Values.extraCA.configMapName) }}
-        volumeMounts:
-        - {name: extra-ca, mountPath: /etc/routewright/extra-ca, readOnly: true}
-        {{- end }}
-      {{- if and .ca (or $.Values.extraCA.secretName $.Values.extraCA.configMapName) }}
-      volumes:
-      {{- include "routewright.caVolume" $ | nindent 6 }}
-      {{- end }}
-      {{- with $.Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $.Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "routewright.hookPodSpec" (dict "context" $ "role" "cleanup" "args" .args "env" .env "ca" .ca) | trim | nindent 6 }}
 {{- end }}
 
 {{/* A hook that lets the Pods of a clean-up out, where a namespace lets none: `.name`, `.when`, `.policy`, `.context`;
@@ -262,9 +294,9 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ .name }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" .when "weight" "-2" "policy" .policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" .when "weight" "-2" "policy" .policy) | nindent 4 }}
 spec:
   podSelector:
     matchLabels:
@@ -307,7 +339,12 @@ spec:
 {{- if $values.otel.endpoint }}
 # The trace collector.
 - ports:
-  - {protocol: TCP, port: {{ include "routewright.otelPort" .context }}}
+  - {protocol: TCP, port: {{ include "routewright.portOf" $values.otel.endpoint }}}
+{{- end }}
+{{- if and (or .garage .tyk) $values.proxy.url }}
+# The proxy.
+- ports:
+  - {protocol: TCP, port: {{ include "routewright.portOf" $values.proxy.url }}}
 {{- end }}
 {{- with $values.networkPolicy.extraEgress }}
 {{ toYaml . }}
@@ -440,8 +477,8 @@ spec:
 {{- end }}
 {{- end }}
 
-{{/* The port that an OTLP endpoint names; that of its scheme when it names none. */}}
-{{- define "routewright.otelPort" -}}
-{{- $scheme := ternary "443" "80" (hasPrefix "https:" .Values.otel.endpoint) }}
-{{- regexFind "[0-9]+$" (regexFind ":[0-9]+(/|$)" .Values.otel.endpoint | trimSuffix "/") | default $scheme }}
+{{/* The port that a URL names; that of its scheme when it names none. */}}
+{{- define "routewright.portOf" -}}
+{{- $scheme := ternary "443" "80" (hasPrefix "https:" .) }}
+{{- regexFind "[0-9]+$" (regexFind ":[0-9]+(/|$)" . | trimSuffix "/") | default $scheme }}
 {{- end }}

@@ -11,6 +11,7 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ include "routewright.clusterName" . }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -151,6 +152,7 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ include "routewright.clusterName" . }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 spec:
   policyName: {{ include "routewright.clusterName" . }}
   validationActions: [Deny]

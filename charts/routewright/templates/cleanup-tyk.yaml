@@ -13,17 +13,21 @@ Helm runs it as a hook only if it installed the Deployment; a Job that was appli
 {{- $policy := "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- /* Argo CD runs it while the Deployment stands, and leaves no sign of an uninstall on it. */}}
 {{- $unasked := and (eq $when "pre-delete") (eq .Values.hooksRunBy "argocd") }}
-{{- $rights := include "routewright.cleanupHook" (dict "when" $when "weight" "-2" "policy" $policy) }}
-{{- $binding := include "routewright.cleanupHook" (dict "when" $when "weight" "-1" "policy" $policy) }}
+{{- $rights := include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) }}
+{{- $binding := include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-1" "policy" $policy) }}
+{{- $account := include "routewright.cleanupAccount" (dict "context" . "name" $name) }}
+{{- if and .Values.serviceAccount.create (not .Values.jobs.serviceAccountName) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 automountServiceAccountToken: false
+{{- end }}
 {{- include "routewright.cleanupNetwork" (dict "context" $ "name" $name "when" $when "policy" $policy "tyk" (not .Values.tyk.keepApis)) }}
+{{- if .Values.rbac.create }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -84,15 +88,15 @@ roleRef:
   name: {{ $wide }}
 subjects:
 - kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $account }}
+  namespace: {{ include "routewright.namespace" $ }}
 ---
 # To see whose the operator is, to stop it, and to see that it has stopped.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 rules:
@@ -120,7 +124,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $binding | nindent 4 }}
 roleRef:
@@ -129,8 +133,9 @@ roleRef:
   name: {{ $name }}
 subjects:
 - kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $account }}
+  namespace: {{ include "routewright.namespace" $ }}
+{{- end }}
 ---
 {{- $args := list "cleanup" "--tyk" }}
 {{- if .Values.tyk.keepApis }}
@@ -139,13 +144,14 @@ subjects:
 {{- if eq $when "pre-delete" }}
 {{- $args = append $args (printf "--stop-deployment=%s" $full) }}
 {{- if not $unasked }}
-{{- $args = append $args (printf "--helm-release=%s" .Release.Name) }}
+{{- $home := ternary "" (printf "%s/" .Release.Namespace) (eq .Release.Namespace (include "routewright.namespace" .)) }}
+{{- $args = append $args (printf "--helm-release=%s%s" $home .Release.Name) }}
 {{- end }}
 {{- else }}
 {{- $args = append $args (printf "--unless-deployed=%s" $full) }}
 {{- end }}
 {{- $args = append $args (printf "--after-pods=app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s,routewright.dev/tyk=true" (include "routewright.name" .) .Release.Name) }}
-{{- $env := list (dict "name" "TYK_CONTROLLER_NAME" "value" .Values.tyk.controllerName) (dict "name" "TYK_CLUSTER_ID" "value" .Values.tyk.clusterId) (dict "name" "POD_NAMESPACE" "value" .Release.Namespace) (dict "name" "INSTANCE" "value" .Release.Name) }}
+{{- $env := list (dict "name" "TYK_CONTROLLER_NAME" "value" .Values.tyk.controllerName) (dict "name" "TYK_CLUSTER_ID" "value" .Values.tyk.clusterId) (dict "name" "POD_NAMESPACE" "value" (include "routewright.namespace" .)) (dict "name" "INSTANCE" "value" .Release.Name) }}
 {{- if .Values.tyk.extensions }}
 {{- $env = append $env (dict "name" "TYK_EXTENSIONS" "value" (join "," .Values.tyk.extensions)) }}
 {{- end }}

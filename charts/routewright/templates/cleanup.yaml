@@ -9,15 +9,19 @@ uninstall, and when an upgrade switches the controller off. The hook's own accou
 {{- if and $when .Values.garageBuckets.cleanupOnUninstall }}
 {{- $wide := printf "%s-cleanup" (include "routewright.clusterName" .) }}
 {{- $policy := "before-hook-creation,hook-succeeded,hook-failed" }}
+{{- $account := include "routewright.cleanupAccount" (dict "context" . "name" $name) }}
+{{- if and .Values.serviceAccount.create (not .Values.jobs.serviceAccountName) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 automountServiceAccountToken: false
+{{- end }}
 {{- include "routewright.cleanupNetwork" (dict "context" $ "name" $name "when" $when "policy" $policy "tyk" false) }}
+{{- if .Values.rbac.create }}
 {{- range (.Values.watchNamespaces | default (list "")) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -28,7 +32,7 @@ metadata:
   namespace: {{ . }}
   {{- end }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 rules:
 - apiGroups: [garage.rajsingh.info]
   resources: [garagebuckets]
@@ -42,15 +46,15 @@ metadata:
   namespace: {{ . }}
   {{- end }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: {{ if . }}Role{{ else }}ClusterRole{{ end }}
   name: {{ $wide }}
 subjects:
 - kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ $.Release.Namespace }}
+  name: {{ $account }}
+  namespace: {{ include "routewright.namespace" $ }}
 {{- end }}
 ---
 # To see that the operator is being uninstalled, or has this feature off.
@@ -58,9 +62,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 rules:
 - apiGroups: [apps]
   resources: [deployments]
@@ -71,23 +75,24 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
-  annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
+  annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: {{ $name }}
 subjects:
 - kind: ServiceAccount
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ $account }}
+  namespace: {{ include "routewright.namespace" $ }}
+{{- end }}
 ---
 {{ include "routewright.cleanupJob" (dict
   "context" $ "name" $name "when" $when "backoffLimit" 2 "ca" false
   "args" (list "cleanup" "--garage" (printf "--unless-deployed=%s" $full))
   "env" (list
     (dict "name" "WATCH_NAMESPACES" "value" (join "," .Values.watchNamespaces))
-    (dict "name" "POD_NAMESPACE" "value" .Release.Namespace))
+    (dict "name" "POD_NAMESPACE" "value" (include "routewright.namespace" .)))
 ) }}
 {{- end }}

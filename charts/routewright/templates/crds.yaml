@@ -15,9 +15,11 @@ release's is left out, so that Helm neither changes nor deletes it.
 {{- end }}
 {{- end }}
 {{- else if ne $whose "other" }}
-{{- $annotations := default dict $crd.metadata.annotations }}
+{{- $annotations := include "routewright.overlay" (list $.Values.commonAnnotations $crd.metadata.annotations) | fromYaml }}
 {{- if $.Values.crds.keep }}
-{{- $annotations = mergeOverwrite (dict "helm.sh/resource-policy" "keep") $annotations }}
+{{- /* Argo CD and Flux prune what a rendering no longer has, and each needs its own annotation. */}}
+{{- $options := splitList "," (get $annotations "argocd.argoproj.io/sync-options") | concat (list "Prune=false" "Delete=false") | compact | uniq | join "," }}
+{{- $annotations = mergeOverwrite $annotations (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" $options "kustomize.toolkit.fluxcd.io/prune" "disabled") }}
 {{- end }}
 {{- if $annotations }}
 {{- $_ := set $crd.metadata "annotations" $annotations }}

@@ -1,20 +1,3 @@
-{{- /* The chart's variables; one that the user sets too is the user's. */}}
-{{- define "routewright.environment" -}}
-{{- $environment := list }}
-{{- $users := list }}
-{{- range .Values.extraEnv }}
-{{- if has .name $users }}
-{{- fail (printf "extraEnv: %s is there twice" .name) }}
-{{- end }}
-{{- $users = append $users .name }}
-{{- end }}
-{{- range include "routewright.variables" . | fromYamlArray }}
-{{- if not (has .name $users) }}
-{{- $environment = append $environment . }}
-{{- end }}
-{{- end }}
-{{- concat $environment .Values.extraEnv | toYaml }}
-{{- end }}
 {{- define "routewright.variables" -}}
 - {name: ENABLE_INGRESS, value: {{ .Values.ingress.enabled | quote }}}
 - {name: ENABLE_GATEWAY_API, value: {{ .Values.gatewayAPI.enabled | quote }}}
@@ -62,68 +45,64 @@
 {{- if and .Values.tyk.enabled .Values.watchNamespaces }}
 {{- fail "tyk.enabled needs all namespaces: GatewayClasses have none, and routes of any namespace share hosts and paths of one Tyk. Leave watchNamespaces empty, or install a release of its own for Tyk" }}
 {{- end }}
-{{- $ca := or .Values.extraCA.secretName .Values.extraCA.configMapName }}
+{{- include "routewright.checkPodValues" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $ "more" .Values.deploymentAnnotations) }}
 spec:
   replicas: {{ .Values.replicaCount }}
-  {{- if .Values.leaderElection.enabled }}
-  # The defaults, written out: server-side apply takes back what it has set, and Recreate does not go with a rollingUpdate.
-  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 25%, maxUnavailable: 25%}}
-  {{- else }}
-  # Without a lease the old replica must be gone before the new one acts.
-  strategy: {type: Recreate}
-  {{- end }}
+  revisionHistoryLimit: {{ int .Values.revisionHistoryLimit }}
+  strategy: {{- include "routewright.strategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "routewright.selectorLabels" . | nindent 6 }}
   template:
     metadata:
       labels: {{- include "routewright.podLabels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+      {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .Values.metrics.port) "prometheus.io/path" "/metrics" }}
+      {{- with include "routewright.overlay" (list (ternary $scrape dict .Values.metrics.scrapeAnnotations) .Values.podAnnotations) | fromYaml }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       serviceAccountName: {{ include "routewright.serviceAccountName" . }}
       automountServiceAccountToken: true
-      # The operator asks for no Service by a variable.
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "routewright.sharedPodSpec" . | trim | nindent 6 }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      # Longer than the 25 s that the operator takes to finish what runs, and the traces after it to be sent.
-      terminationGracePeriodSeconds: 45
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 6 }}
+      {{- end }}
       containers:
       - name: routewright
         image: {{ include "routewright.image" . | quote }}
         imagePullPolicy: {{ .Values.image.pullPolicy }}
-        args: [run]
-        env: {{- include "routewright.environment" . | nindent 8 }}
+        args: {{ prepend .Values.extraArgs "run" | toJson }}
+        env: {{- include "routewright.environment" (dict "context" . "proxy" true "own" (include "routewright.variables" . | fromYamlArray)) | nindent 8 }}
         ports:
         - {name: metrics, containerPort: {{ .Values.metrics.port }}}
         - {name: probes, containerPort: {{ .Values.probes.port }}}
-        livenessProbe:
-          httpGet: {path: /livez, port: probes}
-          periodSeconds: 10
-        readinessProbe:
-          httpGet: {path: /readyz, port: probes}
-          periodSeconds: 3
+        {{- range $probe, $path := dict "liveness" "/livez" "readiness" "/readyz" "startup" "/livez" }}
+        {{- with index $.Values.probes $probe }}
+        {{ $probe }}Probe:
+          httpGet: {path: {{ $path }}, port: probes}
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
+        {{- end }}
         resources: {{- toYaml .Values.resources | nindent 10 }}
         securityContext: {{- toYaml .Values.securityContext | nindent 10 }}
-        {{- if $ca }}
-        volumeMounts:
-        - {name: extra-ca, mountPath: /etc/routewright/extra-ca, readOnly: true}
+        {{- with include "routewright.volumeMounts" (dict "context" . "ca" true) | fromYamlArray }}
+        volumeMounts: {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- if $ca }}
-      volumes:
-      {{- include "routewright.caVolume" . | nindent 6 }}
+      {{- with .Values.extraContainers }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- with include "routewright.volumes" (dict "context" . "ca" true) | fromYamlArray }}
+      volumes: {{- toYaml . | nindent 6 }}
       {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}

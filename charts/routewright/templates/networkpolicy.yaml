@@ -4,8 +4,9 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 spec:
   podSelector:
     matchLabels: {{- include "routewright.selectorLabels" . | nindent 6 }}

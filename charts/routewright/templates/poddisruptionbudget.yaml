@@ -4,8 +4,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   # A Pod that is not ready does no work, so evicting it is safe.

@@ -1,4 +1,5 @@
 {{- include "routewright.defaults" . }}
+{{- if .Values.rbac.create }}
 {{- $name := include "routewright.clusterName" . }}
 {{- $account := include "routewright.serviceAccountName" . }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -6,6 +7,7 @@ kind: ClusterRole
 metadata:
   name: {{ $name }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules:
 # Which of the kinds that it works with are served. Each by its name.
 - apiGroups: [apiextensions.k8s.io]
@@ -56,6 +58,7 @@ kind: ClusterRoleBinding
 metadata:
   name: {{ $name }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -63,7 +66,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
 {{- range .Values.watchNamespaces }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -72,6 +75,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ . }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules:
 {{ include "routewright.rules" $ }}
 ---
@@ -81,6 +85,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ . }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -88,7 +93,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ $.Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
 {{- end }}
 {{- if and .Values.watchNamespaces .Values.garageBuckets.enabled }}
 ---
@@ -99,6 +104,7 @@ kind: ClusterRole
 metadata:
   name: {{ $name }}-finalizers
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules:
 - apiGroups: [garage.rajsingh.info]
   resources: [garagebuckets]
@@ -112,6 +118,7 @@ kind: ClusterRoleBinding
 metadata:
   name: {{ $name }}-finalizers
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -119,7 +126,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
 {{- end }}
 {{- if .Values.tyk.enabled }}
 ---
@@ -130,6 +137,7 @@ kind: ClusterRole
 metadata:
   name: routewright-tyk-controller:{{ .Values.tyk.controllerName | replace "/" ":" }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules: []
 {{- end }}
 {{- if .Values.leaderElection.enabled }}
@@ -138,8 +146,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "routewright.fullname" . }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -154,8 +163,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "routewright.fullname" . }}-lease
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -163,7 +173,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
 {{- end }}
 {{- if .Values.tyk.enabled }}
 ---
@@ -172,8 +182,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "routewright.fullname" . }}-tyk-places
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 rules:
 - apiGroups: [""]
   resources: [configmaps]
@@ -188,8 +199,9 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "routewright.fullname" . }}-tyk-places
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -197,5 +209,6 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
+{{- end }}
 {{- end }}

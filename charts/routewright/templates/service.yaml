@@ -4,8 +4,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "routewright.fullname" . }}-metrics
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "routewright.labels" . | nindent 4 }}
+  namespace: {{ include "routewright.namespace" $ }}
+  labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.metrics.service.labels "value" "metrics.service.labels") | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $ "more" .Values.metrics.service.annotations) }}
 spec:
   clusterIP: None
   # Followers are scraped too.

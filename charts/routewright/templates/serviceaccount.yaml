@@ -1,12 +1,12 @@
 {{- include "routewright.defaults" . }}
+{{- if .Values.serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ include "routewright.serviceAccountName" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ include "routewright.namespace" $ }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "routewright.annotations" (dict "context" $ "more" .Values.serviceAccount.annotations) }}
 # Only the Pod that asks for the token gets it.
 automountServiceAccountToken: false
+{{- end }}

@@ -7,14 +7,14 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ .Release.Namespace }}
+  namespace: {{ .Values.serviceMonitor.namespace | default (include "routewright.namespace" $) }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.serviceMonitor.labels "value" "serviceMonitor.labels") | nindent 4 }}
+  {{- include "routewright.annotations" (dict "context" $ "more" .Values.serviceMonitor.annotations) }}
 spec:
   selector:
     matchLabels: {{- include "routewright.selectorLabels" . | nindent 6 }}
-  namespaceSelector: {matchNames: [{{ .Release.Namespace }}]}
+  namespaceSelector: {matchNames: [{{ include "routewright.namespace" $ }}]}
   endpoints:
   - port: metrics
-    path: /metrics
-    interval: {{ .Values.serviceMonitor.interval }}
+    {{- include "routewright.scrapeEndpoint" .Values.serviceMonitor | nindent 4 }}
 {{- end }}

@@ -82,6 +82,11 @@ fn rows() -> Vec<Row> {
     rows
 }
 
+/// The dotted path of every value.
+pub(crate) fn value_paths() -> Vec<String> {
+    rows().iter().map(|row| row.path.join(".")).collect()
+}
+
 fn values() -> Value {
     serde_saphyr::from_str(&fs::read_to_string(chart().join("values.yaml")).unwrap()).unwrap()
 }
@@ -127,8 +132,10 @@ fn every_value_is_described_and_known_to_the_schema() {
             .filter(|_| !described.contains(&path))
         {
             Some(properties) => {
+                // Helm shares `global` between a chart and its subcharts, so other charts have keys in it.
                 assert_eq!(
-                    part["additionalProperties"], false,
+                    part["additionalProperties"] == false,
+                    path != ["global"],
                     "{path:?} accepts unknown keys"
                 );
                 for (key, inner) in properties {
@@ -140,11 +147,56 @@ fn every_value_is_described_and_known_to_the_schema() {
             None => drop(known.insert(path)),
         }
     }
-    // Helm gives it to a chart that is part of another.
-    assert!(known.remove(&vec!["global".to_owned()]));
     // A parent's condition; Helm takes it out of nothing.
     assert!(known.remove(&vec!["enabled".to_owned()]));
     assert_eq!(known, described);
+}
+
+/// The descriptions and defaults of the rows that share their first `depth` keys, as the members of a schema's `properties`.
+fn describe(rows: &[Row], values: &Value, depth: usize) -> String {
+    let indent = "  ".repeat(depth + 2);
+    let members = rows.chunk_by(|a, b| a.path[depth] == b.path[depth]).map(|group| {
+        let (row, key) = (&group[0], &group[0].path[depth]);
+        let body = match row.path.len() == depth + 1 {
+            true => format!(
+                "\"description\": {}, \"default\": {}",
+                Value::from(&*row.what),
+                values[key]
+            ),
+            false => format!(
+                "\"properties\": {{\n{}\n{indent}}}",
+                describe(group, &values[key], depth + 1)
+            ),
+        };
+        format!("{indent}\"{key}\": {{{body}}}")
+    });
+    members.collect::<Vec<_>>().join(",\n")
+}
+
+#[test]
+fn the_schema_has_the_descriptions_and_defaults_of_the_values() {
+    let read = |name: &str| fs::read_to_string(chart().join(name)).unwrap();
+    // The rules are written by hand. The annotations are a schema of their own, because draft 7 ignores the siblings of a `$ref`.
+    let (schema, start) = (read("values.schema.json"), "\n  \"allOf\": [");
+    let rules = schema.split_once(start).unwrap().0;
+    let annotations = describe(&rows(), &values(), 0);
+    let wanted = format!("{rules}{start}{{\"properties\": {{\n{annotations}\n  }}}}]\n}}\n");
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        for (name, text) in [
+            ("values.schema.json", &wanted),
+            ("files/values.yaml", &read("values.yaml")),
+        ] {
+            // By a rename, because other tests read the file meanwhile.
+            let new = repository().join("charts/.new");
+            fs::write(&new, text).unwrap();
+            fs::rename(new, chart().join(name)).unwrap();
+        }
+        return;
+    }
+    assert!(
+        schema == wanted,
+        "values.schema.json is out of date: UPDATE_DOCS=1 cargo e2e test chart documents"
+    );
 }
 
 #[test]

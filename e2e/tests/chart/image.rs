@@ -108,12 +108,22 @@ fn the_dockerfile_makes_the_image_that_tests_run() {
     let entrypoint: Value = serde_json::from_str(only(&stage, "ENTRYPOINT")).unwrap();
     assert_eq!(entrypoint, config["Entrypoint"]);
     // And the base has neither shell nor root
-    let base = only(&stage, "FROM");
+    let (base, _) = only(&stage, "FROM").split_once('@').unwrap();
     assert!(
         base.contains("/distroless/") && base.ends_with(":nonroot"),
         "{base}"
     );
     assert!(!stage.iter().any(|(name, _)| name == "RUN"));
+    // And every base is pinned by its digest
+    for line in read("Dockerfile")
+        .lines()
+        .filter(|line| line.starts_with("FROM "))
+    {
+        let digest = line
+            .split_once("@sha256:")
+            .and_then(|(_, rest)| rest.split(' ').next());
+        assert_eq!(digest.map(str::len), Some(64), "{line}");
+    }
 }
 
 #[test]
@@ -210,8 +220,10 @@ fn a_release_is_built_for_both_platforms_and_signed() {
         "{advisories}"
     );
     // Every action of every workflow is a commit, not a tag that can be moved.
-    let workflows =
-        ["release", "ci", "advisories"].map(|name| read(&format!(".github/workflows/{name}.yaml")));
+    let workflows: Vec<String> = fs::read_dir(repository().join(".github/workflows"))
+        .unwrap()
+        .map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap())
+        .collect();
     for used in workflows
         .iter()
         .flat_map(|text| text.lines())

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use routewright_e2e::audit::Mark;
+use routewright_e2e::cluster::repository;
 use routewright_e2e::garage::{ADMIN, Garage, GarageOptions};
 use routewright_e2e::operator::chart;
 use routewright_e2e::stage::{DOMAIN, GARAGE, Kind, Stage};
@@ -31,8 +32,9 @@ fn next_chart(cluster: &Cluster) -> Result<PathBuf> {
         fs::write(path, changed).unwrap();
     };
     edit("Chart.yaml", &|text| {
-        text.replace("version: 0.1.0", "version: 0.2.0")
-            .replace("appVersion: \"0.1.0\"", "appVersion: \"0.2.0\"")
+        let this = env!("CARGO_PKG_VERSION");
+        text.replace(&format!("version: {this}"), "version: 99.0.0")
+            .replace(&format!("appVersion: \"{this}\""), "appVersion: \"99.0.0\"")
     });
     edit("files/crds/garage.rajsingh.info_garagebuckets.yaml", &|text| {
         let before = "              websiteExposure:\n                description: \"Makes";
@@ -56,10 +58,11 @@ async fn upgrade_and_rollback_write_nothing_but_the_crds() {
     scenario("upgrade_and_rollback_write_nothing_but_the_crds", async |s| {
         let _turn = TURN.lock().await;
         without_crds(s.cluster).await?;
-        // Given a release that has installed its CRDs and exposed a bucket
+        // Given a release of the previous chart (see RELEASE.md) that has installed its CRDs and exposed a bucket
         let release = Release::new(s.cluster, "routewright", s.ns())?;
         let values = json!({"ingress": {"enabled": true}, "watchNamespaces": [s.ns()]});
-        release.install(values.clone()).await?;
+        let previous = repository().join("e2e/tests/chart/previous/routewright.tgz");
+        release.of(&previous, "dev").install(values.clone()).await?;
         s.cluster.established()?;
         let stage = Stage::new(&s).await?;
         stage.usual_garage().await?;
@@ -72,6 +75,20 @@ async fn upgrade_and_rollback_write_nothing_but_the_crds() {
         release.calm().await?;
         let log = s.cluster.audit()?;
         let mark = log.mark()?;
+        // When it is upgraded to this chart with the documented command, then it keeps its values
+        let (name, this) = (release.name.as_str(), chart().display().to_string());
+        release
+            .helm(&[
+                "upgrade",
+                name,
+                &this,
+                "--reset-then-reuse-values",
+                "--wait",
+                "--timeout",
+                "300s",
+            ])
+            .await?;
+        assert_eq!(image(&release)?, "routewright.test/routewright:dev");
         // When it is upgraded to a version with a newer CRD and another image, and rolled back
         let next = release.of(&next_chart(s.cluster)?, "next");
         next.install(values).await?;
@@ -79,7 +96,7 @@ async fn upgrade_and_rollback_write_nothing_but_the_crds() {
         assert_eq!(image(&release)?, "routewright.test/routewright:next");
         unchanged(&stage, &child, &bucket).await?;
         release
-            .helm(&["rollback", &release.name, "1", "--wait", "--timeout", "300s"])
+            .helm(&["rollback", &release.name, "2", "--wait", "--timeout", "300s"])
             .await?;
         assert!(!has_next(s.cluster)?);
         assert_eq!(image(&release)?, "routewright.test/routewright:dev");
@@ -259,6 +276,12 @@ async fn crds_belong_to_the_release_that_installed_them() {
             "{refused}"
         );
         stage.there("GarageBucket", "kept").await?;
+        // And a release that turns to Tyk alone keeps the CRDs that it owns
+        let tyk_alone =
+            json!({"crds": {"keep": false}, "ingress": {"enabled": false}, "tyk": {"definitions": true}});
+        first.install(quiet(tyk_alone)).await?;
+        let manifest = first.helm(&["get", "manifest", &first.name]).await?;
+        assert!(manifest.contains(CRDS[0]) && !manifest.contains("garagebuckets/status"));
         // And by way of keep it is done, and they stay
         first.install(quiet(json!({}))).await?;
         first
@@ -433,13 +456,13 @@ async fn a_namespace_that_loses_its_role_first_can_still_go() {
 }
 
 /// The kinds of the Prometheus Operator that the chart may make.
-fn monitoring_crds(cluster: &Cluster) -> Result<()> {
+pub(crate) fn monitoring_crds(cluster: &Cluster) -> Result<()> {
     let module = "github.com/prometheus-operator/prometheus-operator";
     let folder = cluster
         .tools()
         .go_module("prometheus-operator", module)?
         .join("example/prometheus-operator-crd");
-    for kind in ["servicemonitors", "prometheusrules"] {
+    for kind in ["servicemonitors", "podmonitors", "prometheusrules"] {
         let text = fs::read_to_string(folder.join(format!("monitoring.coreos.com_{kind}.yaml"))).unwrap();
         cluster.apply(&text)?;
     }

@@ -8,11 +8,14 @@
 )]
 
 mod admission;
+mod assets;
 mod combinations;
 mod documents;
 mod image;
 mod life;
+mod pipelines;
 mod release;
+mod settings;
 mod text;
 mod tyk;
 

@@ -38,7 +38,7 @@ fn render_with(chart: &Path, words: &[&str]) -> Result<Vec<Value>, String> {
 }
 
 /// The rendering with these values, as a file gives them.
-fn render_values(values: &Value) -> Result<Vec<Value>, String> {
+pub(crate) fn render_values(values: &Value) -> Result<Vec<Value>, String> {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     let name = format!(
         "routewright-values-{}-{}",

@@ -8,6 +8,9 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 {{- /* A release for Tyk alone installs no CRD of Garage, but keeps those that it installed before. */}}
 {{- if eq (toString .Values.crds.garage.enabled) "" }}
 {{- $wanted := or (include "routewright.garage" .) (eq (include "routewright.whose" (dict "context" . "name" "garagebuckets.garage.rajsingh.info")) "ours") }}
+{{- if not (or $wanted .Values.crds.keep (include "routewright.live" .)) }}
+{{- fail "crds.keep=false needs crds.garage.enabled set to true or false in a rendering for Tyk alone: it cannot see whether it installed the CRDs of Garage before, and pruning them deletes every GarageBucket" }}
+{{- end }}
 {{- $_ := set .Values.crds.garage "enabled" (not (empty $wanted)) }}
 {{- end }}
 {{- end }}

@@ -348,6 +348,10 @@ fn duplicates_and_contradictions_are_resolved_or_refused_by_name() {
         ),
         (json!({"probes": {"port": 8080}}), "must differ"),
         (
+            json!({"tyk": {"enabled": true}, "crds": {"keep": false}}),
+            "needs crds.garage.enabled",
+        ),
+        (
             json!({"proxy": {"url": "http://me:password@proxy.test"}}),
             "/proxy/url",
         ),

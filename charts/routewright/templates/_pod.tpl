@@ -147,11 +147,22 @@ run after the release's Secrets and ConfigMaps are deleted, so its references to
 {{- $jobs := $.Values.jobs }}
 {{- $environment := include "routewright.environment" (dict "context" $ "own" .env "proxy" .ca "more" $jobs.extraEnv) | fromYamlArray }}
 {{- $volumes := include "routewright.volumes" . | fromYamlArray }}
-{{- if not .ca }}
-{{- range concat $environment $volumes }}
+{{- $hook := . }}
+{{- $sources := concat $environment $volumes }}
+{{- range $volumes }}
+{{- $sources = concat $sources (default list (default dict .projected).sources) }}
+{{- end }}
+{{- range $sources }}
 {{- $from := default dict .valueFrom }}
+{{- if not $hook.ca }}
 {{- range compact (list $from.secretKeyRef $from.configMapKeyRef .secret .configMap) }}
 {{- $_ := set . "optional" true }}
+{{- end }}
+{{- end }}
+{{- /* The kubelet starts no Pod that asks for the resources of a container that it lacks. */}}
+{{- range append (default list (default dict .downwardAPI).items) $from }}
+{{- with .resourceFieldRef }}
+{{- $_ := set . "containerName" $hook.role }}
 {{- end }}
 {{- end }}
 {{- end }}

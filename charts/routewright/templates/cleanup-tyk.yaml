@@ -6,7 +6,8 @@ which would put everything back. And after an upgrade that switches the controll
 Helm runs it as a hook only if it installed the Deployment; a Job that was applied with the rest finds that it did not.
 */}}
 {{- $full := include "routewright.fullname" . }}
-{{- $name := printf "%s-tyk-cleanup" $full }}
+{{- /* The name of a Job becomes a label, so it has at most 63 characters. */}}
+{{- $name := printf "%s-tyk-cleanup" ($full | trunc 51 | trimSuffix "-") }}
 {{- $when := include "routewright.cleanupWhen" (dict "context" . "enabled" .Values.tyk.enabled "uninstall" "pre-delete" "resource" "gatewayclasses/status" "job" $name) | trim }}
 {{- if and $when .Values.tyk.cleanupOnUninstall }}
 {{- $wide := printf "%s-tyk-cleanup" (include "routewright.clusterName" .) }}

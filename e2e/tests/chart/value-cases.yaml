@@ -153,3 +153,27 @@
   values:
     nameOverride: {set: edge, at: [Deployment/spec/selector/matchLabels], has: {app.kubernetes.io/name: edge}}
     fullnameOverride: {set: front, at: [Deployment/metadata/name]}
+
+# The Jobs can start with the longest name, and with references that were written for the operator's Pod.
+- base: {hooksRunBy: argocd, tyk: {enabled: true}}
+  values:
+    fullnameOverride:
+      set: nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn
+      at: [Job nnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnnn-tyk-cleanup/kind]
+      has: Job
+
+- base: {hooksRunBy: argocd, garageBuckets: {enabled: true}}
+  values:
+    extraEnv:
+      set: [{name: CORES, valueFrom: {resourceFieldRef: {containerName: routewright, resource: limits.cpu}}}]
+      at: [jobs/spec/containers/0/env]
+      has: [{valueFrom: {resourceFieldRef: {containerName: cleanup}}}]
+    extraVolumes:
+      set:
+        - name: all
+          projected:
+            sources:
+              - {secret: {name: own}}
+              - {downwardAPI: {items: [{path: cores, resourceFieldRef: {containerName: routewright, resource: limits.cpu}}]}}
+      at: [jobs/spec/volumes]
+      has: [{projected: {sources: [{secret: {optional: true}}, {downwardAPI: {items: [{resourceFieldRef: {containerName: cleanup}}]}}]}}]

@@ -26,6 +26,22 @@
 {{- end }}
 {{- end }}
 
+{{/*
+Refuses two aliases of this chart in one release and namespace: they would share a Lease, and one of them would never act.
+`.Release` is the only map that subcharts share, so each notes its namespace there.
+*/}}
+{{- define "routewright.checkLease" -}}
+{{- if and .Values.leaderElection.enabled (kindIs "map" .Release) }}
+{{- $namespace := include "routewright.namespace" . }}
+{{- $key := printf "routewright.dev/lease/%s" $namespace }}
+{{- $holder := get .Release $key | default .Template.BasePath }}
+{{- if ne $holder .Template.BasePath }}
+{{- fail (printf "%s and %s would share the Lease %s/%s-leader, and only one would act: give one of them a namespaceOverride" (dir $holder) (dir .Template.BasePath) $namespace .Release.Name) }}
+{{- end }}
+{{- $_ := set .Release $key $holder }}
+{{- end }}
+{{- end }}
+
 {{- define "routewright.strategy" -}}
 {{- /* Without a lease, the old replica must be gone before the new one acts. */}}
 {{- $wanted := .Values.strategy }}

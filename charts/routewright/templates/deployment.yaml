@@ -46,6 +46,7 @@
 {{- fail "tyk.enabled needs all namespaces: GatewayClasses have none, and routes of any namespace share hosts and paths of one Tyk. Leave watchNamespaces empty, or install a release of its own for Tyk" }}
 {{- end }}
 {{- include "routewright.checkPodValues" . }}
+{{- include "routewright.checkLease" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

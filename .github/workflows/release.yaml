@@ -13,8 +13,9 @@ env:
   CHARTS: ghcr.io/${{ github.repository_owner }}/charts
 jobs:
   version:
-    # The tag, the crates, the chart and the changelog name the same version, and the chart can be signed.
+    # The tag, the crates, the chart and the changelog name the same version, which has no release yet, and the chart can be signed.
     runs-on: ubuntu-24.04
+    environment: release
     outputs:
       version: ${{ steps.version.outputs.version }}
     steps:
@@ -25,18 +26,24 @@ jobs:
         run: |
           [ "$HAS_KEY" = true ] || { echo "::error::the secret CHART_SIGNING_KEY is missing: see RELEASE.md"; exit 1; }
           version=$(.ci/release version "$GITHUB_REF_NAME")
+          # A tag that was moved must not replace a published image or chart.
+          if gh release view "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" >/dev/null 2>&1; then
+            echo "::error::$GITHUB_REF_NAME is released already: publish the next patch version"
+            exit 1
+          fi
           echo "version=$version" >> "$GITHUB_OUTPUT"
         env:
+          GH_TOKEN: ${{ github.token }}
           HAS_KEY: ${{ secrets.CHART_SIGNING_KEY != '' }}
   gates:
-    # The workflow ci has passed for this very commit, on main.
+    # The workflow ci has passed for this very commit, on main. A pull request from a fork's main does not count: it brings its own gates.
     runs-on: ubuntu-24.04
     permissions:
       actions: read
     steps:
       - run: |
           passed=$(gh run list --repo "$GITHUB_REPOSITORY" --workflow ci.yaml --branch main --commit "$GITHUB_SHA" \
-            --status success --json databaseId --jq length)
+            --event push --status success --json databaseId --jq length)
           [ "$passed" -gt 0 ] || { echo "::error::ci.yaml has not passed for $GITHUB_SHA on main; wait for it, then run this again"; exit 1; }
         env:
           GH_TOKEN: ${{ github.token }}
@@ -123,6 +130,8 @@ jobs:
   publish:
     needs: [version, image, macos]
     runs-on: ubuntu-24.04
+    # Holds the chart's key, which a workflow on a branch must not be able to read.
+    environment: release
     permissions:
       contents: write
       packages: write

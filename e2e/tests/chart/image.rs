@@ -207,6 +207,9 @@ fn a_release_is_built_for_both_platforms_and_signed() {
         "cosign sign",
         "cosign attest",
         "helm push",
+        "--event push",
+        "gh release view",
+        "environment: release",
     ] {
         assert!(text.contains(needed), "{needed}");
     }

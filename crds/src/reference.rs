@@ -183,9 +183,14 @@ fn describe_field(field: &JSONSchemaProps) -> String {
     text
 }
 
-/// Text that may stand in a cell of a table.
+/// Escapes text for a cell of a table. Markdown decodes no entity inside backticks, so `<` stays as it is there.
 fn escape_cell(text: &str) -> String {
-    text.replace('|', "\\|").replace('\n', " ").replace('<', "&lt;")
+    let escape = |(index, piece): (usize, &str)| match index % 2 {
+        0 => piece.replace('<', "&lt;"),
+        _ => piece.to_owned(),
+    };
+    let pieces: Vec<String> = text.split('`').enumerate().map(escape).collect();
+    pieces.join("`").replace('|', "\\|").replace('\n', " ")
 }
 
 #[cfg(test)]

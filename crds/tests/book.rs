@@ -87,6 +87,36 @@ fn every_link_of_the_built_book_leads_somewhere() {
 }
 
 #[test]
+fn the_built_book_shows_no_raw_entity_and_each_edit_link_names_a_file() {
+    let Some(folder) = std::env::var_os(VARIABLE).map(PathBuf::from) else {
+        eprintln!("skipped: no built book; `mdbook build docs --dest-dir DIR` and {VARIABLE}=DIR");
+        return;
+    };
+    let mut all = Vec::new();
+    pages(&folder, &mut all);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let (mut edit_links, mut wrong) = (0, Vec::new());
+    for page in all {
+        let text = fs::read_to_string(&page).unwrap();
+        // A reader sees an entity whose ampersand the renderer has escaped.
+        for entity in ["&amp;lt;", "&amp;gt;", "&amp;amp;", "&amp;quot;"] {
+            if text.contains(entity) {
+                wrong.push(format!("{}: {entity}", page.display()));
+            }
+        }
+        for rest in text.split("/routewright/edit/main/").skip(1) {
+            let (file, _) = rest.split_once('"').unwrap();
+            edit_links += 1;
+            if !root.join(file).is_file() {
+                wrong.push(format!("{}: no file {file} to edit", page.display()));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(edit_links > 20, "only {edit_links} edit links");
+}
+
+#[test]
 fn a_link_into_nothing_is_found() {
     let folder = std::env::temp_dir().join(format!("routewright-book-{}", std::process::id()));
     fs::create_dir_all(&folder).unwrap();

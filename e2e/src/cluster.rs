@@ -103,6 +103,16 @@ impl Cluster {
         Self::on(tools, node)
     }
 
+    /// Starts a node whose Services of type `LoadBalancer` never get an address, as on `kind`.
+    ///
+    /// # Errors
+    /// As [`Node::up`].
+    pub fn node_without_load_balancer(options: &Options) -> Result<Self> {
+        let tools = Tools::open()?;
+        let node = Arc::new(Node::up(&tools, options)?);
+        Self::connect(tools, node)
+    }
+
     /// A node that runs already, e.g. by `e2e up`.
     ///
     /// # Errors
@@ -112,21 +122,21 @@ impl Cluster {
     }
 
     fn on(tools: Tools, node: Arc<Node>) -> Result<Self> {
-        let (forward, kubeconfig) = node.forward_api(&format!("{}.kubeconfig", std::process::id()))?;
-        let scratch = node.state().join("scratch");
-        let cluster = Self::new(
-            Backend::Node {
-                _forward: forward,
-                node: Arc::clone(&node),
-            },
-            tools,
-            kubeconfig,
-            scratch,
-        )?;
+        let cluster = Self::connect(tools, Arc::clone(&node))?;
         if !node.kept() {
             hand_out_addresses(cluster.kubeconfig.clone(), move || node.alive());
         }
         Ok(cluster)
+    }
+
+    fn connect(tools: Tools, node: Arc<Node>) -> Result<Self> {
+        let (forward, kubeconfig) = node.forward_api(&format!("{}.kubeconfig", std::process::id()))?;
+        let scratch = node.state().join("scratch");
+        let backend = Backend::Node {
+            _forward: forward,
+            node,
+        };
+        Self::new(backend, tools, kubeconfig, scratch)
     }
 
     fn kind() -> Result<Self> {
@@ -934,6 +944,18 @@ where
         Ok(cluster) => cluster,
         Err(e) => panic!("{name} cannot run: {e}"),
     };
+    scenario_on(cluster, name, body).await;
+}
+
+/// Runs a scenario like [`scenario`], on the given cluster.
+#[allow(clippy::panic)]
+pub(crate) async fn scenario_on<F>(
+    cluster: &'static Cluster,
+    name: &'static str,
+    body: impl FnOnce(Arc<Scenario>) -> F,
+) where
+    F: Future<Output = Result<()>>,
+{
     let prefix: String = name.replace('_', "-").chars().take(40).collect();
     let namespace = match cluster.namespace(&prefix).await {
         Ok(namespace) => namespace,

@@ -1,6 +1,9 @@
 //! A node as a reader of the documentation wants one: with a gateway, the images that its commands name (a node of
 //! ours pulls none), and Helm. And the commands themselves, taken out of a page. What they should lead to is not said
-//! here.
+//! here. The quick starts get a [`bare`] node instead.
+
+pub mod bare;
+pub mod steps;
 
 use std::fs;
 use std::net::IpAddr;
@@ -35,7 +38,7 @@ pub fn chart_image(cluster: &Cluster) -> Result<String> {
 /// # Errors
 /// [`Error::Missing`] if the harness does not run the cluster; another error if a build fails.
 pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
-    let node = cluster.own_node()?;
+    link_programs(cluster).await?;
     let address = contour::install(cluster).await?;
     cluster.load_part(Part::Garage).await?;
     blocking(move || {
@@ -44,6 +47,12 @@ pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
         cluster.load(&archive)
     })
     .await?;
+    Ok(address)
+}
+
+/// Adds `helm` and `routewright` to the programs of [`crate::node::Node::command`].
+async fn link_programs(cluster: &'static Cluster) -> Result<()> {
+    let node = cluster.own_node()?;
     let helm = blocking(move || cluster.tools().program(Part::Helm, "helm")).await?;
     for (name, program) in [("helm", helm), ("routewright", blocking(binary).await?)] {
         let link = node.state().join("bin").join(name);
@@ -51,7 +60,7 @@ pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
             std::os::unix::fs::symlink(&program, &link).at("link", &link)?;
         }
     }
-    Ok(address)
+    Ok(())
 }
 
 /// The shell commands of a page: its fenced `sh` blocks, each with the number of its first line. A block of another

@@ -1,4 +1,4 @@
-//! What the documentation shows is done on a real cluster: the quick start command by command, every sample, and the
+//! What the documentation shows is done on a real cluster: the quick starts command by command, every sample, and the
 //! health check for Argo CD.
 #![allow(
     clippy::unwrap_used,
@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 use routewright_e2e::cluster::{repository, switched_on};
 use routewright_e2e::node::random_token;
 use routewright_e2e::operator::Operator;
+use routewright_e2e::reader::bare;
+use routewright_e2e::reader::steps::{self, FinishedStep, Step};
 use routewright_e2e::sh::say;
 use routewright_e2e::stage::Stage;
 use routewright_e2e::tools::{Part, Tools};
@@ -26,58 +28,75 @@ const NAMESPACE: &str = "storage";
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
-async fn the_quick_start_leads_from_an_empty_cluster_to_a_fetched_page() {
-    scenario(
-        "the_quick_start_leads_from_an_empty_cluster_to_a_fetched_page",
-        async |s| {
-            let _alone = ALONE.lock().await;
-            // Given a cluster with a gateway and without Routewright
-            reader::furnish(s.cluster).await?;
-            assert!(s.cluster.kubectl(["get", "namespace", NAMESPACE]).is_err());
-            let crds = [
-                "garagebuckets.garage.rajsingh.info",
-                "garageclusters.garage.rajsingh.info",
-                "garagereferencegrants.garage.rajsingh.info",
-            ];
-            // The other scenario of this file may have been first.
-            let gone = ["delete", "crd", "--ignore-not-found"];
-            s.cluster.kubectl(gone.into_iter().chain(crds))?;
-            // When the commands of the page are run one after the other, in a clone
-            let blocks = reader::blocks(&page("quick-start.md"))?;
-            let fetches = |text: &str| text.contains("curl ") && text.contains("Host: docs.web.example.com");
+async fn the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_served_route() {
+    let name = "the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_served_route";
+    // This scenario has its own node; the lock only spreads the load.
+    let _alone = ALONE.lock().await;
+    bare::scenario(name, async |s| {
+        // Given a cluster with nothing but images
+        let read = |name: &str| fs::read_to_string(page(name)).unwrap();
+        bare::load_operator(s.cluster, &read("quick-start.md")).await?;
+        bare::load_for_garage(s.cluster).await?;
+        bare::load_for_tyk(s.cluster).await?;
+        assert_eq!(s.cluster.kubectl(["get", "crd,ingressclass", "-o", "name"])?, "");
+        // When a reader follows the first quick start, then the second one up to its request, and cleans up
+        let mut session = steps::parse(&read("quick-start.md"));
+        let clean_up = session.pop().unwrap();
+        let tyk = steps::parse(&read("tyk/quick-start.md"));
+        let request = tyk.iter().position(|step| step.mentions("curl ")).unwrap();
+        session.extend_from_slice(&tyk[..=request]);
+        let delete_route = tyk.iter().find(|step| step.mentions("kubectl delete ")).unwrap();
+        let no_address = Step::of_command(
+            "test -z \"$(kubectl -n projectcontour get service envoy -o jsonpath='{.status.loadBalancer.ingress}')\"",
+        );
+        let all = [session.clone(), vec![no_address, delete_route.clone(), clean_up]].concat();
+        // Then each step prints what its page promises
+        let finished = bare::follow(s.cluster, &all).await?;
+        for line in [
+            "<h1>It works</h1>",
+            "garagebucket.garage.rajsingh.info/docs condition met",
+            "garagebucket.garage.rajsingh.info/blog condition met",
+            r#" "path": "/orders","#,
+        ] {
+            let is_promised = session.iter().flat_map(|step| &step.promised).any(|one| one == line);
+            assert!(is_promised, "no page promises {line:?}");
+        }
+        // And the session is the recorded one
+        check_recording(&finished[..session.len()]);
+        // And what was made is gone
+        for namespace in [NAMESPACE, "routewright"] {
             assert!(
-                blocks.iter().any(|(_, b)| fetches(b)),
-                "the page does not fetch anything"
+                s.cluster.kubectl(["get", "namespace", namespace]).is_err(),
+                "{namespace} is still there"
             );
-            let said = reader::follow(s.cluster, &repository(), &blocks).await?;
-            say(&said);
-            // Then the page came back, a bucket by a Gateway was exposed too, and what was made is gone
-            assert!(said.contains("<h1>It works</h1>"), "{said}");
-            assert!(
-                said.contains("garagebucket.garage.rajsingh.info/docs condition met"),
-                "{said}"
-            );
-            assert!(
-                said.contains("garagebucket.garage.rajsingh.info/blog condition met"),
-                "{said}"
-            );
-            for namespace in [NAMESPACE, "routewright"] {
-                assert!(
-                    s.cluster.kubectl(["get", "namespace", namespace]).is_err(),
-                    "{namespace} is still there"
-                );
-            }
-            let left = s
-                .cluster
-                .kubectl(["get", "clusterrole,clusterrolebinding", "-o", "name"])?;
-            assert!(!left.contains("routewright"), "{left}");
-            // But the CRDs stay, and with them what others have
-            s.cluster
-                .kubectl(["get", "crd"].into_iter().chain(crds))
-                .map(drop)
-        },
-    )
+        }
+        let left = s
+            .cluster
+            .kubectl(["get", "clusterrole,clusterrolebinding", "-o", "name"])?;
+        assert!(!left.contains("routewright"), "{left}");
+        // But the CRDs stay, and with them what others have
+        let crds = [
+            "garagebuckets.garage.rajsingh.info",
+            "garageclusters.garage.rajsingh.info",
+            "garagereferencegrants.garage.rajsingh.info",
+        ];
+        s.cluster.kubectl(["get", "crd"].into_iter().chain(crds)).map(drop)
+    })
     .await;
+}
+
+/// Compares a session with its page, or records the session if `UPDATE_DOCS` is set.
+fn check_recording(session: &[FinishedStep]) {
+    const MARK: &str = "<!-- recording -->\n";
+    let file = page("first-ten-minutes.md");
+    if std::env::var_os("UPDATE_DOCS").is_some() {
+        let old = fs::read_to_string(&file).unwrap();
+        let (head, _) = old.split_once(MARK).unwrap();
+        fs::write(&file, format!("{head}{MARK}{}", steps::record(session))).unwrap();
+    }
+    if let Err(difference) = steps::compare(&fs::read_to_string(&file).unwrap(), session) {
+        panic!("first-ten-minutes.md is out of date (UPDATE_DOCS=1 records it again): {difference}");
+    }
 }
 
 /// A page of the documentation.
@@ -145,6 +164,9 @@ async fn every_sample_becomes_what_its_table_says() {
                     granted(&s, "team-a", json!({})).await?;
                     granted(&s, &format!("gold-{}", std::process::id()), json!({"tenant": "gold"})).await?;
                 }
+                "ingress-class.yaml" => accepted(&s, NAMESPACE, "ingressclass/contour")?,
+                "tyk/redis-to-try.yaml" => accepted(&s, "tyk", "deployment/redis,service/redis")?,
+                "tyk/connection.yaml" => accepted(&s, "tyk", "secret/tyk-operator-conf")?,
                 "tyk/platform.yaml" => accepted(&s, "tyk", "gatewayclass/tyk,gateway/public,operatorcontext/public")?,
                 "tyk/shop.yaml" => accepted(&s, "shop", "httproute/shop")?,
                 "tyk/authentication.yaml" => accepted(&s, "shop", "tykoasapidefinition/shop-access")?,

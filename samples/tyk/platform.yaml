@@ -1,16 +1,6 @@
-# The platform team's objects: the Tyk connection, the class, one Gateway. Keep the credential in a Secret that is not in version
-# control.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: tyk-connection
-  namespace: tyk
-stringData:
-  TYK_MODE: ce # ce: an open-source gateway; pro: Tyk Dashboard
-  TYK_URL: http://gateway.tyk.svc.cluster.local:8080 # CHANGE ME: the API of the gateway, or the Dashboard
-  TYK_AUTH: change-me # CHANGE ME: the gateway's secret, or a Dashboard user's API key
-  TYK_ORG: ""
----
+# The platform team's objects: the Tyk connection, the class, one Gateway. The names fit a release `tyk` of Tyk's chart
+# tyk-oss in the namespace `tyk`.
+#
 # The connection for the whole GatewayClass. A user who may edit it controls all Gateways of the class.
 apiVersion: tyk.tyk.io/v1alpha1
 kind: OperatorContext
@@ -19,7 +9,7 @@ metadata:
   namespace: tyk
 spec:
   secretRef:
-    name: tyk-connection
+    name: tyk-operator-conf # from Tyk's chart, or from connection.yaml
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
@@ -43,7 +33,7 @@ spec:
   dataPlane:
     # The Gateway gets the address of this Service. Listeners may use only its ports.
     serviceRef:
-      name: gateway # CHANGE ME
+      name: gateway-svc-tyk-tyk-gateway # CHANGE ME: the Service of your Tyk gateways
     # With Tyk Dashboard: only gateways with one of these tags load the APIs. The open-source gateway knows no tags.
     tags: []
 ---

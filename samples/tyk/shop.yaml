@@ -9,7 +9,7 @@ spec:
     app: web # CHANGE ME: Pods that speak plain HTTP
   ports:
     - port: 80
-      targetPort: 8080
+      targetPort: 3000 # CHANGE ME: the port of those Pods
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute

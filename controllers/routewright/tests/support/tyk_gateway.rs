@@ -186,7 +186,7 @@ impl TykGateway {
             "allow_insecure_configs": true,
             "enable_analytics": false,
             "storage": {"type": "redis", "host": "127.0.0.1", "port": redis_port},
-            "policies": {"policy_source": "file", "policy_path": folder.join("policies.json")},
+            "policies": {"policy_source": "file", "policy_path": folder.join("policies")},
             "security": {"private_certificate_encoding_secret": "encoding-of-the-test"},
             "enable_custom_domains": on,
             "ignore_canonical_mime_header_key": extended,
@@ -201,7 +201,7 @@ impl TykGateway {
             let allowed = json!({"ranges": [{"from": PORTS.start(), "to": PORTS.end()}]});
             config["ports_whitelist"] = json!({"http": allowed, "https": allowed});
         }
-        fs::write(folder.join("policies.json"), "{}").unwrap();
+        fs::create_dir_all(folder.join("policies")).unwrap();
         let file = folder.join("tyk.json");
         fs::write(&file, config.to_string()).unwrap();
         let mut gateway = Self {

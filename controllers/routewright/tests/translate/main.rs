@@ -339,7 +339,7 @@ fn completions_know_the_commands() {
 fn samples_come_to_a_route_with_authentication() {
     // given the samples of Gateway API on Tyk as they stand, and the Service of the gateways
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../samples/tyk");
-    let mut sources: Vec<Source> = ["platform.yaml", "shop.yaml"]
+    let mut sources: Vec<Source> = ["connection.yaml", "platform.yaml", "shop.yaml"]
         .map(|name| Source {
             name: name.to_owned(),
             text: fs::read_to_string(folder.join(name)).unwrap(),
@@ -347,9 +347,10 @@ fn samples_come_to_a_route_with_authentication() {
         .into();
     sources.push(Source {
         name: "service.yaml".to_owned(),
-        text: "apiVersion: v1\nkind: Service\nmetadata: {name: gateway, namespace: tyk}\n\
+        text:
+            "apiVersion: v1\nkind: Service\nmetadata: {name: gateway-svc-tyk-tyk-gateway, namespace: tyk}\n\
                spec: {clusterIP: 10.0.0.7, ports: [{port: 8080}]}\n"
-            .to_owned(),
+                .to_owned(),
     });
     let said = |sources: &[Source]| -> Value {
         let answer = answer_for(sources, &Settings::default()).unwrap();

@@ -18,6 +18,7 @@ mod gateway;
 mod hostile;
 mod matching;
 mod pages;
+mod pages_beyond_routes;
 mod refusals;
 mod site;
 #[path = "../support/tyk_gateway.rs"]

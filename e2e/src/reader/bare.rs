@@ -1,0 +1,226 @@
+//! A node that stands in for a new `kind` cluster: no CRDs, no controllers and no load balancer.
+//!
+//! The node reaches no network, so this module preloads the images that the quick starts name and replaces their
+//! downloads with local copies. It must create no Kubernetes object: the pages do that.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::steps::{FinishedStep, Step};
+use crate::cluster::{Cluster, Scenario, blocking, repository, scenario_on, switched_on};
+use crate::error::{Error, IoContext, Result};
+use crate::image::{self, Image};
+use crate::node::Options;
+use crate::tools::Part;
+use crate::tyk::{self, Which};
+use crate::{operator, sh};
+
+const CONTOUR_URL: &str = "https://raw.githubusercontent.com/projectcontour/contour/v1.33.8";
+const GATEWAY_API_URL: &str =
+    "https://github.com/kubernetes-sigs/gateway-api/releases/download/v1.6.3/standard-install.yaml";
+const TYK_CHART: &str = "tyk-oss --repo https://helm.tyk.io/public/helm/charts/ --version 5.3.0";
+
+const CONTOUR_IMAGE: &str = "ghcr.io/projectcontour/contour:v1.33.8";
+const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.38.9";
+const TYK_IMAGE: &str = "docker.tyk.io/tyk-gateway/tyk-gateway:v5.14.0";
+const REDIS_IMAGE: &str = "docker.io/library/redis:7.4-alpine";
+/// The init container of Tyk's chart runs `sh`, `mkdir` and `touch`.
+const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.32";
+
+/// Separates the outputs of two commands.
+const SEPARATOR: &str = "== next command ==";
+
+/// Runs a scenario on a new node without a load balancer, and ends the node afterwards.
+///
+/// # Panics
+/// When the scenario fails, or the node does not start.
+#[allow(clippy::panic)]
+pub async fn scenario<F>(name: &'static str, body: impl FnOnce(Arc<Scenario>) -> F)
+where
+    F: Future<Output = Result<()>>,
+{
+    struct EndOnDrop(&'static Cluster);
+    impl Drop for EndOnDrop {
+        fn drop(&mut self) {
+            let _ = self.0.down();
+        }
+    }
+    if !switched_on(name) {
+        return;
+    }
+    let options = Options {
+        name: format!("rw-bare-{}", std::process::id()),
+        ..Options::default()
+    };
+    let node = match blocking(move || Cluster::node_without_load_balancer(&options)).await {
+        Ok(cluster) => EndOnDrop(Box::leak(Box::new(cluster))),
+        Err(e) => panic!("{name} cannot run: {e}"),
+    };
+    scenario_on(node.0, name, body).await;
+}
+
+/// Stands in for `docker build` and `kind load`: loads the operator's image under the name that the page gives it.
+///
+/// # Errors
+/// When the page does not build and load one image, or the image cannot be made.
+pub async fn load_operator(cluster: &'static Cluster, page: &str) -> Result<()> {
+    let loaded = page
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("kind load docker-image "));
+    let name = loaded
+        .filter(|name| page.contains(&format!("docker build -t {name} .\n")))
+        .ok_or_else(|| Error::other("the page does not load the image that it builds"))?
+        .to_owned();
+    super::link_programs(cluster).await?;
+    blocking(move || {
+        let archive = cluster.scratch().join("operator-of-the-page.tar");
+        image::of_operator(&operator::binary()?, &name, &archive)?;
+        cluster.load(&archive)
+    })
+    .await
+}
+
+/// Loads the images of Garage, Contour and Envoy under the names that the manifests use.
+///
+/// # Errors
+/// When an image cannot be made.
+pub async fn load_for_garage(cluster: &'static Cluster) -> Result<()> {
+    cluster.load_part(Part::Garage).await?;
+    cluster.load_part(Part::Envoy).await?;
+    blocking(move || {
+        tag(cluster, image::ENVOY, ENVOY_IMAGE)?;
+        let contour = cluster.tools().program(Part::Contour, "contour")?;
+        load(
+            cluster,
+            &Image::new(CONTOUR_IMAGE).program(&contour, "/bin/contour"),
+        )
+    })
+    .await
+}
+
+/// Loads the images of Tyk, Redis and the application. With `TYK_OSS_CHART`, Tyk and Redis are the real programs.
+///
+/// # Errors
+/// When an image cannot be made, or `TYK_OSS_CHART` is set without a gateway.
+pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
+    cluster.load_part(Part::GatewayApi).await?;
+    blocking(move || match (find_real_chart(), Which::given()?) {
+        (None, _) => {
+            // The stand-in needs no Redis, so a process that sleeps takes its place.
+            tag(cluster, image::PAUSE, REDIS_IMAGE)?;
+            load(
+                cluster,
+                &Image::new(TYK_IMAGE).program(&tyk::double()?, "/tyk-double"),
+            )
+        }
+        (Some(_), Some(Which::Real { program, templates })) => load_real_tyk(cluster, &program, &templates),
+        (Some(_), _) => Err(Error::Missing(
+            "TYK_GATEWAY_BIN, because TYK_OSS_CHART is set".to_owned(),
+        )),
+    })
+    .await
+}
+
+fn load_real_tyk(cluster: &Cluster, program: &Path, templates: &Path) -> Result<()> {
+    let find = |name: &str| sh::which(name).ok_or_else(|| Error::Missing(format!("{name} in PATH")));
+    let stripped = cluster.scratch().join("tyk");
+    sh::run(sh::command("strip", [Path::new("-o"), &stripped, program]))?;
+    let gateway = Image::new(TYK_IMAGE)
+        .folder(templates, "/opt/tyk-gateway/templates")?
+        .text("/opt/tyk-gateway/tyk.conf", "{}")
+        .program(&stripped, "/opt/tyk-gateway/tyk");
+    load(cluster, &gateway)?;
+    load(
+        cluster,
+        &Image::new(REDIS_IMAGE).program(&find("redis-server")?, "/redis-server"),
+    )?;
+    let mut busybox = Image::new(BUSYBOX_IMAGE);
+    for name in ["mkdir", "touch", "sh"] {
+        busybox = busybox.program(&find(name)?, &format!("/bin/{name}"));
+    }
+    load(cluster, &busybox)
+}
+
+fn find_real_chart() -> Option<PathBuf> {
+    let folder = std::env::var_os("TYK_OSS_CHART");
+    folder.filter(|folder| !folder.is_empty()).map(PathBuf::from)
+}
+
+fn load(cluster: &Cluster, image: &Image) -> Result<()> {
+    let name = image.reference().replace(['/', ':'], "-");
+    let archive = cluster.scratch().join(format!("{name}.tar"));
+    image.write(&archive)?;
+    cluster.load(&archive)?;
+    fs::remove_file(&archive).at("remove", &archive)
+}
+
+fn tag(cluster: &Cluster, image: &str, name: &str) -> Result<()> {
+    sh::run(cluster.own_node()?.command(["ctr", "images", "tag", image, name])).map(drop)
+}
+
+/// Runs steps in one shell inside the node, in the root of the repository.
+///
+/// # Errors
+/// When a command fails, or a step does not print the lines that its page promises.
+pub async fn follow(cluster: &'static Cluster, steps: &[Step]) -> Result<Vec<FinishedStep>> {
+    // A port-forward in the background would hold the output open.
+    let mut script = "trap 'kill $(jobs -p) 2>/dev/null || :' EXIT\n".to_owned();
+    for command in steps.iter().flat_map(|step| &step.commands) {
+        let _ = writeln!(script, "{command}\necho '{SEPARATOR}'");
+    }
+    let out = blocking(move || {
+        let script = replace_downloads(cluster, script)?;
+        let script = format!("cd '{}'\n{script}", repository().display());
+        sh::output(
+            cluster
+                .own_node()?
+                .command(["bash", "-euo", "pipefail", "-c", &script]),
+        )
+    })
+    .await?;
+    let stdout = String::from_utf8_lossy(&out.stdout);
+    if !out.status.success() {
+        let mut commands = steps.iter().flat_map(|step| &step.commands);
+        let failed = commands.nth(stdout.matches(SEPARATOR).count());
+        return Err(Error::Command {
+            command: failed.cloned().unwrap_or_default(),
+            status: out.status.to_string(),
+            output: sh::tail(&String::from_utf8_lossy(&out.stderr), 20),
+        });
+    }
+    let mut outputs = stdout
+        .split(SEPARATOR)
+        .map(|text| text.trim_matches('\n').to_owned());
+    let finish = |step: &Step| {
+        let finished = FinishedStep {
+            step: step.clone(),
+            outputs: outputs.by_ref().take(step.commands.len()).collect(),
+        };
+        if let Some(line) = finished.find_broken_promise() {
+            let (heading, printed) = (&step.heading, finished.outputs.join("\n"));
+            return Err(Error::other(format!(
+                "\"{heading}\" did not print {line:?} but:\n{printed}"
+            )));
+        }
+        Ok(finished)
+    };
+    steps.iter().map(finish).collect()
+}
+
+/// Replaces each download with a local copy. The manifests come from the Go modules of the same versions.
+fn replace_downloads(cluster: &Cluster, mut script: String) -> Result<String> {
+    let tools = cluster.tools();
+    let contour = tools.go_module("contour", "github.com/projectcontour/contour")?;
+    let gateway_api = tools.go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
+    let tyk_chart = find_real_chart().unwrap_or_else(|| repository().join("e2e/charts/tyk-oss"));
+    for (download, copy) in [
+        (CONTOUR_URL, contour),
+        (GATEWAY_API_URL, gateway_api.join("config/crd/standard")),
+        (TYK_CHART, tyk_chart),
+    ] {
+        script = script.replace(download, &copy.display().to_string());
+    }
+    Ok(script)
+}

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -23,15 +23,18 @@ use serde_json::json;
 
 use crate::audit::AuditLog;
 use crate::error::{Error, IoContext, Result};
+use crate::external::Relay;
 use crate::kind::Kind;
-use crate::net::{Answer, Forward, request};
+use crate::net::{Answer, Forward, build_head, request, request_here};
 use crate::node::{Node, Options, addr, kubeconfig};
 use crate::sh::{self, say};
 use crate::tools::{PATIENCE, Part, Tools};
-use crate::{image, wait};
+use crate::{external, image, wait};
 
 /// Set to 1 by `cargo e2e`: scenarios run, and one that cannot is a failure. Otherwise they say that they were skipped.
 pub const SWITCH: &str = "ROUTEWRIGHT_E2E";
+
+const OWN_NODE: &str = "a node of its own, to stop services, delete CRDs or run commands inside";
 
 /// A cluster.
 #[derive(Debug)]
@@ -42,6 +45,7 @@ pub struct Cluster {
     kubectl: OnceLock<PathBuf>,
     helm: OnceLock<PathBuf>,
     courier: tokio::sync::OnceCell<String>,
+    idle_relays: Mutex<Vec<Relay>>,
     loaded: Mutex<Vec<PathBuf>>,
     once: tokio::sync::Mutex<Vec<String>>,
     scratch: PathBuf,
@@ -177,6 +181,7 @@ impl Cluster {
             kubectl: OnceLock::new(),
             helm: OnceLock::new(),
             courier: tokio::sync::OnceCell::new(),
+            idle_relays: Mutex::default(),
             loaded: Mutex::default(),
             once: tokio::sync::Mutex::default(),
             scratch,
@@ -201,22 +206,23 @@ impl Cluster {
     /// Returns the node, if the harness runs the cluster itself.
     ///
     /// # Errors
-    /// [`Error::Missing`] on other clusters.
+    /// [`Error::Unavailable`] on other clusters.
     pub fn own_node(&self) -> Result<&Arc<Node>> {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node),
-            _ => Err(Error::Missing(
-                "a local node (E2E_CLUSTER=node) for this scenario".to_owned(),
-            )),
+            _ => Err(Error::Unavailable(OWN_NODE)),
         }
     }
 
     /// The audit log.
     ///
     /// # Errors
-    /// [`Error::Missing`] if the harness does not run the cluster.
+    /// [`Error::Unavailable`] on an external cluster without `E2E_AUDIT_LOG`.
     pub fn audit(&self) -> Result<AuditLog> {
-        Ok(self.own_node()?.audit())
+        match &self.backend {
+            Backend::Node { node, .. } => Ok(node.audit()),
+            _ => external::open_audit_log(),
+        }
     }
 
     /// A client with all rights. A new one each time: a client belongs to the runtime that made it.
@@ -264,15 +270,21 @@ impl Cluster {
         Ok(Client::try_from(config)?)
     }
 
-    /// A kubeconfig file with the rights of a service account, for use inside the node.
+    /// A kubeconfig file with the rights of a service account, for use inside the node. On an external cluster, the file
+    /// is for use on this machine.
     ///
     /// # Errors
-    /// When the account does not exist, or the harness does not run the cluster.
+    /// When the account does not exist.
     pub async fn kubeconfig_as(&self, namespace: &str, account: &str) -> Result<PathBuf> {
         use std::os::unix::fs::OpenOptionsExt as _;
-        let node = self.own_node()?;
         let token = self.token(namespace, account).await?;
-        let text = kubeconfig(&addr::api(), &node.state().join("pki/ca.crt"), &token);
+        let text = match &self.backend {
+            Backend::Node { node, .. } => kubeconfig(&addr::api(), &node.state().join("pki/ca.crt"), &token),
+            _ => {
+                let admin = self.kubectl(["config", "view", "--minify", "--flatten", "-o", "json"])?;
+                external::replace_credentials(&admin, &token)?
+            }
+        };
         let file = self.scratch.join(format!("{namespace}-{account}.kubeconfig"));
         let mut options = fs::File::options();
         let opened = options
@@ -373,7 +385,7 @@ impl Cluster {
     /// Loads an image archive, once per file name and size.
     ///
     /// # Errors
-    /// When the cluster refuses it; on an existing cluster always: the image must be there.
+    /// When the cluster refuses it.
     pub fn load(&self, archive: &Path) -> Result<()> {
         let archive = archive.canonicalize().at("find", archive)?;
         let mut loaded = self
@@ -386,12 +398,7 @@ impl Cluster {
         match &self.backend {
             Backend::Node { node, .. } => node.import(std::slice::from_ref(&archive))?,
             Backend::Kind { kind, .. } => kind.load(&archive)?,
-            Backend::Existing => {
-                say(format!(
-                    "existing cluster: {} must be there already",
-                    archive.display()
-                ));
-            }
+            Backend::Existing => external::load_image(&archive)?,
         }
         loaded.push(archive);
         Ok(())
@@ -518,7 +525,7 @@ impl Cluster {
             .await
     }
 
-    /// Sends an HTTP request from inside the cluster. An external cluster supports only GET with a Host header.
+    /// Sends an HTTP request from inside the cluster. On an external cluster, a loopback address means this machine.
     ///
     /// # Errors
     /// When nothing answers at the address.
@@ -540,23 +547,25 @@ impl Cluster {
             })
             .await;
         }
-        if method != "GET" {
-            return Err(Error::Missing(format!(
-                "a local node for {method} requests from inside"
-            )));
-        }
-        let courier = self.courier().await?;
-        let host = headers
-            .iter()
-            .find(|(n, _)| n == "Host")
-            .map(|(_, v)| v.clone())
-            .unwrap_or_default();
+        let to = SocketAddr::new(ip, port);
+        let courier = if ip.is_loopback() {
+            None
+        } else {
+            Some(self.courier().await?)
+        };
         blocking(move || {
-            let url = format!("http://{}{path}", SocketAddr::new(ip, port));
-            let args = [
-                "-n", courier, "exec", "courier", "--", "/app", "fetch", &host, &url,
-            ];
-            Answer::parse(self.kubectl(args)?.as_bytes())
+            let headers: Vec<(&str, &str)> = headers.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+            let Some(courier) = courier else {
+                return request_here(to, &method, &path, &headers, &body);
+            };
+            let relays = || self.idle_relays.lock().unwrap_or_else(PoisonError::into_inner);
+            let args = ["-n", courier, "exec", "-i", "courier", "--", "/app", "relay"];
+            let idle = relays().pop();
+            let mut relay = idle.map_or_else(|| Relay::start(self.kubectl_command(args)?), Ok)?;
+            let head = build_head(&method, &path, &headers, body.len());
+            let answer = relay.exchange(to, &[head.as_bytes(), &body].concat())?;
+            relays().push(relay);
+            Answer::parse(&answer?)
         })
         .await
     }
@@ -567,7 +576,8 @@ impl Cluster {
             .courier
             .get_or_try_init(|| async {
                 self.load_part(Part::TestApp).await?;
-                let name = format!("routewright-courier-{}", std::process::id());
+                // One Pod serves all test programs, because none of them knows that it is the last.
+                let name = "routewright-courier".to_owned();
                 self.apply(&format!(
                     "{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}\n---\n\
                      {{apiVersion: v1, kind: Pod, metadata: {{name: courier, namespace: {name}}}, \
@@ -927,8 +937,20 @@ pub fn switched_on(name: &str) -> bool {
     on
 }
 
+/// Whether a test that starts its own node is to run; says so when not.
+pub fn may_start_node(name: &str) -> bool {
+    if !switched_on(name) {
+        return false;
+    }
+    if external::is_selected() {
+        external::report_skip(name, "a new node, which it starts itself");
+    }
+    !external::is_selected()
+}
+
 /// Runs a scenario on the shared cluster in a namespace of its own. When it fails, by error or panic, evidence is
 /// written and the test fails with where it lies. Without the switch ([`SWITCH`]) it says that it was skipped.
+/// So does a scenario that needs more than an external cluster offers.
 ///
 /// # Panics
 /// When the scenario fails, or cannot run although the switch is set.
@@ -972,6 +994,9 @@ pub(crate) async fn scenario_on<F>(
         .await;
     let failed = match outcome {
         Ok(Ok(())) => return,
+        Ok(Err(Error::Unavailable(need))) if cluster.own_node().is_err() => {
+            return external::report_skip(name, need);
+        }
         Ok(Err(e)) => Ok(e),
         Err(panic) => Err(panic),
     };

@@ -276,6 +276,8 @@ impl Outcome {
 /// # Errors
 /// When something does not get ready or the program cannot be started; never for a test that fails.
 pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -> Result<Outcome> {
+    // The suite's program runs inside the node.
+    cluster.own_node()?;
     cluster.gateway_crds("standard").await?;
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;

@@ -9,6 +9,9 @@ pub enum Error {
     /// The machine lacks something; the text says what, and which other way exists.
     #[error("missing: {0}")]
     Missing(String),
+    /// An external cluster cannot offer this. A scenario that returns this error is skipped.
+    #[error("this cluster does not offer {0}")]
+    Unavailable(&'static str),
     /// A program ended with a failure.
     #[error("`{command}` failed ({status}): {output}")]
     Command {

@@ -24,6 +24,7 @@ pub mod contour;
 pub mod demo;
 pub mod demo_tyk;
 pub mod error;
+pub mod external;
 pub mod garage;
 pub mod image;
 pub mod kind;

@@ -237,6 +237,18 @@ pub fn request_here(
 
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// Writes the head of a request whose body has `length` bytes.
+pub(crate) fn build_head(method: &str, path: &str, headers: &[(&str, &str)], length: usize) -> String {
+    let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
+    for (name, value) in headers {
+        head.push_str(&format!("{name}: {value}\r\n"));
+    }
+    if length > 0 || method == "PUT" || method == "POST" {
+        head.push_str(&format!("Content-Length: {length}\r\n"));
+    }
+    head + "\r\n"
+}
+
 fn exchange(
     mut stream: TcpStream,
     method: &str,
@@ -245,14 +257,7 @@ fn exchange(
     body: &[u8],
 ) -> std::io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(LIMIT))?;
-    let mut head = format!("{method} {path} HTTP/1.1\r\nConnection: close\r\n");
-    for (name, value) in headers {
-        head.push_str(&format!("{name}: {value}\r\n"));
-    }
-    if !body.is_empty() || method == "PUT" || method == "POST" {
-        head.push_str(&format!("Content-Length: {}\r\n", body.len()));
-    }
-    head.push_str("\r\n");
+    let head = build_head(method, path, headers, body.len());
     let mut raw = Vec::new();
     stream.write_all(head.as_bytes())?;
     stream.write_all(body)?;

@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, Namespace, blocking, repository};
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, Process, say};
 use crate::tools::PATIENCE;
-use crate::{image, wait};
+use crate::{external, image, wait};
 
 /// Release name, and so the name of the Deployment and the service account.
 pub const RELEASE: &str = "routewright";
@@ -160,9 +160,16 @@ impl Operator {
     /// Renders the chart with `values`, applies everything but the Deployment, and runs the Deployment's command line
     /// inside the node under the chart's service account; waits until it is ready.
     ///
+    /// On an external cluster the process runs on this machine. An operator that calls Garage or Tyk cannot reach them
+    /// from there, so it runs as a Pod and takes no signals.
+    ///
     /// # Errors
-    /// [`Error::Missing`] if the harness does not run the cluster; another error if the operator does not become ready.
+    /// When the operator does not become ready.
     pub async fn process(cluster: &'static Cluster, values: Value) -> Result<Self> {
+        let is_on = |toggle: &&str| values.pointer(toggle) == Some(&Value::Bool(true));
+        if cluster.own_node().is_err() && ["/garageBuckets/enabled", "/tyk/enabled"].iter().any(is_on) {
+            return Self::pod(cluster, values).await;
+        }
         let operator = Self::process_unready(cluster, values).await?;
         operator.ready().await?;
         Ok(operator)
@@ -173,7 +180,6 @@ impl Operator {
     /// # Errors
     /// As [`Self::process`], but for readiness.
     pub async fn process_unready(cluster: &'static Cluster, values: Value) -> Result<Self> {
-        cluster.own_node()?;
         let namespace = own_namespace(cluster).await?;
         cluster.product_crds().await?;
         let binary = blocking(binary).await?;
@@ -217,8 +223,8 @@ impl Operator {
     fn running(&self) -> Result<&Running> {
         match &self.how {
             How::Process(running) => Ok(running),
-            How::Pod => Err(Error::other(
-                "this operator runs as a Pod: signals need Operator::process",
+            How::Pod => Err(Error::Unavailable(
+                "an operator process that reaches the cluster's Services",
             )),
         }
     }
@@ -562,7 +568,10 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
     in_force(cluster, ns, &rest).await?;
     let (args, env) = command_line(&deployment, ns)?;
     let kubeconfig = cluster.kubeconfig_as(ns, RELEASE).await?;
-    let log = cluster.own_node()?.state().join("log").join(format!("{ns}.log"));
+    let logs = cluster.own_node().map(|node| node.state().join("log"));
+    let log = logs
+        .unwrap_or_else(|_| cluster.scratch().to_owned())
+        .join(format!("{ns}.log"));
     let mut start = Start {
         binary,
         args,
@@ -691,15 +700,17 @@ fn command_line(deployment: &Deployment, ns: &str) -> Result<CommandLine> {
 }
 
 fn run(cluster: &Cluster, start: &Start, ns: &str) -> Result<Process> {
-    let node = cluster.own_node()?;
     // A clean environment, as in a Pod: nothing of the developer's machine may decide what the operator does.
     let mut words = vec!["env".to_owned(), "-i".to_owned()];
     words.extend(start.env.iter().map(|(k, v)| format!("{k}={v}")));
     words.push(format!("KUBECONFIG={}", start.kubeconfig.display()));
     words.push(start.binary.display().to_string());
     words.extend(start.args.iter().cloned());
-    node.spawn(words, &start.log)
-        .map_err(|e| Error::other(format!("operator process in {ns}: {e}")))
+    let started = match cluster.own_node() {
+        Ok(node) => node.spawn(words, &start.log),
+        Err(_) => external::spawn(words, &start.log),
+    };
+    started.map_err(|e| Error::other(format!("operator process in {ns}: {e}")))
 }
 
 /// Compares the chart's copies of the CRDs with what the types generate.

@@ -9,8 +9,8 @@ use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use serde_json::{Value, json};
 
-use crate::audit::{AuditLog, Mark, Request};
-use crate::cluster::Scenario;
+use crate::audit::{Mark, Request};
+use crate::cluster::{Cluster, Scenario};
 use crate::error::{Error, Result};
 use crate::operator::Operator;
 use crate::wait;
@@ -29,7 +29,7 @@ pub const DOMAIN: &str = ".example.test";
 pub struct Stage {
     client: Client,
     namespace: String,
-    log: AuditLog,
+    cluster: &'static Cluster,
 }
 
 fn resource(kind: &str) -> ApiResource {
@@ -64,7 +64,7 @@ impl Stage {
     /// The stage of a scenario.
     ///
     /// # Errors
-    /// [`Error::Missing`] on a cluster without an audit log.
+    /// When the kubeconfig cannot be used.
     pub async fn new(s: &Scenario) -> Result<Self> {
         Self::in_namespace(s, s.ns()).await
     }
@@ -77,7 +77,7 @@ impl Stage {
         Ok(Self {
             client: s.client().await?,
             namespace: namespace.to_owned(),
-            log: s.cluster.audit()?,
+            cluster: s.cluster,
         })
     }
 
@@ -89,9 +89,9 @@ impl Stage {
     /// The end of the audit log now.
     ///
     /// # Errors
-    /// As [`AuditLog::mark`].
+    /// As [`Cluster::audit`].
     pub fn mark(&self) -> Result<Mark> {
-        self.log.mark()
+        self.cluster.audit()?.mark()
     }
 
     fn api(&self, kind: &str) -> Api<DynamicObject> {
@@ -423,7 +423,7 @@ impl Stage {
     /// # Errors
     /// When the log cannot be read.
     pub fn asked(&self, operator: &Operator, mark: Mark) -> Result<Vec<Request>> {
-        let all = self.log.of_user(mark, &operator.user())?;
+        let all = self.cluster.audit()?.of_user(mark, &operator.user())?;
         let other = |r: &Request| {
             !matches!(r.verb.as_str(), "watch" | "list")
                 && r.resource != "leases"
@@ -437,7 +437,7 @@ impl Stage {
     /// # Errors
     /// When the log cannot be read.
     pub fn everything(&self, operator: &Operator, mark: Mark) -> Result<Vec<Request>> {
-        self.log.of_user(mark, &operator.user())
+        self.cluster.audit()?.of_user(mark, &operator.user())
     }
 
     /// Waits until the operator has asked exactly this since the mark, as `verb resource code` lines with counts, and

@@ -10,10 +10,10 @@ use std::time::Instant;
 
 use crate::cluster::{SWITCH, repository};
 use crate::error::{Error, IoContext, Result};
-use crate::node;
 use crate::programs::{self, Program};
 use crate::sh::{self, say};
 use crate::tools::{Part, Tools};
+use crate::{external, node};
 
 /// A tier of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -254,7 +254,11 @@ fn run_programs(
     programs.sort_by_key(|program| !LONG.contains(&program.name.as_str()));
     let lanes = std::thread::available_parallelism()
         .map_or(1, usize::from)
-        .min(LANES)
+        .min(if tier == Tier::Cluster && external::is_selected() {
+            1
+        } else {
+            LANES
+        })
         .min(programs.len());
     let next = Mutex::new(programs.iter());
     let counts = std::thread::scope(|scope| {
@@ -276,7 +280,7 @@ fn run_programs(
     Ok(())
 }
 
-/// Number of programs that run at once.
+/// Number of programs that run at once. Programs that share an external cluster run one after the other.
 const LANES: usize = 2;
 
 /// Runs one program and says how long it took. `beside`: other programs run too, and each line begins with the program's name.
@@ -348,7 +352,7 @@ fn prepare() -> Result<std::path::PathBuf> {
         for program in ["docker", "kind"] {
             if sh::which(program).is_none() {
                 return Err(Error::Missing(format!(
-                    "{program}, for E2E_CLUSTER=kind, where few scenarios can run; all can with E2E_CLUSTER=node as root on Linux"
+                    "{program}, for E2E_CLUSTER=kind; all scenarios can run with E2E_CLUSTER=node as root on Linux"
                 )));
             }
         }
@@ -409,16 +413,21 @@ fn counted(mut c: Command, count: &mut Count, out: &mut dyn std::io::Write) -> R
     let line = sh::shown(&c);
     let program = Path::new(c.get_program()).to_path_buf();
     let mut child = c.stdout(Stdio::piped()).spawn().at("start", &program)?;
-    let mut own = Count::default();
+    let (mut own, mut skipped_scenarios) = (Count::default(), 0);
     if let Some(pipe) = child.stdout.take() {
         let (mut reader, mut bytes) = (BufReader::new(pipe), Vec::new());
         // Bytes, not text: a test may print anything.
         while reader.read_until(b'\n', &mut bytes).at("read", &program)? > 0 {
-            own.add(String::from_utf8_lossy(&bytes).trim_end());
+            let text = String::from_utf8_lossy(&bytes);
+            own.add(text.trim_end());
+            skipped_scenarios += usize::from(text.contains(external::SKIPPED));
             let _ = out.write_all(&bytes);
             bytes.clear();
         }
     }
+    // The test program counts a scenario that skipped itself as passed.
+    own.passed = own.passed.saturating_sub(skipped_scenarios);
+    own.skipped += skipped_scenarios;
     let status = child.wait().at("wait for", &program)?;
     if !status.success() && own == Count::default() {
         return Err(Error::other(format!(
@@ -540,6 +549,19 @@ mod tests {
             &mut std::io::sink(),
         );
         (outcome, count)
+    }
+
+    #[test]
+    fn a_scenario_that_skips_itself_does_not_count_as_passed() {
+        let script = format!(
+            "echo 'test a ... {}a: needs a node'; echo 'test result: ok. 3 passed; 0 failed; 1 ignored'",
+            external::SKIPPED
+        );
+        let (_, count) = shell(&script);
+        assert_eq!(
+            count.line(Tier::Cluster),
+            "cluster: 2 passed, 0 failed, 2 skipped"
+        );
     }
 
     #[test]

@@ -9,7 +9,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use routewright_e2e::cluster::{Cluster, switched_on};
+use routewright_e2e::cluster::{Cluster, may_start_node};
 use routewright_e2e::node::{Node, Options, Service, state_root};
 use routewright_e2e::operator::{RELEASE, chart};
 use routewright_e2e::sh::{self, Process, wait_for};
@@ -33,7 +33,7 @@ fn cgroups(state: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn services_can_be_frozen_killed_and_restarted_and_nothing_stays() {
-    if !switched_on("services_can_be_frozen_killed_and_restarted_and_nothing_stays") {
+    if !may_start_node("services_can_be_frozen_killed_and_restarted_and_nothing_stays") {
         return;
     }
     // Given a node
@@ -69,7 +69,7 @@ fn services_can_be_frozen_killed_and_restarted_and_nothing_stays() {
 
 #[test]
 fn a_node_ends_with_its_owner_however_that_ends() {
-    if !switched_on("a_node_ends_with_its_owner_however_that_ends") {
+    if !may_start_node("a_node_ends_with_its_owner_however_that_ends") {
         return;
     }
     for (what, signal) in [("kill", Signal::KILL), ("interrupt", Signal::INT)] {
@@ -113,7 +113,7 @@ fn a_node_ends_with_its_owner_however_that_ends() {
 
 #[test]
 fn the_chart_installs_its_crds_and_leaves_those_of_others_alone() {
-    if !switched_on("the_chart_installs_its_crds_and_leaves_those_of_others_alone") {
+    if !may_start_node("the_chart_installs_its_crds_and_leaves_those_of_others_alone") {
         return;
     }
     let options = Options {

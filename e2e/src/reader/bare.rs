@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::steps::{FinishedStep, Step};
-use crate::cluster::{Cluster, Scenario, blocking, repository, scenario_on, switched_on};
+use crate::cluster::{Cluster, Scenario, blocking, may_start_node, repository, scenario_on};
 use crate::error::{Error, IoContext, Result};
 use crate::image::{self, Image};
 use crate::node::Options;
@@ -47,7 +47,7 @@ where
             let _ = self.0.down();
         }
     }
-    if !switched_on(name) {
+    if !may_start_node(name) {
         return;
     }
     let options = Options {

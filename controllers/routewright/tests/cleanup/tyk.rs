@@ -415,6 +415,25 @@ async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_api_that_is_recorded_under_two_urls_of_a_deleted_context_is_reported_once() {
+    // Given a route that recorded its API before and after the context's URL was corrected, and the context is gone
+    let server = server();
+    let tyk = Tyk::new(&[], &[(A, "web/one")]);
+    let recorded = format!("tyk/edge@00000000={A};{}", memory(&[A]));
+    route(&server, "one", &[FINALIZER], &recorded, &[]);
+    server.create(json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": "tyk"},
+        "spec": {"controllerName": CONTROLLER, "parametersRef":
+            {"group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": "tyk", "name": "edge"}},
+    }));
+    // When the cleanup runs, then it reports one API, and the route keeps both records
+    let report = run(&server, &tyk).await;
+    assert_eq!(report.left.len(), 1, "{:#?}", report.left);
+    let annotation = get(&server, "one")["metadata"]["annotations"][ANNOTATION].to_string();
+    assert_eq!(annotation.matches(A).count(), 2, "{annotation}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_context_that_only_an_annotation_names_is_not_followed() {
     // Given a route that names a context which no class names, and none ever did
     let server = server();

@@ -54,7 +54,11 @@ pub async fn clean_with(
         None => SettledIds::new(),
     };
     for apis in [&mut report.left, &mut report.foreign] {
-        apis.sort_by(|a, b| (&a.route, &a.id).cmp(&(&b.route, &b.id)));
+        apis.sort_by(|a, b| {
+            (&a.route, &a.id, &a.context, &a.why).cmp(&(&b.route, &b.id, &b.context, &b.why))
+        });
+        // A route records an API once for each URL that its context has had.
+        apis.dedup();
     }
     let mut cleaner = Cleaner {
         client,

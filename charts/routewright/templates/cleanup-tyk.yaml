@@ -132,7 +132,7 @@ subjects:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
 ---
-{{- $args := list "cleanup" "--tyk" }}
+{{- $args := list "cleanup" "--tyk" "--yes" }}
 {{- if .Values.tyk.keepApis }}
 {{- $args = append $args "--keep-apis" }}
 {{- end }}

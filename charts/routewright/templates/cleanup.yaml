@@ -85,7 +85,7 @@ subjects:
 ---
 {{ include "routewright.cleanupJob" (dict
   "context" $ "name" $name "when" $when "backoffLimit" 2 "ca" false
-  "args" (list "cleanup" "--garage" (printf "--unless-deployed=%s" $full))
+  "args" (list "cleanup" "--garage" "--yes" (printf "--unless-deployed=%s" $full))
   "env" (list
     (dict "name" "WATCH_NAMESPACES" "value" (join "," .Values.watchNamespaces))
     (dict "name" "POD_NAMESPACE" "value" .Release.Namespace))

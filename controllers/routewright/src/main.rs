@@ -9,7 +9,16 @@ use routewright::cli::{self, Command, Failure};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
+    if cli::plugin::is_completer() {
+        cli::print_plugin_completions();
+        return ExitCode::SUCCESS;
+    }
     let result = cli::parse(std::env::args_os()).and_then(|cli| match cli.command {
+        Command::Status(args) => run_to_end(cli::status::run(&args)),
+        Command::Why(args) => run_to_end(cli::why::run(&args)),
+        Command::Check(args) => run_to_end(cli::check::run(&args)),
+        Command::Graph(args) => run_to_end(cli::graph::run(&args)),
+        Command::Collect(args) => run_to_end(cli::collect::run(&args)),
         Command::Run(args) => {
             to_exit_code(build_runtime().and_then(|runtime| runtime.block_on(cli::run::run(*args))))
         }
@@ -17,15 +26,12 @@ fn main() -> ExitCode {
             to_exit_code(build_runtime().and_then(|runtime| runtime.block_on(cli::cleanup::run(args))))
         }
         Command::Crds => to_exit_code(cli::crds::print()),
-        Command::Translate(args) => cli::translate::run(&args),
+        Command::Translate(args) => run_to_end(cli::translate::run(&args)),
         Command::Completions { shell } => {
             cli::print_completions(shell);
             Ok(0)
         }
-        Command::Version => {
-            cli::print_version();
-            Ok(0)
-        }
+        Command::Version { output } => to_exit_code(cli::print_version_as(output)),
     });
     match result {
         Ok(code) => ExitCode::from(code),
@@ -39,6 +45,14 @@ fn main() -> ExitCode {
 /// The exit code of a command that knows only success and failure.
 fn to_exit_code(result: Result<(), Failure>) -> Result<u8, Failure> {
     result.map(|()| 0)
+}
+
+/// Runs a command that reads a cluster. A DNS lookup that has timed out must not delay the exit.
+fn run_to_end(command: impl Future<Output = Result<u8, Failure>>) -> Result<u8, Failure> {
+    let runtime = build_runtime()?;
+    let result = runtime.block_on(command);
+    runtime.shutdown_background();
+    result
 }
 
 fn build_runtime() -> Result<tokio::runtime::Runtime, Failure> {

@@ -627,7 +627,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
         (
             "routewright-cleanup",
             "post-delete",
-            json!(["cleanup", "--garage", "--unless-deployed=routewright"]),
+            json!(["cleanup", "--garage", "--yes", "--unless-deployed=routewright"]),
         ),
         (
             "routewright-tyk-cleanup",
@@ -635,6 +635,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
             json!([
                 "cleanup",
                 "--tyk",
+                "--yes",
                 "--stop-deployment=routewright",
                 "--after-pods=app.kubernetes.io/name=routewright,app.kubernetes.io/instance=routewright,routewright.dev/tyk=true"
             ]),
@@ -662,7 +663,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
     let keep = ["tyk.enabled=true", "tyk.keepApis=true", HOOKS];
     let kept = job(&keep, "routewright-tyk-cleanup").unwrap();
     assert_eq!(
-        kept["spec"]["template"]["spec"]["containers"][0]["args"][2],
+        kept["spec"]["template"]["spec"]["containers"][0]["args"][3],
         "--keep-apis"
     );
     let rights: BTreeSet<String> = render(&keep)

@@ -1,33 +1,174 @@
-//! Finds the API server: from `KUBECONFIG`, else `~/.kube/config`, else the Pod's environment. An error is one line that
-//! names the file.
+//! Finds the API server: from `--kubeconfig`, else `KUBECONFIG`, else `~/.kube/config`, else the Pod's environment. An
+//! error is one line that names the file.
 
-use std::path::PathBuf;
+use std::{fmt, path::PathBuf, time::Duration};
 
+use clap::Args;
 use kube::{
-    Config,
+    Client, Config,
     config::{KubeConfigOptions, Kubeconfig},
 };
+use reconcile_kit::dns::is_dns_label;
 
-use super::failure::Failure;
+use super::{failure::Failure, plugin::program_name};
 
-/// The configuration of the client.
-///
-/// If `KUBECONFIG` is set, it must be valid: falling back to the Pod's account would act on a cluster that the user did not
-/// choose.
+const HEADING: &str = "Cluster";
+const REQUEST_LIMIT: Duration = Duration::from_secs(20);
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+
+/// The flags that choose a cluster, as in kubectl.
+#[derive(Args, Clone, Debug, Default)]
+pub struct KubeconfigFlags {
+    /// The kubeconfig file. Default: KUBECONFIG, else ~/.kube/config.
+    #[arg(long, value_name = "FILE", help_heading = HEADING)]
+    pub kubeconfig: Option<PathBuf>,
+
+    /// The context of the kubeconfig. Default: its current context.
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    pub context: Option<String>,
+}
+
+/// The flags of a command that reads a cluster.
+#[derive(Args, Clone, Debug, Default)]
+pub struct KubeFlags {
+    /// The namespace of the objects.
+    #[arg(short, long, value_name = "NAME", value_parser = parse_namespace, help_heading = HEADING)]
+    pub namespace: Option<String>,
+
+    /// The cluster.
+    #[command(flatten)]
+    pub cluster: KubeconfigFlags,
+
+    /// The time limit of one request to the API server, such as 5s. Default: 20s.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = HEADING)]
+    pub request_timeout: Option<Duration>,
+}
+
+fn parse_namespace(text: &str) -> Result<String, &'static str> {
+    is_dns_label(text)
+        .then(|| text.to_owned())
+        .ok_or("a namespace has only lower-case letters, digits and '-'")
+}
+
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let duration = text.parse().map(Duration::from_secs).ok();
+    let duration = duration.or_else(|| text.parse::<jiff::SignedDuration>().ok()?.try_into().ok());
+    duration
+        .filter(|duration| duration.as_secs() > 0)
+        .ok_or("use at least one second, such as 5s or 1m")
+}
+
+/// A client for reading, with the names by which the user knows the cluster.
+pub struct Session {
+    /// The client. It does not retry.
+    pub client: Client,
+    /// The namespace of the context.
+    pub default_namespace: String,
+    /// The time limit of one request.
+    pub timeout: Duration,
+    /// The name under which the user started this program.
+    program: &'static str,
+    name: String,
+    flags: KubeconfigFlags,
+}
+
+impl Session {
+    /// Reads the kubeconfig. Sends no request.
+    pub async fn open(flags: &KubeFlags) -> Result<Self, Failure> {
+        let (mut config, name) = load(&flags.cluster).await?;
+        config.connect_timeout = Some(CONNECT_LIMIT);
+        config.default_retry = false;
+        Ok(Self {
+            default_namespace: config.default_namespace.clone(),
+            client: Client::try_from(config)
+                .map_err(|error| Failure::usage(format!("context {name}: {}", one_line(&error))))?,
+            timeout: flags.request_timeout.unwrap_or(REQUEST_LIMIT),
+            program: program_name(),
+            name,
+            flags: flags.cluster.clone(),
+        })
+    }
+
+    /// Returns the context and the address of the API server.
+    pub fn describe(&self) -> String {
+        self.name.clone()
+    }
+
+    /// Makes a suggested `kubectl` or `routewright` command act on this cluster, not on the current context.
+    pub fn adapt_command(&self, command: &str) -> String {
+        let (program, rest) = match command.split_once(' ') {
+            Some(("kubectl", rest)) => ("kubectl", rest),
+            Some(("routewright", rest)) => (self.program, rest),
+            _ => return command.to_owned(),
+        };
+        let file = self
+            .flags
+            .kubeconfig
+            .iter()
+            .map(|file| format!(" --kubeconfig {}", quote(&file.to_string_lossy())));
+        let context = self
+            .flags
+            .context
+            .iter()
+            .map(|context| format!(" --context {}", quote(context)));
+        format!("{program}{} {rest}", file.chain(context).collect::<String>())
+    }
+}
+
+impl fmt::Display for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cluster {}", self.name)
+    }
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+fn quote(word: &str) -> String {
+    match word
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_./:@".contains(c))
+    {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+/// The configuration of the operator's client.
 pub async fn config() -> Result<Config, Failure> {
+    Ok(load(&KubeconfigFlags::default()).await?.0)
+}
+
+/// Returns the configuration of a client, and the cluster as `context (address)`.
+///
+/// A source that is given must be valid: falling back to the Pod's account would act on a cluster that the user did not
+/// choose.
+pub async fn load(flags: &KubeconfigFlags) -> Result<(Config, String), Failure> {
+    let describe = |config: Config, context: &str| {
+        let name = format!(
+            "{context} ({})",
+            config.cluster_url.to_string().trim_end_matches('/')
+        );
+        (config, name)
+    };
     let set = std::env::var_os("KUBECONFIG").filter(|v| !v.is_empty());
     let home = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config"));
-    let (named, read) = match (set, home.filter(|file| file.exists())) {
-        (Some(value), _) => (
+    let (named, read) = match (&flags.kubeconfig, set, home.filter(|file| file.exists())) {
+        (Some(file), _, _) => (
+            format!("--kubeconfig {}", file.display()),
+            Kubeconfig::read_from(file).map(Some),
+        ),
+        (None, Some(value), _) => (
             format!("KUBECONFIG {}", PathBuf::from(value).display()),
             Kubeconfig::from_env(),
         ),
-        (None, Some(file)) => (file.display().to_string(), Kubeconfig::read_from(&file).map(Some)),
-        (None, None) if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() => {
-            return Config::incluster()
-                .map_err(|error| Failure::usage(format!("the account of this Pod: {}", one_line(&error))));
+        (None, None, Some(file)) => (file.display().to_string(), Kubeconfig::read_from(&file).map(Some)),
+        (None, None, None)
+            if flags.context.is_none() && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() =>
+        {
+            let config = Config::incluster()
+                .map_err(|error| Failure::usage(format!("the account of this Pod: {}", one_line(&error))))?;
+            return Ok(describe(config, "in-cluster"));
         }
-        (None, None) => {
+        (None, None, None) => {
             return Err(Failure::usage(
                 "no cluster: KUBECONFIG is not set, there is no ~/.kube/config, and this is no Pod",
             ));
@@ -37,9 +178,27 @@ pub async fn config() -> Result<Config, Failure> {
     let kubeconfig = read
         .map_err(|error| failed(one_line(&error)))?
         .ok_or_else(|| failed("names no file".to_owned()))?;
-    Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
-        .await
-        .map_err(|error| failed(one_line(&error)))
+    let context = flags.context.clone().or(kubeconfig.current_context.clone());
+    let known: Vec<&str> = kubeconfig
+        .contexts
+        .iter()
+        .map(|context| context.name.as_str())
+        .collect();
+    if let Some(name) = context.as_deref().filter(|name| !known.contains(name)) {
+        return Err(failed(format!(
+            "no context is named {name:?}; it has [{}]",
+            known.join(", ")
+        )));
+    }
+    let options = KubeConfigOptions {
+        context: context.clone(),
+        ..KubeConfigOptions::default()
+    };
+    let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
+    Ok(describe(
+        config.map_err(|error| failed(one_line(&error)))?,
+        &context.unwrap_or_default(),
+    ))
 }
 
 /// An error and its causes in one line, without the excerpts that parsers draw.

@@ -6,7 +6,7 @@
 pub struct Failure {
     /// Tells the user what is wrong and how to fix it.
     pub message: String,
-    /// Exit code: 2 for usage and configuration, 1 for anything else.
+    /// Exit code: 2 for usage and configuration, 3 for a cluster that cannot be read, 4 for an unknown object, else 1.
     pub code: u8,
 }
 
@@ -16,6 +16,22 @@ impl Failure {
         Self {
             message: message.into(),
             code: 2,
+        }
+    }
+
+    /// The API server cannot be reached, or refuses the user.
+    pub fn no_access(message: impl Into<String>) -> Self {
+        Self {
+            message: message.into(),
+            code: 3,
+        }
+    }
+
+    /// The object that the user named does not exist.
+    pub fn not_found(message: impl Into<String>) -> Self {
+        Self {
+            message: message.into(),
+            code: 4,
         }
     }
 

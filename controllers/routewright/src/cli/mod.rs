@@ -1,13 +1,23 @@
 //! The command line. Each command has a file; `main` only parses and dispatches.
 
+pub mod check;
 pub mod cleanup;
+pub mod collect;
 pub mod connect;
 pub mod crds;
+pub mod diagnosis;
 mod failure;
+pub mod graph;
 pub mod logging;
 pub mod namespaces;
+pub mod output;
+pub mod plugin;
 pub mod run;
+pub mod snapshot;
+pub mod status;
 pub mod translate;
+mod version;
+pub mod why;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind};
 
@@ -31,27 +41,41 @@ pub struct Cli {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Show the operator, and the buckets and routes by reason.
+    Status(status::StatusArgs),
+    /// Explain why an object does or does not serve traffic, and name the next step.
+    Why(why::WhyArgs),
+    /// Check the cluster before (--pre) or after the installation.
+    Check(check::CheckArgs),
+    /// Draw Gateways, routes, APIs, backends and buckets as Mermaid, DOT or SVG.
+    Graph(graph::GraphArgs),
+    /// Write a support archive without secrets.
+    Collect(collect::CollectArgs),
     /// Run the operator.
     Run(Box<run::RunArgs>),
     /// Print the CustomResourceDefinitions, ready for `kubectl apply --server-side -f -`.
     Crds,
-    /// Take back what would keep objects from being deleted without the operator; the chart does on uninstall.
+    /// Remove the operator's finalizers, and its APIs from Tyk. The chart runs this on uninstall.
     Cleanup(cleanup::CleanupArgs),
-    /// Print what Tyk would serve for manifests, and the statuses that they would get. Needs no cluster.
+    /// Print the Tyk APIs and the statuses for a set of manifests, or for a cluster.
     Translate(translate::TranslateArgs),
     /// Print a completion script for a shell, e.g. `source <(routewright completions bash)`.
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Print version and the API versions that this build knows.
-    Version,
+    /// Print the version, and the API versions that this build knows.
+    Version {
+        /// Format of the output.
+        #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
+        output: output::OutputFormat,
+    },
 }
 
 /// Parses the command line. Help and version end the process; wrong usage becomes a one-line failure.
 pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Failure> {
     let mut command = build_command();
-    let matches = command.try_get_matches_from_mut(words);
+    let matches = command.try_get_matches_from_mut(plugin::move_command_first(words.into_iter().collect()));
     let cli = matches.and_then(|matches| Cli::from_arg_matches(&matches).map_err(|e| e.format(&mut command)));
     cli.map_err(|error| {
         // Help and version: to standard output, a success.
@@ -73,15 +97,40 @@ pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli,
 /// The commands and their flags. A variable that is set to nothing counts as left out, so that the flag has its default:
 /// templates write such variables.
 fn build_command() -> clap::Command {
-    Cli::command().mut_subcommands(|command| {
-        command.mut_args(|flag| {
-            let value = flag.get_env().and_then(std::env::var_os);
-            match value.is_some_and(|value| value.is_empty()) {
-                true => flag.env(clap::builder::Resettable::Reset),
-                false => flag,
-            }
+    Cli::command()
+        .bin_name(plugin::program_name())
+        .mut_subcommands(|command| {
+            command.mut_args(|flag| {
+                let value = flag.get_env().and_then(std::env::var_os);
+                match value.is_some_and(|value| value.is_empty()) {
+                    true => flag.env(clap::builder::Resettable::Reset),
+                    false => flag,
+                }
+            })
         })
-    })
+}
+
+/// `routewright version` in a format.
+pub fn print_version_as(format: output::OutputFormat) -> Result<(), Failure> {
+    match format {
+        output::OutputFormat::Table => print_version(),
+        output::OutputFormat::Json => _ = output::print(&output::to_json(&version::describe_build()?)?),
+        output::OutputFormat::Yaml => _ = output::print(&output::to_yaml(&version::describe_build()?)?),
+    }
+    Ok(())
+}
+
+/// Answers kubectl's request for completions.
+pub fn print_plugin_completions() {
+    let words: Vec<String> = std::env::args_os()
+        .skip(1)
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    let kinds: Vec<&str> = snapshot::kinds::DIAGNOSED
+        .iter()
+        .map(|(kind, _)| kind.name)
+        .collect();
+    output::print(&plugin::complete(&Cli::command(), &kinds, &words));
 }
 
 /// `routewright version`

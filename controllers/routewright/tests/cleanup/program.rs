@@ -69,7 +69,7 @@ impl Cluster {
     /// `routewright cleanup --tyk` with these words.
     async fn cleanup(&self, words: &[&str]) -> Output {
         let config = self.folder.kubeconfig(&self.url);
-        let mut command = program(Some(&config), &["cleanup", "--tyk"]);
+        let mut command = program(Some(&config), &["cleanup", "--tyk", "--yes"]);
         command.args(words).env(CLUSTER.0, CLUSTER.1);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         tokio::task::spawn_blocking(move || command.output().unwrap())

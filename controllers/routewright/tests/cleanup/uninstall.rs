@@ -67,7 +67,7 @@ fn held(server: &ApiServer) {
 async fn cleanup(server: &ApiServer, words: &[&str]) -> Output {
     let folder = Folder::new();
     let config = folder.kubeconfig(&format!("http://{}", on_a_socket(server).await));
-    let mut command = program(Some(&config), &["cleanup"]);
+    let mut command = program(Some(&config), &["cleanup", "--yes"]);
     command.args(words).env("POD_NAMESPACE", PLACE.0);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     tokio::task::spawn_blocking(move || command.output().unwrap())

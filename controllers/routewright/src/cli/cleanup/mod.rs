@@ -4,6 +4,7 @@
 mod garage;
 mod objects;
 mod other_installations;
+mod preview;
 mod report;
 pub mod stop;
 pub mod tyk;
@@ -17,7 +18,13 @@ use kube::{Api, Client};
 
 pub use garage::release_buckets;
 
-use super::{connect, failure::Failure, namespaces::WatchNamespaces};
+use super::{
+    connect::{self, KubeFlags, KubeconfigFlags, Session},
+    failure::Failure,
+    namespaces::WatchNamespaces,
+    output::print,
+    snapshot::{Gap, evaluate, kinds},
+};
 use routewright_garage::bucket::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,
@@ -45,6 +52,14 @@ pub struct CleanupArgs {
     /// With --tyk: leave the APIs in Tyk, with annotation and status. Only what keeps objects from being deleted is taken off.
     #[arg(long, requires = "tyk")]
     pub keep_apis: bool,
+
+    /// Name the cluster and count what would change, and change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+
+    /// Do not ask for confirmation.
+    #[arg(short, long)]
+    pub yes: bool,
 
     /// With --garage: where buckets are looked at.
     #[command(flatten)]
@@ -98,7 +113,7 @@ pub struct CleanupArgs {
     #[arg(long, value_name = "SELECTOR", requires = "namespace")]
     pub after_pods: Option<String>,
 
-    /// Where the operator runs.
+    /// Where the operator runs. This does not limit the cleanup to a namespace.
     #[arg(long, env = "POD_NAMESPACE", value_name = "NAMESPACE")]
     pub namespace: Option<String>,
 
@@ -106,6 +121,10 @@ pub struct CleanupArgs {
     /// earlier are found in the ConfigMap NAME-tyk-places there.
     #[arg(long, env = "INSTANCE", value_name = "NAME", default_value = "routewright")]
     pub instance: String,
+
+    /// The cluster.
+    #[command(flatten)]
+    pub cluster: KubeconfigFlags,
 }
 
 impl CleanupArgs {
@@ -118,21 +137,98 @@ impl CleanupArgs {
 }
 
 const AFTER_HELP: &str = "\
-Works on the cluster of the kubeconfig (KUBECONFIG, ~/.kube/config), or of the Pod that it runs in. With --tyk it also speaks \
+Names the cluster, counts what would change, and asks before it acts, unless you pass --yes. With --tyk it also speaks \
 to each Tyk, under the url of its OperatorContext: run it where that name resolves. An operator that still runs puts \
 everything back.
 
 Exit codes:
   0  nothing of it is left; it may be run again at any time
   1  an API is left in Tyk, or the API server refused something; standard error names each; or no uninstall is under way
-     (--unless-deployed, --helm-release), and nothing was changed
-  2  wrong usage";
+     (--unless-deployed, --helm-release) or you answered no, and nothing was changed
+  2  wrong usage, a kubeconfig that cannot be used, or no answer and no --yes
+  3  the API server cannot be reached, or you may not list the objects to count them";
+
+/// Prints what the cleanup would change.
+async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
+    let session = Session::open(&KubeFlags {
+        cluster: args.cluster.clone(),
+        ..KubeFlags::default()
+    })
+    .await?;
+    let found = evaluate(&session, |snapshot| {
+        let (mut lines, mut variables) = (Vec::new(), Vec::new());
+        lines.extend(
+            args.stop_deployment
+                .iter()
+                .map(|name| format!("scale Deployment {name} to 0")),
+        );
+        if args.garage {
+            lines.extend(preview::preview_garage(
+                snapshot,
+                kinds::BUCKET,
+                FINALIZER,
+                &args.namespaces.named(),
+            )?);
+            variables.push("ENABLE_GARAGE_BUCKETS");
+        }
+        if args.tyk {
+            lines.extend(preview::preview_tyk(
+                snapshot,
+                &args.tyk_controller_name,
+                args.keep_apis,
+            )?);
+            variables.push("ENABLE_TYK");
+        }
+        Ok::<_, Gap>((lines, preview::find_running_operators(snapshot, &variables)))
+    });
+    let (lines, running) = found
+        .await?
+        .map_err(|gap| Failure::no_access(format!("cleanup: nothing was changed: {gap}")))?;
+    let mut text = format!("Cluster: {}\nThe cleanup would:\n", session.describe());
+    text.extend(lines.iter().map(|line| format!("  - {line}\n")));
+    if args.stop_deployment.is_none() {
+        text.extend(running.iter().map(|name| {
+            format!("Warning: {name} still runs. Scale it to 0 first, or it undoes the cleanup.\n")
+        }));
+    }
+    print(&text);
+    Ok(())
+}
+
+fn ask_for_confirmation() -> Result<(), Failure> {
+    print("Continue? [y/N] ");
+    let mut answer = String::new();
+    if !std::io::stdin()
+        .read_line(&mut answer)
+        .is_ok_and(|length| length > 0)
+    {
+        print("\n");
+        return Err(Failure::usage(
+            "cleanup: nothing was changed, because standard input gave no answer; pass --yes to confirm",
+        ));
+    }
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Failure::other("cleanup: cancelled; nothing was changed")),
+    }
+}
 
 /// Runs the command and prints the counts.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
     let failed = |error: kube::Error| Failure::other(format!("cleanup: {}", connect::one_line(&error)));
-    let client = Client::try_from(connect::config().await?).map_err(failed)?;
+    let (config, cluster) = connect::load(&args.cluster).await?;
+    if args.dry_run {
+        print_preview(&args).await?;
+        println!("Dry run: nothing was changed.");
+        return Ok(());
+    } else if args.yes {
+        println!("Cluster: {cluster}");
+    } else {
+        print_preview(&args).await?;
+        ask_for_confirmation()?;
+    }
+    let client = Client::try_from(config).map_err(failed)?;
     let operator = args.namespace.as_deref().unwrap_or_default();
     if let Some(name) = &args.unless_deployed {
         stop::refuse_while_deployed(&client, operator, name, &args.features()).await?;
@@ -181,7 +277,7 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         }
         if !report.is_clean() {
             return Err(Failure::other(format!(
-                "cleanup: APIs left in Tyk: {}, objects not cleaned up: {}; see above, mend it, and run it again",
+                "cleanup: APIs left in Tyk: {}, objects not cleaned up: {}; remove the causes above, and run it again",
                 report.left.len(),
                 report.refused.len()
             )));

@@ -1,8 +1,9 @@
-//! `routewright translate`: what Tyk would serve for these manifests, and why not more, without a cluster. Reads, asks the
+//! `routewright translate`: what Tyk would serve for these manifests, and why not more. Reads, asks the
 //! code that the controllers run, and prints. The decisions are in `tyk` and `exposure`.
 
 pub mod answer;
 mod buckets;
+mod cluster;
 pub mod input;
 mod status;
 mod table;
@@ -12,7 +13,12 @@ use std::{io::Write, path::PathBuf};
 use clap::{Args, ValueEnum};
 
 use self::{answer::Answer, input::Source};
-use super::failure::Failure;
+use super::{
+    connect::{KubeFlags, Session},
+    failure::Failure,
+    output::print_note,
+    snapshot::evaluate,
+};
 use routewright_tyk::{CONTROLLER_NAME, Settings, extension::Extensions};
 
 /// Arguments of `routewright translate`.
@@ -20,8 +26,17 @@ use routewright_tyk::{CONTROLLER_NAME, Settings, extension::Extensions};
 #[command(after_help = AFTER_HELP)]
 pub struct TranslateArgs {
     /// File, folder (every .yaml, .yml and .json below it) or - for standard input. May be repeated.
-    #[arg(short, long = "filename", value_name = "PATH", required = true)]
+    #[arg(
+        short,
+        long = "filename",
+        value_name = "PATH",
+        required_unless_present = "from_cluster"
+    )]
     pub filename: Vec<PathBuf>,
+
+    /// Read the objects from the cluster. Files replace the objects of the same name, which previews a change.
+    #[arg(long)]
+    pub from_cluster: bool,
 
     /// How to print the answer.
     #[arg(short, long, value_enum, default_value_t)]
@@ -50,6 +65,10 @@ pub struct TranslateArgs {
         default_value = "cluster.local"
     )]
     pub cluster_domain: String,
+
+    /// With --from-cluster: the cluster, and the namespace of the routes and buckets.
+    #[command(flatten)]
+    pub kube: KubeFlags,
 }
 
 /// How the answer is printed.
@@ -72,20 +91,35 @@ HTTPRoutes, TykOasApiDefinitions and GarageBuckets would get. Takes several docu
 What the input lacks (a GatewayClass, a Gateway, an OperatorContext, a Secret, a Service) is named with what to add. A \
 Namespace that is not in the input has the label kubernetes.io/metadata.name alone.
 
+With --from-cluster, settings that you leave at their defaults are taken from the installed operator.
+
 Exit codes:
   0  nothing was rejected; an unresolved backend or an invalid listener is only reported
   1  a route, a rule or a bucket's exposure was rejected, or not judged for what the input lacks
-  2  the input could not be read or holds no object, or wrong usage";
+  2  the input could not be read or holds no object, or wrong usage
+  3  with --from-cluster: the API server cannot be reached, or you may not read an object that the answer needs";
 
 /// Runs the command. The exit code is that of the failure, or 0 or 1.
-pub fn run(args: &TranslateArgs) -> Result<u8, Failure> {
+pub async fn run(args: &TranslateArgs) -> Result<u8, Failure> {
     let sources = input::read(&args.filename).map_err(build_input_failure)?;
     let settings = Settings {
         controller_name: args.tyk_controller_name.clone(),
         cluster_domain: args.cluster_domain.trim_matches('.').to_owned(),
         extensions: args.extensions,
     };
-    let answer = answer_for(&sources, &settings).map_err(build_input_failure)?;
+    let answer = match (args.from_cluster, &args.kube) {
+        (true, kube) => answer_for_cluster(kube, &sources, settings).await?,
+        (false, kube)
+            if kube.namespace.is_some()
+                || kube.cluster.context.is_some()
+                || kube.cluster.kubeconfig.is_some() =>
+        {
+            return Err(Failure::usage(
+                "--namespace, --context and --kubeconfig need --from-cluster",
+            ));
+        }
+        (false, _) => answer_for(&sources, &settings).map_err(build_input_failure)?,
+    };
     let text = render(&answer, args.output)?;
     // A closed pipe is the reader's decision.
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
@@ -94,6 +128,53 @@ pub fn run(args: &TranslateArgs) -> Result<u8, Failure> {
         let _ = writeln!(errors, "{line}");
     }
     Ok(u8::from(answer.rejected))
+}
+
+async fn answer_for_cluster(
+    kube: &KubeFlags,
+    sources: &[Source],
+    given: Settings,
+) -> Result<Answer, Failure> {
+    let (manifests, errors): (Vec<_>, Vec<_>) = sources.iter().map(input::objects).unzip();
+    let (manifests, errors) = (manifests.concat(), errors.concat());
+    if !errors.is_empty() {
+        return Err(build_input_failure(errors));
+    }
+    let session = Session::open(kube).await?;
+    let namespace = kube.namespace.as_deref().unwrap_or_default();
+    let input = evaluate(&session, |snapshot| {
+        cluster::gather_input(snapshot, namespace, &manifests)
+    })
+    .await?;
+    // An answer from a part of the objects would report faults that do not exist.
+    if let Some(why) = input.unseen.first() {
+        return Err(Failure::no_access(format!(
+            "cannot translate {session}: {why}; `why` works with fewer permissions"
+        )));
+    }
+    if !namespace.is_empty() {
+        print_note(&format!(
+            "only the routes of namespace {namespace} are read: conflicts with other routes do not show"
+        ));
+    }
+    fn choose<T: PartialEq>(given: T, default: T, installed: T) -> T {
+        if given == default { installed } else { given }
+    }
+    let (default, installed) = (Settings::default(), input.settings.unwrap_or_default());
+    let settings = Settings {
+        controller_name: choose(
+            given.controller_name,
+            default.controller_name,
+            installed.controller_name,
+        ),
+        cluster_domain: choose(
+            given.cluster_domain,
+            default.cluster_domain,
+            installed.cluster_domain,
+        ),
+        extensions: choose(given.extensions, default.extensions, installed.extensions),
+    };
+    answer::answer(input.objects, &settings).map_err(build_input_failure)
 }
 
 /// The answer for texts, or every place that could not be read.

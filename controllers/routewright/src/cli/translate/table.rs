@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::answer::{Answer, Api, ObjectEvent};
+use crate::cli::output::render_table;
 
 /// Renders the tables that have rows, with an empty line between them.
 pub(super) fn render(answer: &Answer) -> String {
@@ -138,39 +139,6 @@ fn format_condition(object: &Value, type_: &str) -> Vec<String> {
 fn format_event(event: &ObjectEvent) -> Vec<String> {
     let cells = [event.type_, &event.object, &event.reason, &event.message];
     cells.map(str::to_owned).into()
-}
-
-/// Aligns the rows under the words of `head`; `None` without rows.
-fn render_table(head: &str, rows: impl Iterator<Item = Vec<String>>) -> Option<String> {
-    let head: Vec<String> = head.split(' ').map(str::to_owned).collect();
-    let mut all = vec![head.clone()];
-    all.extend(rows.map(|row| {
-        row.into_iter()
-            .map(|cell| match cell.as_str() {
-                "" => "-".to_owned(),
-                _ => cell.replace(['\n', '\r', '\t'], " "),
-            })
-            .collect()
-    }));
-    if all.len() == 1 {
-        return None;
-    }
-    let widths: Vec<usize> = (0..head.len())
-        .map(|column| {
-            let width = |row: &Vec<String>| row.get(column).map_or(0, |cell| cell.chars().count());
-            all.iter().map(width).max().unwrap_or(0)
-        })
-        .collect();
-    let mut text = String::new();
-    for row in &all {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(&widths) {
-            line.push_str(&format!("{cell:<width$}   "));
-        }
-        text.push_str(line.trim_end());
-        text.push('\n');
-    }
-    Some(text)
 }
 
 /// The content of one condition; empty if the condition is absent.

@@ -1,0 +1,226 @@
+//! `routewright check`: runs the checks before or after an installation, and prints them by section.
+
+mod cluster;
+mod connections;
+mod permissions;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::{
+    connect::{KubeFlags, Session},
+    diagnosis::{
+        link::{Health, Link},
+        operator::{Installation, find_installations, report_not_installed},
+    },
+    failure::Failure,
+    output::{OutputFlags, count_noun, print},
+    snapshot::{Fields, Gap, Snapshot, evaluate, kinds},
+};
+
+/// Arguments of `check`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct CheckArgs {
+    /// Check whether Routewright can be installed, instead of checking an installation.
+    #[arg(long)]
+    pub pre: bool,
+
+    /// Ask only the API server: read no Secret, and send no request to Garage or Tyk.
+    #[arg(long)]
+    pub no_probe: bool,
+
+    /// The format.
+    #[command(flatten)]
+    pub output: OutputFlags,
+
+    /// The cluster.
+    #[command(flatten)]
+    pub kube: KubeFlags,
+}
+
+const AFTER_HELP: &str = "\
+With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters.
+
+Marks: ✓ passed, ✗ failed, ! warning, ? not checked
+
+Exit codes:
+  0  no check failed
+  1  a check failed
+  2  wrong usage, or a kubeconfig that cannot be used
+  3  the API server cannot be reached, or you may not look for the operator";
+
+/// The result of `check`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Checklist {
+    /// The context and the address of the API server.
+    pub cluster: String,
+    /// The worst state of a check.
+    pub state: Health,
+    /// The checks by topic.
+    pub sections: Vec<CheckSection>,
+}
+
+/// The checks of one topic.
+#[derive(Clone, Debug, Serialize)]
+pub struct CheckSection {
+    /// The topic.
+    pub name: &'static str,
+    /// The findings.
+    pub checks: Vec<Link>,
+}
+
+/// The choice of checks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CheckScope<'a> {
+    /// Checks the preconditions instead of an installation.
+    pub is_before_install: bool,
+    /// Sends requests to Garage and Tyk.
+    pub allows_probes: bool,
+    /// `--namespace`
+    pub namespace: Option<&'a str>,
+}
+
+/// Runs the command and returns its exit code.
+pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
+    let session = Session::open(&args.kube).await?;
+    let scope = CheckScope {
+        is_before_install: args.pre,
+        allows_probes: !args.no_probe,
+        namespace: args.kube.namespace.as_deref(),
+    };
+    let found = evaluate(&session, |snapshot| match find_installations(snapshot) {
+        // A check that cannot see the operator must not pass in a script.
+        Err(gap @ (Gap::Forbidden(_) | Gap::Failed(_))) if !args.pre => Err(gap),
+        _ => Ok(run_checks(snapshot, session.describe(), scope)),
+    });
+    let mut checklist = found.await?.map_err(|gap| {
+        Failure::no_access(format!(
+            "cannot look for the operator: {gap}; `why` and `status` work with fewer permissions"
+        ))
+    })?;
+    for link in checklist
+        .sections
+        .iter_mut()
+        .flat_map(|section| &mut section.checks)
+    {
+        link.adapt_command(|command| session.adapt_command(command));
+    }
+    print(&args.output.format(&checklist, Checklist::render)?);
+    Ok(u8::from(checklist.state == Health::Broken))
+}
+
+/// Runs the checks on a snapshot. Pure.
+pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -> Checklist {
+    let found = find_installations(snapshot);
+    let installations = found.as_deref().unwrap_or_default();
+    let mut crds = cluster::check_crds(snapshot, installations);
+    crds.push(cluster::check_gateway_api(snapshot, installations));
+    let (operator, permissions, namespace) = match (scope.is_before_install, &found) {
+        (true, _) => {
+            let present = installations.iter().map(|one| {
+                Link::warning(
+                    one.deployment.title(),
+                    "AlreadyInstalled",
+                    format!("version {} is installed", one.version()),
+                )
+            });
+            (
+                present.collect(),
+                permissions::check_installer(snapshot, scope.namespace.unwrap_or("routewright")),
+                None,
+            )
+        }
+        (false, Err(gap)) => (
+            vec![Link::unknown(kinds::DEPLOYMENT.name, gap)],
+            Vec::new(),
+            scope.namespace,
+        ),
+        (false, Ok(found)) if found.is_empty() => (vec![report_not_installed()], Vec::new(), scope.namespace),
+        (false, Ok(found)) => (
+            found
+                .iter()
+                .flat_map(|one| check_installation(snapshot, one))
+                .collect(),
+            found
+                .iter()
+                .flat_map(|one| permissions::check_operator(snapshot, one))
+                .collect(),
+            scope.namespace,
+        ),
+    };
+    let sections = [
+        ("Kubernetes", vec![cluster::check_kubernetes(snapshot)]),
+        ("CRDs", crds),
+        ("Operator", operator),
+        ("Permissions", permissions),
+        (
+            "Garage",
+            connections::check_garage(snapshot, namespace.unwrap_or_default(), scope.allows_probes),
+        ),
+        ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
+    ];
+    let sections = sections.into_iter().filter(|(_, checks)| !checks.is_empty());
+    let sections: Vec<_> = sections
+        .map(|(name, checks)| CheckSection { name, checks })
+        .collect();
+    let state = sections
+        .iter()
+        .flat_map(|section| &section.checks)
+        .map(|link| link.state)
+        .max();
+    Checklist {
+        cluster,
+        state: state.unwrap_or(Health::Unknown),
+        sections,
+    }
+}
+
+fn check_installation(snapshot: &Snapshot, one: &Installation<'_>) -> Vec<Link> {
+    let mut links = one.judge(snapshot);
+    let own = env!("CARGO_PKG_VERSION");
+    links.push(match one.version() {
+        version if version == own => Link::ok("Version", format!("{own}, the same as this program")),
+        version => Link::warning(
+            "Version",
+            "VersionSkew",
+            format!("the operator is {version}, and this program is {own}"),
+        )
+        .with_remedy("Use the program of the operator's version."),
+    });
+    links.push(match one.features() {
+        features if features.is_empty() => Link::warning("Features", "NothingEnabled", "every feature is disabled")
+            .with_remedy("Upgrade the Helm release with ingress.enabled, gatewayAPI.enabled, garageBuckets.enabled or tyk.enabled."),
+        features => Link::ok("Features", features.join(", ")),
+    });
+    links
+}
+
+impl Checklist {
+    /// Returns the text for people.
+    pub fn render(&self) -> String {
+        let mut text = format!("Cluster: {}\n", self.cluster);
+        for section in &self.sections {
+            text += &format!("\n{}\n", section.name);
+            text.extend(section.checks.iter().map(|link| link.render("  ", true)));
+        }
+        let count = |state| {
+            self.sections
+                .iter()
+                .flat_map(|section| &section.checks)
+                .filter(|link| link.state == state)
+                .count()
+        };
+        let mark = if self.state == Health::Broken {
+            Health::Broken
+        } else {
+            Health::Ok
+        }
+        .mark();
+        let (passed, failed, unknown) = (count(Health::Ok), count(Health::Broken), count(Health::Unknown));
+        text + &format!(
+            "\n{mark} {passed} passed, {failed} failed, {}, {unknown} not checked\n",
+            count_noun(count(Health::Warning), "warning")
+        )
+    }
+}

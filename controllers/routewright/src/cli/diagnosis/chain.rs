@@ -1,0 +1,215 @@
+//! Collects the links from an object to its traffic. Holds the steps that all kinds share, and no walk of a single kind.
+
+use routewright_tyk::objects::Key;
+use serde_json::Value;
+
+use super::{
+    conditions::{NO_STATUS, OUTDATED, explain_conditions, is_unreported},
+    link::{Health, Link},
+    operator::{Needed, explain_silence},
+    remedies::{EVENT, add_step, has_step},
+};
+use crate::cli::snapshot::{Fields, Gap, ObjectKind, Snapshot, is_object_name, kinds};
+
+const MAX_EVENTS: u32 = 50;
+
+/// The links so far.
+pub(super) struct Chain<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) links: Vec<Link>,
+    allows_probes: bool,
+}
+
+impl<'a> Chain<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, allows_probes: bool) -> Self {
+        Self {
+            snapshot,
+            links: Vec::new(),
+            allows_probes,
+        }
+    }
+
+    /// Adds links, except those that another path has added: two parents can share a Gateway.
+    pub(super) fn extend(&mut self, links: impl IntoIterator<Item = Link>) {
+        for link in links {
+            if !self.links.contains(&link) {
+                self.links.push(link);
+            }
+        }
+    }
+
+    pub(super) fn push(&mut self, link: Link) {
+        self.extend([link]);
+    }
+
+    /// Whether a request to Tyk or to the URL can tell something new: every link so far is known, and none is broken.
+    pub(super) fn may_probe(&self) -> bool {
+        self.allows_probes
+            && self.snapshot.is_complete()
+            && self.links.iter().all(|link| link.state != Health::Broken)
+    }
+
+    /// Returns a referenced object, or adds a link that explains its absence.
+    pub(super) fn find(&mut self, kind: ObjectKind, key: &Key, remedy: &str) -> Option<&'a Value> {
+        let subject = format!("{} {key}", kind.name);
+        let link = match self.snapshot.get(kind, key) {
+            Ok(object) => return Some(object),
+            Err(Gap::NotFound) => {
+                Link::broken(subject, "NotFound", "the object does not exist").with_remedy(remedy)
+            }
+            Err(Gap::NotServed) => {
+                Link::broken(subject, "NotServed", "the API server does not serve this kind")
+                    .with_remedy(format!("Install the CRD {}.", kind.crd_name()))
+            }
+            Err(gap) => Link::unknown(subject, gap),
+        };
+        self.push(link);
+        None
+    }
+
+    /// Adds the links for `status.conditions` of an object.
+    pub(super) fn add_status(&mut self, object: &Value) {
+        let conditions = object.items("status.conditions");
+        match is_unreported(conditions) {
+            true => self.add_unreported(&object.title(), "Check that the controller of this object runs."),
+            false => self.extend(explain_conditions(
+                &object.title(),
+                object.text("kind"),
+                object,
+                conditions,
+            )),
+        }
+    }
+
+    pub(super) fn add_unreported(&mut self, subject: &str, remedy: &str) {
+        let link = Link::broken(subject, NO_STATUS, "no controller has reported on it");
+        self.push(link.with_remedy(remedy).into_symptom());
+    }
+
+    /// Looks at the operator if a link so far waits for a controller.
+    pub(super) fn explain_waiting(&mut self, needed: Needed<'_>) {
+        if self
+            .links
+            .iter()
+            .any(|link| [NO_STATUS, OUTDATED, "Deleting"].contains(&link.reason.as_str()))
+        {
+            self.extend(explain_silence(self.snapshot, needed));
+        }
+    }
+
+    /// Adds a link if the object waits for its finalizers.
+    pub(super) fn add_deletion(&mut self, object: &Value) {
+        if object.at("metadata.deletionTimestamp").is_null() {
+            return;
+        }
+        let finalizers: Vec<_> = object
+            .items("metadata.finalizers")
+            .iter()
+            .filter_map(Value::as_str)
+            .collect();
+        let link = Link::broken(
+            object.title(),
+            "Deleting",
+            format!("the deletion waits for {}", finalizers.join(", ")),
+        );
+        let remedy = match object.text("kind") {
+            "GatewayClass" => "Delete the Gateways of this class.",
+            _ => {
+                "Wait for the controller that owns the finalizer. If Routewright was uninstalled, run `routewright cleanup`."
+            }
+        };
+        self.push(link.with_remedy(remedy).into_symptom());
+    }
+
+    /// Adds the Warning events of an object that no condition repeats. An event can be an hour old, so it breaks the chain
+    /// only while it holds up a deletion.
+    pub(super) fn add_events(&mut self, object: &Value) {
+        let fields = format!("involvedObject.uid={},type=Warning", object.text("metadata.uid"));
+        let namespace = object.text_or("metadata.namespace", "default");
+        let events = match self
+            .snapshot
+            .select(kinds::EVENT, namespace, ("", &fields), Some(MAX_EVENTS))
+        {
+            Ok(events) => events,
+            Err(gap @ Gap::Forbidden(_)) => {
+                return self.push(Link::unknown(format!("Events of {}", object.title()), gap));
+            }
+            Err(_) => return,
+        };
+        let is_deleting = !object.at("metadata.deletionTimestamp").is_null();
+        let mut events: Vec<&Value> = events
+            .iter()
+            .filter(|event| has_step(EVENT, event.text("reason")))
+            .collect();
+        events.sort_by_key(|event| {
+            std::cmp::Reverse((event.text("reason"), event.text("metadata.creationTimestamp")))
+        });
+        events.dedup_by_key(|event| event.text("reason"));
+        for event in events {
+            let reason = event.text("reason");
+            let holds_deletion =
+                is_deleting && matches!(reason, "CleanupBlocked" | "DeletionFailed" | "DeletionHeld");
+            let state = if holds_deletion {
+                Health::Broken
+            } else {
+                Health::Warning
+            };
+            let subject = format!(
+                "Event of {} at {}",
+                object.title(),
+                event.text("metadata.creationTimestamp")
+            );
+            self.push(add_step(
+                Link::new(state, subject, reason, event.text("message")),
+                EVENT,
+                object,
+            ));
+        }
+    }
+}
+
+/// Returns a command that creates a grant, or `None` if a name is not safe in a shell. `from` and `to` are YAML fields.
+pub(super) fn build_grant_command(
+    grant: ObjectKind,
+    (from, namespace): (&str, &str),
+    (to, target): (&str, &Key),
+) -> Option<String> {
+    let (api_version, kind) = (grant.api_version, grant.name);
+    let Key {
+        namespace: there,
+        name,
+    } = target;
+    [namespace, there, name].into_iter().all(is_object_name).then(|| {
+        format!(
+            "kubectl create -f - <<EOF\napiVersion: {api_version}\nkind: {kind}\n\
+             metadata: {{name: \"{namespace}-to-{name}\", namespace: \"{there}\"}}\nspec:\n  \
+             from: [{{{from}, namespace: \"{namespace}\"}}]\n  to: [{{{to}, name: \"{name}\"}}]\nEOF"
+        )
+    })
+}
+
+/// Returns a command that creates a ReferenceGrant for the first of `references` that the link's message names, or else
+/// for the first one into another namespace.
+pub(super) fn build_reference_grant<'v>(
+    link: &Link,
+    from: &Value,
+    to: &str,
+    references: impl Iterator<Item = &'v Value>,
+) -> Option<String> {
+    let namespace = from.text("metadata.namespace");
+    let references = references.filter(|reference| reference.text_or("kind", to) == to);
+    let targets: Vec<Key> = references
+        .map(|reference| reference.target(namespace))
+        .filter(|key| key.namespace != namespace)
+        .collect();
+    let target = targets
+        .iter()
+        .find(|key| link.message.contains(&key.to_string()))
+        .or(targets.first())?;
+    let from = format!("group: {}, kind: {}", kinds::ROUTE.group(), from.text("kind"));
+    build_grant_command(
+        kinds::GRANT,
+        (&from, namespace),
+        (&format!("group: \"\", kind: {to}"), target),
+    )
+}

@@ -1,0 +1,128 @@
+//! Turns the conditions of an object into links. Works for any type of condition, also one that this build does not know.
+
+use serde_json::Value;
+
+use super::{
+    link::{Health, Link},
+    remedies::add_step,
+};
+use crate::cli::snapshot::Fields;
+
+/// The reason of an object that no controller has reported on.
+pub const NO_STATUS: &str = "NoStatus";
+/// The reason of an object whose status describes an older spec.
+pub const OUTDATED: &str = "StatusOutdated";
+
+/// Judges one condition.
+pub fn judge(condition: &Value) -> Health {
+    match (condition.text("type"), condition.text("status")) {
+        ("Conflicted" | "PartiallyInvalid", "True") => Health::Broken,
+        ("OverlappingTLSConfig" | "Degraded" | "Stalled", "True") => Health::Warning,
+        ("Conflicted" | "PartiallyInvalid" | "OverlappingTLSConfig" | "Degraded" | "Stalled", _)
+        | (_, "True") => Health::Ok,
+        ("Ready" | "WebsiteExposed" | "Accepted" | "Programmed" | "ResolvedRefs", _)
+        | ("Connected", "False") => Health::Broken,
+        _ => Health::Warning,
+    }
+}
+
+/// Whether no controller has written a condition. The CRDs of Gateway API default theirs to Unknown and Pending.
+pub fn is_unreported(conditions: &[Value]) -> bool {
+    conditions
+        .iter()
+        .all(|c| c.text("status") == "Unknown" && matches!(c.text("reason"), "Pending" | "Waiting"))
+}
+
+/// Finds a condition by its type.
+pub fn find_condition<'a>(conditions: &'a [Value], type_: &str) -> Option<&'a Value> {
+    conditions
+        .iter()
+        .find(|condition| condition.text("type") == type_)
+}
+
+/// Returns the health and the reason of the worst condition; of the most telling one if all are healthy.
+pub fn summarize(conditions: &[Value]) -> (Health, &str) {
+    if is_unreported(conditions) {
+        return (Health::Broken, NO_STATUS);
+    }
+    let telling = ["WebsiteExposed", "Programmed", "Accepted"]
+        .into_iter()
+        .find_map(|type_| find_condition(conditions, type_));
+    let worst = sort_causes_first(conditions)
+        .into_iter()
+        .rev()
+        .max_by_key(|condition| judge(condition));
+    let chosen = worst
+        .filter(|worst| judge(worst) != Health::Ok)
+        .or(telling)
+        .or(worst);
+    chosen.map_or((Health::Ok, ""), |condition| {
+        (judge(condition), condition.text("reason"))
+    })
+}
+
+/// Orders conditions so that one comes before those that it can cause.
+fn sort_causes_first(conditions: &[Value]) -> Vec<&Value> {
+    let mut sorted: Vec<&Value> = conditions.iter().collect();
+    sorted.sort_by_key(|condition| match condition.text("type") {
+        "Ready" | "Accepted" => 0,
+        "Programmed" | "WebsiteExposed" => 2,
+        _ => 1,
+    });
+    sorted
+}
+
+/// Returns one link for the healthy conditions and one for each other. `table` names the steps, and `object` holds the spec.
+pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions: &[Value]) -> Vec<Link> {
+    let mut links: Vec<Link> = Vec::new();
+    let (healthy, failed): (Vec<_>, Vec<_>) = sort_causes_first(conditions)
+        .into_iter()
+        .partition(|c| judge(c) == Health::Ok);
+    let describe = |condition: &&Value| match (condition.text("type"), condition.text("message")) {
+        (type_, "") => type_.to_owned(),
+        (type_, message) => format!("{type_} ({message})"),
+    };
+    let fulfilled: Vec<String> = healthy
+        .iter()
+        .filter(|c| c.text("status") == "True")
+        .map(describe)
+        .collect();
+    if !fulfilled.is_empty() {
+        links.push(Link::ok(subject, fulfilled.join(", ")));
+    }
+    let generation = object.at("metadata.generation").as_i64().unwrap_or_default();
+    let observed = conditions
+        .iter()
+        .filter_map(|c| c.at("observedGeneration").as_i64())
+        .max();
+    let outdated = observed.filter(|observed| *observed < generation);
+    if let Some(observed) = outdated {
+        let message =
+            format!("the status describes generation {observed}, and the spec is at generation {generation}");
+        let link = Link::broken(subject, OUTDATED, message);
+        links.push(
+            link.with_remedy("Wait a few seconds. If the status stays, check that its controller runs.")
+                .into_symptom(),
+        );
+    }
+    for condition in failed {
+        let mut link = Link::new(
+            judge(condition),
+            subject,
+            condition.text("reason"),
+            condition.text("message"),
+        );
+        link.condition = format!("{}={}", condition.text("type"), condition.text("status"));
+        // Accepted, Programmed and Conflicted of a listener repeat one another.
+        if links
+            .iter()
+            .any(|known| known.reason == link.reason && known.message == link.message)
+        {
+            continue;
+        }
+        let mut link = add_step(link, table, object);
+        link.is_symptom |= outdated.is_some();
+        links.push(link);
+    }
+    links
+}

@@ -1,0 +1,216 @@
+//! Walks from a Gateway to Tyk: Gateway, listeners, GatewayClass, OperatorContext. Knows routes only by their parentRef.
+
+use routewright_tyk::objects::{Key, TYK_GROUP};
+use serde_json::Value;
+
+use super::{
+    chain::{Chain, build_reference_grant},
+    conditions::{explain_conditions, is_unreported},
+    link::{Health, Link},
+    operator::Needed,
+    remedies::LISTENER,
+};
+use crate::cli::snapshot::{Fields, Gap, kinds};
+
+/// A route's view of its parent.
+#[derive(Clone, Copy)]
+pub(super) struct Attachment<'a> {
+    /// The parentRef.
+    pub(super) reference: &'a Value,
+    /// The message of the route's condition Accepted, which names the listeners that serve nothing.
+    pub(super) message: &'a str,
+}
+
+/// The place where a parent takes requests.
+#[derive(Default)]
+pub(super) struct Entrance<'a> {
+    /// The first address of the Gateway; may be empty.
+    pub(super) address: &'a str,
+    /// The specs of the selected listeners that work.
+    pub(super) listeners: Vec<&'a Value>,
+    /// The GatewayClass, if the user may see it.
+    pub(super) class: Option<&'a Value>,
+}
+
+/// Returns the OperatorContext that a GatewayClass names.
+pub fn find_class_context(class: &Value) -> Option<Key> {
+    let parameters = class.at("spec.parametersRef");
+    (parameters.text("group") == TYK_GROUP).then(|| parameters.target(""))
+}
+
+/// Whether a GatewayClass is meant for Routewright, under any controllerName.
+pub fn is_tyk_class(class: &Value) -> bool {
+    find_class_context(class).is_some() || class.text("spec.controllerName").starts_with("routewright.dev/")
+}
+
+pub(super) fn walk_gateway<'a>(
+    chain: &mut Chain<'a>,
+    gateway: &'a Value,
+    attachment: Option<Attachment<'_>>,
+) -> Entrance<'a> {
+    add_gateway_status(chain, gateway, attachment.is_some());
+    let listeners = add_listeners(chain, gateway, attachment);
+    Entrance {
+        listeners,
+        ..follow_class(chain, gateway)
+    }
+}
+
+pub(super) fn walk_listener_set<'a>(
+    chain: &mut Chain<'a>,
+    set: &'a Value,
+    attachment: Option<Attachment<'_>>,
+) -> Entrance<'a> {
+    chain.add_status(set);
+    let listeners = add_listeners(chain, set, attachment);
+    let key = set.at("spec.parentRef").target(set.text("metadata.namespace"));
+    let Some(gateway) = chain.find(
+        kinds::GATEWAY,
+        &key,
+        "Correct spec.parentRef of the ListenerSet, or create the Gateway.",
+    ) else {
+        return Entrance::default();
+    };
+    add_gateway_status(chain, gateway, true);
+    Entrance {
+        listeners,
+        ..follow_class(chain, gateway)
+    }
+}
+
+fn add_gateway_status(chain: &mut Chain<'_>, gateway: &Value, is_parent: bool) {
+    let first = chain.links.len();
+    chain.add_status(gateway);
+    for link in chain.links.iter_mut().skip(first) {
+        // Tyk serves the routes of a Gateway whose address is unknown.
+        if is_parent
+            && link.condition == "Programmed=False"
+            && matches!(link.reason.as_str(), "UnsupportedAddress" | "AddressNotUsable")
+        {
+            link.state = Health::Warning;
+        }
+    }
+}
+
+/// Adds the listeners that a route selects, or all. Returns the specs of those that work.
+fn add_listeners<'a>(
+    chain: &mut Chain<'a>,
+    owner: &'a Value,
+    attachment: Option<Attachment<'_>>,
+) -> Vec<&'a Value> {
+    let is_selected = |listener: &&Value| {
+        let matches = |field, wanted: &Value| wanted.is_null() || wanted == listener.at(field);
+        attachment.is_none_or(|to| {
+            matches("name", to.reference.at("sectionName")) && matches("port", to.reference.at("port"))
+        })
+    };
+    let (mut working, mut found) = (Vec::new(), Vec::new());
+    for listener in owner.items("spec.listeners").iter().filter(is_selected) {
+        let name = listener.text("name");
+        let Some(status) = owner
+            .items("status.listeners")
+            .iter()
+            .find(|one| one.text("name") == name)
+        else {
+            continue;
+        };
+        let subject = format!(
+            "Listener {name} of {} ({}, port {})",
+            owner.key(),
+            listener.text("protocol"),
+            listener.at("port")
+        );
+        let links = explain_conditions(&subject, LISTENER, owner, status.items("conditions"));
+        if links.iter().all(|link| link.state != Health::Broken) {
+            working.push(listener);
+        }
+        found.push((listener, links));
+    }
+    for (listener, links) in found {
+        // A broken listener does not concern a route that another listener serves.
+        let is_named = |to: Attachment<'_>| {
+            to.message
+                .contains(&format!("listener {} of", listener.text("name")))
+        };
+        let matters = working.is_empty() || attachment.is_none_or(is_named);
+        chain.extend(links.into_iter().map(|mut link| {
+            if !matters {
+                link.state = link.state.min(Health::Warning);
+            }
+            match link.reason.as_str() {
+                "RefNotPermitted" => {
+                    let command = build_reference_grant(
+                        &link,
+                        owner,
+                        "Secret",
+                        listener.items("tls.certificateRefs").iter(),
+                    );
+                    link.with_command(command)
+                }
+                _ => link,
+            }
+        }));
+    }
+    working
+}
+
+fn follow_class<'a>(chain: &mut Chain<'a>, gateway: &'a Value) -> Entrance<'a> {
+    let key = Key::cluster(gateway.text("spec.gatewayClassName"));
+    let class = chain.find(
+        kinds::GATEWAY_CLASS,
+        &key,
+        "Correct spec.gatewayClassName of the Gateway, or create the GatewayClass.",
+    );
+    if let Some(class) = class {
+        walk_class(chain, class);
+    }
+    let address = gateway
+        .items("status.addresses")
+        .first()
+        .map_or("", |address| address.text("value"));
+    if !address.is_empty() {
+        chain.push(Link::ok(format!("Address of {}", gateway.title()), address));
+    }
+    Entrance {
+        address,
+        listeners: Vec::new(),
+        class,
+    }
+}
+
+pub(super) fn walk_class(chain: &mut Chain<'_>, class: &Value) {
+    let controller = class.text("spec.controllerName");
+    if !is_tyk_class(class) && is_unreported(class.items("status.conditions")) {
+        let link = Link::broken(
+            class.title(),
+            "NoController",
+            format!("the controller {controller} has not accepted the class"),
+        );
+        let remedy = format!(
+            "Install or start that controller. A class for Tyk needs the controllerName {}.",
+            routewright_tyk::CONTROLLER_NAME
+        );
+        return chain.push(link.with_remedy(remedy));
+    }
+    chain.add_status(class);
+    if let Some(key) = find_class_context(class) {
+        let subject = format!("{} {key}", kinds::CONTEXT.name);
+        match chain.snapshot.get(kinds::CONTEXT, &key) {
+            Ok(context) => add_context(chain, context),
+            // The class reports a context that does not exist.
+            Err(Gap::NotFound | Gap::NotServed) => {}
+            Err(gap) => chain.push(Link::unknown(subject, gap)),
+        }
+    }
+    if is_tyk_class(class) {
+        chain.explain_waiting(Needed::Tyk(controller));
+    }
+}
+
+/// Adds the conditions of an OperatorContext. Its CRD may be Tyk Operator's, which has none.
+pub(super) fn add_context(chain: &mut Chain<'_>, context: &Value) {
+    match context.items("status.conditions") {
+        [] => chain.push(Link::ok(context.title(), "exists")),
+        _ => chain.add_status(context),
+    }
+}

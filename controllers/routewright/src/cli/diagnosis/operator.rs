@@ -1,0 +1,437 @@
+//! Finds the installations of Routewright in a cluster, and judges their Pods, leader, controllers and watches.
+
+use routewright_tyk::{CONTROLLER_NAME, objects::Key};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::link::{Health, Link};
+use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
+
+/// The name of the operator's container, also under `nameOverride`.
+pub const CONTAINER: &str = "routewright";
+const MAX_PODS: u32 = 20;
+const MAX_DEPLOYMENTS: u32 = 500;
+
+/// One Deployment of the operator.
+#[derive(Clone, Copy, Debug)]
+pub struct Installation<'a> {
+    /// The Deployment.
+    pub deployment: &'a Value,
+    container: &'a Value,
+}
+
+/// The state of a controller or a watch, as the operator's `/readyz?verbose` gives it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct PartState {
+    /// The controller, or the watched kind with its selector.
+    pub name: String,
+    /// The state, with details.
+    pub state: String,
+}
+
+/// The controllers and watches of one operator process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ProcessState {
+    /// The controllers.
+    pub controllers: Vec<PartState>,
+    /// The watches.
+    pub watches: Vec<PartState>,
+}
+
+/// Finds the Deployments of the operator in all namespaces.
+pub fn find_installations(snapshot: &Snapshot) -> Result<Vec<Installation<'_>>, Gap> {
+    let find = |labels| {
+        let deployments = snapshot.select(kinds::DEPLOYMENT, "", (labels, ""), Some(MAX_DEPLOYMENTS))?;
+        Ok::<Vec<_>, Gap>(deployments.iter().filter_map(Installation::of).collect())
+    };
+    match find("app.kubernetes.io/name=routewright")? {
+        // The chart value nameOverride changes the label.
+        found if found.is_empty() => find("app.kubernetes.io/name"),
+        found => Ok(found),
+    }
+}
+
+/// Returns the finding for a cluster without an installation.
+pub fn report_not_installed() -> Link {
+    Link::broken(
+        "Operator",
+        "NotInstalled",
+        "no Deployment of Routewright was found",
+    )
+    .with_remedy("Install Routewright, or choose another --context. This command checks the cluster first:")
+    .with_command("routewright check --pre".to_owned())
+}
+
+/// Returns the label selector that a map of labels stands for.
+pub fn format_selector(labels: &Value) -> String {
+    let pairs = labels.as_object().into_iter().flatten();
+    let pairs: Vec<_> = pairs
+        .map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default()))
+        .collect();
+    pairs.join(",")
+}
+
+/// Finds the literal value of a container's environment variable.
+pub fn find_variable<'a>(container: &'a Value, name: &str) -> Option<&'a str> {
+    container
+        .items("env")
+        .iter()
+        .rfind(|entry| entry.text("name") == name)?
+        .at("value")
+        .as_str()
+}
+
+/// Whether a text is a spelling of `true`.
+pub fn is_true(text: &str) -> bool {
+    ["true", "yes", "on", "1", "t", "y"].contains(&text.trim().to_ascii_lowercase().as_str())
+}
+
+fn is_ready(pod: &Value) -> bool {
+    let mut conditions = pod.items("status.conditions").iter();
+    conditions.any(|c| c.text("type") == "Ready" && c.text("status") == "True")
+}
+
+impl<'a> Installation<'a> {
+    fn of(deployment: &'a Value) -> Option<Self> {
+        let mut containers = deployment.items("spec.template.spec.containers").iter();
+        let container = containers.find(|container| container.text("name") == CONTAINER)?;
+        Some(Self {
+            deployment,
+            container,
+        })
+    }
+
+    /// Returns a setting by its variable. The flag of the same name wins, as in the operator.
+    pub fn setting(&self, variable: &str) -> Option<&'a str> {
+        let flag = format!("--{}", variable.to_ascii_lowercase().replace('_', "-"));
+        let mut words = self.container.items("args").iter().filter_map(Value::as_str);
+        while let Some(word) = words.next() {
+            match word.split_once('=') {
+                Some((name, value)) if name == flag => return Some(value),
+                None if word == flag => {
+                    return words
+                        .next()
+                        .filter(|next| !next.starts_with('-'))
+                        .or(Some("true"));
+                }
+                _ => {}
+            }
+        }
+        find_variable(self.container, variable).filter(|value| !value.is_empty())
+    }
+
+    /// Whether the switch with this variable is on.
+    pub fn is_enabled(&self, variable: &str) -> bool {
+        self.setting(variable).is_some_and(is_true)
+    }
+
+    /// Returns the enabled features by the names of their flags, such as `gateway-api`.
+    pub fn features(&self) -> Vec<String> {
+        let variables = self.container.items("env").iter().map(|entry| entry.text("name"));
+        let enabled = variables
+            .filter(|name| self.is_enabled(name))
+            .filter_map(|name| name.strip_prefix("ENABLE_"));
+        enabled
+            .map(|name| name.to_ascii_lowercase().replace('_', "-"))
+            .collect()
+    }
+
+    /// Returns the controllerName that the installation serves.
+    pub fn controller_name(&self) -> &'a str {
+        self.setting("TYK_CONTROLLER_NAME").unwrap_or(CONTROLLER_NAME)
+    }
+
+    /// Returns the watched namespaces; empty for all.
+    pub fn namespaces(&self) -> Vec<&'a str> {
+        let names = self.setting("WATCH_NAMESPACES").unwrap_or_default().split(',');
+        names.map(str::trim).filter(|name| !name.is_empty()).collect()
+    }
+
+    /// Returns the version that the chart installed.
+    pub fn version(&self) -> &'a str {
+        let label = self
+            .deployment
+            .at("metadata.labels")
+            .get("app.kubernetes.io/version");
+        label.and_then(Value::as_str).unwrap_or("unknown")
+    }
+
+    /// Returns the operator's image.
+    pub fn image(&self) -> &'a str {
+        self.container.text("image")
+    }
+
+    /// Returns the operator's ServiceAccount.
+    pub fn account(&self) -> Key {
+        Key::new(
+            self.namespace(),
+            self.deployment
+                .text_or("spec.template.spec.serviceAccountName", "default"),
+        )
+    }
+
+    fn namespace(&self) -> &'a str {
+        self.deployment.text("metadata.namespace")
+    }
+
+    /// Returns the operator's Pods, without those of the chart's Jobs.
+    pub fn find_pods(&self, snapshot: &'a Snapshot) -> Result<Vec<&'a Value>, Gap> {
+        let selector = format_selector(self.deployment.at("spec.selector.matchLabels"));
+        let pods = snapshot.select(kinds::POD, self.namespace(), (&selector, ""), Some(MAX_PODS))?;
+        let is_replica = |pod: &&Value| {
+            pod.items("metadata.ownerReferences")
+                .iter()
+                .any(|owner| owner.text("kind") == "ReplicaSet")
+        };
+        Ok(pods.iter().filter(is_replica).collect())
+    }
+
+    /// Returns the Pod that holds the Lease, or the only Pod of an installation without leader election.
+    pub fn find_leader(&self, snapshot: &'a Snapshot) -> Result<Option<&'a Value>, Gap> {
+        let pods = self.find_pods(snapshot);
+        if !self.setting("LEADER_ELECT").is_none_or(is_true) {
+            return Ok(pods?.first().copied());
+        }
+        let name = format!("{}-leader", self.setting("INSTANCE").unwrap_or("routewright"));
+        let holder = match snapshot.get(kinds::LEASE, &Key::new(self.namespace(), name)) {
+            Err(Gap::NotFound) => "",
+            lease => lease?.text("spec.holderIdentity"),
+        };
+        // The identity is the Pod's name and a random suffix.
+        let name = holder.rsplit_once('-').map_or("", |(pod, _)| pod);
+        Ok(pods?.into_iter().find(|pod| pod.text("metadata.name") == name))
+    }
+
+    /// Reads a path from a named port of a Pod, through the API server.
+    pub fn read_endpoint(
+        &self,
+        snapshot: &'a Snapshot,
+        pod: &Value,
+        port: &str,
+        path: &str,
+    ) -> Result<&'a str, Gap> {
+        let found = self
+            .container
+            .items("ports")
+            .iter()
+            .find(|one| one.text("name") == port);
+        let number = found
+            .ok_or_else(|| Gap::Failed(format!("the container has no port {port}")))?
+            .at("containerPort");
+        let pods = kinds::POD.collection_path(self.namespace());
+        snapshot.read_text(format!(
+            "{pods}/{}:{number}/proxy{path}",
+            pod.text("metadata.name")
+        ))
+    }
+
+    /// Reads the controllers and watches of the leader, or else of a running Pod. `None` without such a Pod.
+    pub fn read_process(&self, snapshot: &'a Snapshot) -> Result<Option<ProcessState>, Gap> {
+        let leader = match self.find_leader(snapshot) {
+            Err(Gap::Unread) => return Err(Gap::Unread),
+            leader => leader.ok().flatten(),
+        };
+        let mut pods = leader.into_iter().chain(self.find_pods(snapshot)?);
+        let Some(pod) = pods.find(|pod| pod.text("status.phase") == "Running") else {
+            return Ok(None);
+        };
+        let text = self.read_endpoint(snapshot, pod, "probes", "/readyz?verbose")?;
+        let parse = |prefix| {
+            let lines = text
+                .lines()
+                .filter_map(|line| line.strip_prefix(prefix)?.split_once(": "));
+            lines
+                .map(|(name, state)| PartState {
+                    name: name.to_owned(),
+                    state: state.to_owned(),
+                })
+                .collect()
+        };
+        Ok(Some(ProcessState {
+            controllers: parse("controller "),
+            watches: parse("watch "),
+        }))
+    }
+
+    /// Judges the replicas, the leader, the controllers and the watches.
+    pub fn judge(&self, snapshot: &'a Snapshot) -> Vec<Link> {
+        let mut links = vec![self.judge_replicas(snapshot)];
+        if *self.deployment.at("spec.replicas") == 0 {
+            return links;
+        }
+        let Key { namespace, name } = self.deployment.key();
+        let logs = format!("kubectl -n {namespace} logs deployment/{name}");
+        links.push(match self.find_leader(snapshot) {
+            Ok(Some(pod)) => Link::ok("Leader", pod.text("metadata.name")),
+            Ok(None) => Link::broken("Leader", "NoLeader", "no Pod holds the Lease")
+                .with_remedy(
+                    "Wait a few seconds for the election. If no leader appears, read the operator's log.",
+                )
+                .with_command(logs),
+            Err(gap) => Link::unknown("Leader", gap),
+        });
+        match self.read_process(snapshot) {
+            Ok(process) => links.extend(process.iter().flat_map(judge_process)),
+            Err(gap) => links.push(Link::unknown("Controllers and watches", gap)),
+        }
+        links
+    }
+
+    fn judge_replicas(&self, snapshot: &'a Snapshot) -> Link {
+        let (subject, Key { namespace, name }) = (self.deployment.title(), self.deployment.key());
+        let count = |path| self.deployment.at(path).as_i64().unwrap_or_default();
+        let (wanted, ready) = (count("spec.replicas"), count("status.readyReplicas"));
+        let message = format!("{ready} of {wanted} replicas ready");
+        if wanted == 0 {
+            return Link::broken(subject, "ScaledToZero", "the operator is stopped")
+                .with_remedy("Start the operator.")
+                .with_command(format!(
+                    "kubectl -n {namespace} scale deployment/{name} --replicas=1"
+                ));
+        }
+        let pods = self.find_pods(snapshot).unwrap_or_default();
+        let unready = pods
+            .into_iter()
+            .find(|pod| !is_ready(pod) && pod.at("metadata.deletionTimestamp").is_null());
+        if ready >= wanted && unready.is_none() {
+            return Link::ok(subject, message);
+        }
+        let state = if ready == 0 {
+            Health::Broken
+        } else {
+            Health::Warning
+        };
+        let containers = unready.map_or(&[][..], |pod| pod.items("status.containerStatuses"));
+        let mut waiting = containers
+            .iter()
+            .map(|container| container.text("state.waiting.reason"));
+        let reason = waiting.find(|reason| !reason.is_empty()).unwrap_or("NotReady");
+        let remedy = match reason.contains("Image") {
+            true => format!(
+                "Make the image {} available to the nodes, or set image.repository and image.tag.",
+                self.image()
+            ),
+            false => "Read the events and the log of the Pod.".to_owned(),
+        };
+        let target = unready.map_or(format!("deployment/{name}"), |pod| {
+            format!("pod/{}", pod.text("metadata.name"))
+        });
+        Link::new(state, subject, reason, message)
+            .with_remedy(remedy)
+            .with_command(format!("kubectl -n {namespace} describe {target}"))
+    }
+}
+
+fn judge_process(process: &ProcessState) -> Vec<Link> {
+    let mut links = Vec::new();
+    let mut running = 0;
+    for PartState { name, state } in &process.controllers {
+        let subject = format!("Controller {name}");
+        match state.split([',', ' ']).next().unwrap_or_default() {
+            "Running" => running += 1,
+            "Disabled" | "WaitingForLease" => {}
+            reason @ "WaitingForApi" => links.push(
+                Link::broken(subject, reason, state)
+                    .with_remedy("Install the missing CRDs. The operator needs no restart."),
+            ),
+            reason => links.push(
+                Link::warning(subject, reason, state)
+                    .with_remedy("If the state lasts, read the operator's log."),
+            ),
+        }
+    }
+    for PartState { name, state } in &process.watches {
+        let subject = format!("Watch {name}");
+        if state.contains("forbidden: ") {
+            links
+                .push(Link::broken(subject, "Forbidden", state).with_remedy(
+                    "Give the operator's ServiceAccount the permission that the message names.",
+                ));
+        } else if state.contains(": ") || state.contains("undecodable") {
+            links.push(
+                Link::warning(subject, "WatchFailing", state)
+                    .with_remedy("If the state lasts, read the operator's log."),
+            );
+        }
+    }
+    if links.is_empty() {
+        links.push(Link::ok(
+            "Controllers",
+            format!("{running} running, with {} watches", process.watches.len()),
+        ));
+    }
+    links
+}
+
+/// The installation that an object needs.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Needed<'a> {
+    /// One that serves this controllerName.
+    Tyk(&'a str),
+    /// One that manages buckets in this namespace.
+    Buckets(&'a str),
+    /// One that reports on the exposure of buckets in this namespace.
+    Exposure(&'a str),
+}
+
+/// Explains why an object has no current status.
+pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
+    let mut found = match find_installations(snapshot) {
+        Ok(found) if found.is_empty() => return vec![report_not_installed()],
+        Ok(found) => found,
+        Err(gap) => return vec![Link::unknown("Operator", gap)],
+    };
+    let (variables, value): (&[&str], _) = match needed {
+        Needed::Tyk(_) => (&["ENABLE_TYK"], "tyk.enabled"),
+        Needed::Buckets(_) => (&["ENABLE_GARAGE_BUCKETS"], "garageBuckets.enabled"),
+        Needed::Exposure(_) => (
+            &["ENABLE_INGRESS", "ENABLE_GATEWAY_API", "ENABLE_GARAGE_BUCKETS"],
+            "ingress.enabled",
+        ),
+    };
+    found.retain(|one| variables.iter().any(|variable| one.is_enabled(variable)));
+    if found.is_empty() {
+        let other = match needed {
+            Needed::Tyk(_) => "",
+            Needed::Buckets(_) => " If another operator manages your buckets, check that operator instead.",
+            Needed::Exposure(_) => " For an HTTPRoute, set gatewayAPI.enabled=true instead.",
+        };
+        let link = Link::broken(
+            "Operator",
+            "FeatureDisabled",
+            format!("no installation runs with {value}"),
+        );
+        return vec![link.with_remedy(format!(
+            "Upgrade the Helm release with --set {value}=true.{other}"
+        ))];
+    }
+    let is_responsible = |one: &&Installation<'_>| match needed {
+        Needed::Tyk(name) => one.controller_name() == name,
+        Needed::Buckets(namespace) | Needed::Exposure(namespace) => {
+            one.namespaces().is_empty() || one.namespaces().contains(&namespace)
+        }
+    };
+    match (found.iter().find(is_responsible), needed) {
+        (Some(one), _) => one.judge(snapshot),
+        (None, Needed::Tyk(name)) => {
+            let served: Vec<_> = found.iter().map(Installation::controller_name).collect();
+            let message = format!(
+                "the GatewayClass names {name}, and Routewright serves {}",
+                served.join(", ")
+            );
+            vec![
+                Link::broken("Operator", "OtherControllerName", message).with_remedy(
+                    "Create the GatewayClass again with the operator's name in spec.controllerName.",
+                ),
+            ]
+        }
+        (None, Needed::Buckets(namespace) | Needed::Exposure(namespace)) => {
+            let link = Link::broken(
+                "Operator",
+                "NamespaceNotWatched",
+                format!("no installation watches namespace {namespace}"),
+            );
+            vec![link.with_remedy(format!("Add {namespace} to the chart value watchNamespaces."))]
+        }
+    }
+}

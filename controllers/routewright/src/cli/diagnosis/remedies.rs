@@ -1,0 +1,333 @@
+//! The next step for every reason of a condition or a Warning event. Data only: the chains decide which step comes first.
+
+use serde_json::Value;
+
+use super::link::Link;
+use crate::cli::snapshot::Fields;
+
+/// The command that goes with a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StepAction {
+    /// The step concerns another object, or no object.
+    Plain,
+    /// `kubectl edit` of the object.
+    Edit,
+    /// `kubectl patch` of the object with this merge patch.
+    Patch(&'static str),
+    /// Another link holds the cause, if the user may see it.
+    Symptom,
+}
+
+use StepAction::{Edit, Patch, Plain, Symptom};
+
+/// A reason, a part of the message that selects the row (empty for any), the action and the step. The first match counts.
+type StepRow = (&'static str, &'static str, StepAction, &'static str);
+
+/// The table for the conditions of a listener.
+pub const LISTENER: &str = "Listener";
+/// The table for events.
+pub const EVENT: &str = "Event";
+/// The table for answers that Tyk gave to the operator's or this program's probe.
+pub const CONNECTION: &str = "OperatorContext";
+
+const GRANT: &str = "Create a GarageReferenceGrant in the cluster's namespace, or ask its owner to.";
+const CLUSTER: &str = "Make the GarageCluster ready, or ask its owner to.";
+const FIELD: &str = "Correct the field that the message names.";
+const LISTENERS: &str = "Correct the listeners that are not valid.";
+const CLASS: &str = "Repair the OperatorContext of the GatewayClass, or ask the owner of the class to.";
+const RETAIN: &str = r#"{"spec":{"deletionPolicy":"Retain"}}"#;
+
+#[rustfmt::skip]
+const BUCKET_STEPS: &[StepRow] = &[
+    ("ClusterNotReady", "", Symptom, CLUSTER),
+    ("ClusterNotVisible", "", Plain, "Let the operator see the GarageCluster, as the message says."),
+    ("GrantDenied", "", Plain, GRANT),
+    ("InvalidSpec", "", Edit, FIELD),
+    ("Unsupported", "", Edit, "Remove the field that the message names."),
+    ("InvalidAlias", "", Edit, "Set spec.globalAlias to 3 to 63 lower-case letters, digits, dots and hyphens."),
+    ("AliasTaken", "", Edit, "Choose another spec.globalAlias. If the existing bucket is yours, adopt it with spec.bucketId."),
+    ("InvalidBucketId", "", Edit, "Set spec.bucketId to all 64 digits that `garage bucket info` shows, or remove the field."),
+    ("BucketIdChanged", "", Edit, "Set spec.bucketId back to the value of status.bucketId."),
+    ("BucketNotFound", "", Edit, "Correct spec.bucketId, or remove the field to get a new bucket."),
+    ("BucketLost", "", Plain, "Restore Garage from a backup. For a new, empty bucket, delete the GarageBucket and create it again."),
+    ("BucketClaimed", "", Plain, "Delete this GarageBucket, which leaves the bucket in Garage to the other one."),
+    ("InvalidQuota", "", Edit, "Set the quota to a size such as 10Gi, or remove it."),
+    ("BucketNotEmpty", "", Patch(RETAIN), "Empty the bucket, or keep it in Garage with spec.deletionPolicy: Retain."),
+    ("CreationUnanswered", "", Plain, "Wait a minute: Routewright looks for the bucket once more and then finishes the deletion."),
+    ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
+    ("WaitingForAlias", "", Symptom, "Wait until the bucket controller records status.globalAlias."),
+    ("IngressDisabled", "", Plain, "Upgrade the Helm release with --set ingress.enabled=true, or use spec.websiteExposure.gateway."),
+    ("GatewayAPIUnavailable", "does not serve", Plain, "Install the Gateway API CRDs. The operator needs no restart."),
+    ("GatewayAPIUnavailable", "", Plain, "Upgrade the Helm release with --set gatewayAPI.enabled=true, or use spec.websiteExposure.ingress."),
+    ("NotReady", "keeps deleting", Plain, "Find and stop the client that deletes the Ingress or HTTPRoute."),
+    ("NotReady", "is being deleted", Plain, "Repair the controller that owns the finalizer, or remove the finalizer."),
+    ("NotReady", "", Symptom, "Make the Gateway accept the HTTPRoute: check spec.websiteExposure.gateway.parentRefs."),
+    ("ReconcileFailed", "create a GarageReferenceGrant", Plain, GRANT),
+    ("ReconcileFailed", "spec.website.enabled", Patch(r#"{"spec":{"website":{"enabled":true}}}"#), "Set spec.website.enabled to true."),
+    ("ReconcileFailed", "spec.webApi.", Plain, "Correct spec.webApi of the GarageCluster, as the message says."),
+    ("ReconcileFailed", "is not this bucket's", Plain, "Delete or rename the object that has the name, or let the bucket adopt it."),
+    ("ReconcileFailed", "is not allowed here", Edit, "Use a name that the message allows, or ask the operator's administrator."),
+    ("ReconcileFailed", "spec.websiteExposure", Edit, "Correct the field of spec.websiteExposure that the message names."),
+    ("ReconcileFailed", "forbidden", Plain, "Give the operator's ServiceAccount the permission that the message names."),
+    ("ReconcileFailed", "GarageCluster", Symptom, CLUSTER),
+    ("ReconcileFailed", "", Plain, "Remove the cause of the refusal that the message quotes. Routewright retries."),
+];
+
+#[rustfmt::skip]
+const GARAGE_CLUSTER_STEPS: &[StepRow] = &[
+    ("InvalidSpec", "", Edit, FIELD),
+    ("ClusterNotFound", "", Edit, "Correct spec.connectTo.clusterRef, or create that GarageCluster."),
+    ("TokenNotFound", "", Edit, "Create the Secret with Garage's admin token, or correct adminTokenSecretRef."),
+    ("TokenUnreadable", "", Plain, "Let the operator get Secrets in this namespace. The chart does with garageBuckets.enabled=true."),
+    ("InvalidToken", "", Plain, "Put Garage's admin token into the Secret, without quotes."),
+    ("Unauthorized", "", Plain, "Put a valid admin token into the Secret, or correct adminTokenSecretRef. Check the token's expiry and scope."),
+    ("AdminAPIUnreachable", "", Edit, "Start Garage, or correct spec.connectTo.adminApiEndpoint."),
+    ("NotGarage", "", Edit, "Point spec.connectTo.adminApiEndpoint at the Admin API (port 3903), not at the S3 or web port."),
+];
+
+#[rustfmt::skip]
+const CONNECTION_STEPS: &[StepRow] = &[
+    ("InvalidParameters", "", Plain, "Give the OperatorContext a mode, url and auth, in spec.env or in the Secret of spec.secretRef."),
+    ("Unauthorized", "", Plain, "Put the gateway's secret, or a Dashboard user's API key, into TYK_AUTH (or spec.env.auth) of the OperatorContext."),
+    ("UnexpectedResponse", "", Plain, "Read Tyk's log, and check TYK_URL and TYK_MODE (or spec.env) of the OperatorContext."),
+    ("InvalidConnection", "", Plain, "Correct the URL or the credential of the OperatorContext, as the message says."),
+    ("Unreachable", "", Plain, "Start Tyk, or correct TYK_URL and TYK_MODE (or spec.env) of the OperatorContext."),
+];
+
+#[rustfmt::skip]
+const CLASS_STEPS: &[StepRow] = &[
+    ("InvalidParameters", "Secret", Plain, "Create or complete the Secret of the OperatorContext, with TYK_MODE, TYK_URL and TYK_AUTH."),
+    ("InvalidParameters", "", Edit, "Point spec.parametersRef, with its namespace, at an OperatorContext that has a mode, url and auth."),
+    ("UnsupportedVersion", "", Plain, "Install a release of the Gateway API CRDs that the message lists, when you can."),
+];
+
+#[rustfmt::skip]
+const GATEWAY_STEPS: &[StepRow] = &[
+    ("ListenersNotValid", "", Symptom, LISTENERS),
+    ("Invalid", "gateway-namespaces", Plain, "Ask the owner of the GatewayClass to allow this namespace, or use another class."),
+    ("Invalid", "", Symptom, "Correct the Gateway, or its GatewayClass, as the message says."),
+    ("InvalidParameters", "", Edit, "Point spec.infrastructure.parametersRef at a valid OperatorContext in the Gateway's namespace."),
+    ("UnsupportedAddress", "spec.addresses[", Edit, "Use only the types IPAddress and Hostname in spec.addresses."),
+    ("UnsupportedAddress", "", Plain, "Set spec.dataPlane.serviceRef of the OperatorContext to the Service of the Tyk gateways."),
+    ("Pending", "", Symptom, CLASS),
+    ("AddressNotAssigned", "", Plain, "Give the Gateway's Service an address: install a load balancer provider, or use the type ClusterIP."),
+    ("AddressNotUsable", "", Edit, "Remove the address from spec.addresses, or give it to the Service of the data plane."),
+];
+
+#[rustfmt::skip]
+const LISTENER_STEPS: &[StepRow] = &[
+    ("UnsupportedProtocol", "", Edit, "Set the listener's protocol to HTTP, or to HTTPS with tls.mode: Terminate."),
+    ("UnsupportedValue", "", Edit, FIELD),
+    ("PortUnavailable", "", Edit, "Set the listener's port to one that the message lists, or add the port to the Service."),
+    ("ProtocolConflict", "", Edit, "Move one of the two listeners to another port."),
+    ("HostnameConflict", "", Edit, "Remove one of the two listeners, or give it another hostname."),
+    ("InvalidCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls whose key fits its certificate, or correct tls.certificateRefs."),
+    ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to."),
+    ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds."),
+    ("Invalid", "", Symptom, "Correct the listener or its Gateway, as their other conditions say."),
+    ("Pending", "", Symptom, CLASS),
+    ("OverlappingHostnames", "", Edit, "Give the HTTPS listeners hostnames that do not overlap, unless the overlap is intended."),
+];
+
+#[rustfmt::skip]
+const LISTENER_SET_STEPS: &[StepRow] = &[
+    ("ListenersNotValid", "", Symptom, LISTENERS),
+    ("NotAllowed", "", Plain, "Ask the Gateway's owner to admit this namespace in spec.allowedListeners."),
+    ("Invalid", "", Edit, FIELD),
+    ("ParentNotAccepted", "", Symptom, "Repair the Gateway, or ask its owner to."),
+    ("ParentNotProgrammed", "", Symptom, "Repair the Gateway, or ask its owner to."),
+];
+
+#[rustfmt::skip]
+const ROUTE_STEPS: &[StepRow] = &[
+    ("NoMatchingParent", "cannot be used", Symptom, "Repair the Gateway, or ask its owner to."),
+    ("NoMatchingParent", "adds no listener", Symptom, "Repair the ListenerSet, or ask its owner to."),
+    ("NoMatchingParent", "", Edit, "Set sectionName and port in parentRefs to a listener of the Gateway, or remove them."),
+    ("EnvironmentUnresolved", "", Symptom, CLASS),
+    ("NotAllowedByListeners", "", Plain, "Admit this namespace in allowedRoutes of the Gateway's listener, or ask the Gateway's owner to."),
+    ("NoMatchingListenerHostname", "", Edit, "Use a hostname that a listener of the Gateway covers."),
+    ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
+    ("UnsupportedValue", "", Edit, "Change or remove the rules that the message names."),
+    ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that the attached TykOasApiDefinition names."),
+    ("BaseDocumentInvalid", "", Plain, "Correct the document of the attached TykOasApiDefinition, as the message says."),
+    ("AttachmentConflict", "", Plain, "Remove the setting that the message names from the route or from the attached TykOasApiDefinition."),
+    ("DataPlaneShared", "", Edit, "Keep only one of the two Gateways in parentRefs, or give the Gateways different tags."),
+    ("TranslationFailed", "check the credential", Plain, "Put the gateway's secret, or a Dashboard user's API key, into TYK_AUTH (or spec.env.auth) of the OperatorContext."),
+    ("TranslationFailed", "TYK_URL", Plain, "Correct TYK_URL and TYK_MODE (or spec.env) of the OperatorContext."),
+    ("TranslationFailed", "OperatorContext", Plain, "Start Tyk, or correct TYK_URL (or spec.env.url) of the OperatorContext. Routewright retries."),
+    ("TranslationFailed", "", Plain, "Remove the cause of Tyk's refusal, which the message quotes. Routewright retries."),
+    ("InvalidKind", "", Edit, "Point backendRefs at a Service with a port. The Service must not be an ExternalName."),
+    ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the backend's namespace, or ask its owner to."),
+    ("BackendNotFound", "", Edit, "Create the Service, or correct its name and port in backendRefs."),
+    ("UnsupportedProtocol", "", Plain, "Set appProtocol of the Service's port to http, or remove it."),
+];
+
+#[rustfmt::skip]
+const DEFINITION_STEPS: &[StepRow] = &[
+    ("NotAttached", "", Edit, "Point spec.targetRefs at an HTTPRoute or Gateway of this namespace that Routewright serves."),
+    ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that spec.tykOAS.configmapRef names."),
+    ("DocumentInvalid", "", Plain, "Correct spec.tykOAS.configmapRef, or the document in the ConfigMap, as the message says."),
+    ("AttachmentConflict", "", Plain, "Remove one of the definitions that have the same target."),
+    ("UnsupportedTarget", "", Edit, "Use only HTTPRoute and Gateway of gateway.networking.k8s.io in spec.targetRefs."),
+    ("GatewayAPIUnavailable", "", Plain, "Install the Gateway API CRDs, and upgrade the Helm release with --set tyk.enabled=true."),
+];
+
+#[rustfmt::skip]
+const EVENT_STEPS: &[StepRow] = &[
+    ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
+    ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
+    ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
+    ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
+    ("StatusOwnedByAnother", "", Plain, "Let only one operator write this status."),
+    ("StatusContested", "", Plain, "Let only one installation watch this object."),
+    ("StatusNotWritten", "", Plain, "Install the CRD of this release, which has a status subresource."),
+    ("StatusTruncated", "", Edit, "Remove the parentRefs or listeners that you do not need."),
+    ("ReportOutsideContract", "", Plain, "Report this bug, with the archive of `routewright collect`."),
+    ("ContestedField", "", Plain, "Stop the client that changes the Ingress or HTTPRoute."),
+    ("HostnameShared", "", Edit, "Give one of the two buckets another hostname."),
+    ("LeftBehind", "", Plain, "Delete the Ingress or HTTPRoute that the message names."),
+    ("CleanupFailed", "", Plain, "Remove the cause of the refusal that the message quotes. Routewright retries."),
+    ("FieldNotManaged", "", Edit, "Remove the field, which has no effect."),
+    ("ReservedPath", "", Edit, "Use another path, or set control_api_port on the Tyk gateway."),
+    ("TooManyMatches", "", Edit, "Add a rule without conditions for the host and path."),
+    ("IsolationIncomplete", "", Edit, "Give the route hostnames."),
+    ("OverlappingHosts", "", Edit, "Put the wildcard and the name below it into separate routes with the same paths."),
+    ("DataPlanesIgnored", "", Plain, "Add data-planes to the chart value tyk.extensions, and set spec.dataPlanes in the context of the GatewayClass."),
+];
+
+fn find_table(name: &str) -> Vec<&'static [StepRow]> {
+    match name {
+        "GarageBucket" => vec![BUCKET_STEPS],
+        "GarageCluster" => vec![GARAGE_CLUSTER_STEPS],
+        "GatewayClass" => vec![CLASS_STEPS, CONNECTION_STEPS],
+        "Gateway" => vec![GATEWAY_STEPS],
+        "ListenerSet" => vec![LISTENER_SET_STEPS],
+        "HTTPRoute" => vec![ROUTE_STEPS],
+        "TykOasApiDefinition" => vec![DEFINITION_STEPS],
+        CONNECTION => vec![CONNECTION_STEPS],
+        LISTENER => vec![LISTENER_STEPS],
+        EVENT => vec![EVENT_STEPS],
+        _ => Vec::new(),
+    }
+}
+
+fn find_row(table: &str, reason: &str, message: &str) -> Option<&'static StepRow> {
+    let mut rows = find_table(table).into_iter().flatten();
+    rows.find(|(known, part, ..)| *known == reason && message.contains(part))
+}
+
+/// Whether a table, which is named after a kind, has a step for a reason with any message.
+pub fn has_step(table: &str, reason: &str) -> bool {
+    find_row(table, reason, "").is_some()
+}
+
+/// Returns `kubectl VERB` for an object.
+pub fn build_kubectl(verb: &str, object: &Value) -> String {
+    let (kind, name) = (object.text("kind").to_lowercase(), object.text("metadata.name"));
+    match object.text("metadata.namespace") {
+        "" => format!("kubectl {verb} {kind} {name}"),
+        namespace => format!("kubectl -n {namespace} {verb} {kind} {name}"),
+    }
+}
+
+/// Adds the step for the link's reason. `object` is the object that the user would edit.
+pub fn add_step(link: Link, table: &str, object: &Value) -> Link {
+    let Some((_, _, action, text)) = find_row(table, &link.reason, &link.message) else {
+        return link
+            .with_remedy("Follow the message of the condition.")
+            .with_command(build_kubectl("describe", object));
+    };
+    let link = link.with_remedy(*text);
+    match action {
+        Plain => link,
+        Symptom => link.into_symptom(),
+        Edit => link.with_command(build_kubectl("edit", object)),
+        Patch(patch) => link.with_command(format!(
+            "{} --type merge -p '{patch}'",
+            build_kubectl("patch", object)
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TYK: &str = include_str!("../../../../../docs/src/tyk/conditions.md");
+    const GARAGE: &str = include_str!("../../../../../docs/src/reference/garage-conditions.md");
+    const EXPOSURE: &str = include_str!("../../../../../docs/src/exposure.md");
+
+    /// Returns the cells of the table rows between two marks.
+    fn read_rows<'a>(page: &'a str, begin: &str, end: &str) -> Vec<Vec<&'a str>> {
+        let text = page.split_once(begin).unwrap().1.split_once(end).unwrap().0;
+        let rows = text
+            .lines()
+            .filter(|line| line.starts_with("| ") && line.contains('`'));
+        rows.map(|row| {
+            row.split('|')
+                .skip(1)
+                .map(|cell| cell.trim().trim_matches('`'))
+                .collect()
+        })
+        .collect()
+    }
+
+    #[test]
+    fn every_documented_reason_of_a_failure_has_a_next_step() {
+        let mut reasons = Vec::new();
+        for (mark, table) in [
+            ("gatewayclass", "GatewayClass"),
+            ("gateway", "Gateway"),
+            ("listener", LISTENER),
+            ("listenerset", "ListenerSet"),
+            ("httproute", "HTTPRoute"),
+            ("definition", "TykOasApiDefinition"),
+        ] {
+            let rows = read_rows(TYK, &format!("reasons:{mark}:begin"), ":end");
+            let is_negative =
+                |type_| ["Conflicted", "PartiallyInvalid", "OverlappingTLSConfig"].contains(type_);
+            let failures = rows.iter().filter(|row| row[1] != "True" || is_negative(&row[0]));
+            reasons.extend(failures.map(|row| (table, row[2])));
+        }
+        // The first row of these two tables is the healthy one.
+        for (mark, table) in [
+            ("bucket-reasons:begin", "GarageBucket"),
+            ("handle-reasons:begin", "GarageCluster"),
+        ] {
+            reasons.extend(
+                read_rows(GARAGE, mark, ":end")
+                    .iter()
+                    .skip(1)
+                    .map(|row| (table, row[0])),
+            );
+        }
+        let exposure = read_rows(EXPOSURE, "## The condition `WebsiteExposed`", "\n#");
+        reasons.extend(
+            exposure
+                .iter()
+                .filter(|row| row[0] == "False")
+                .map(|row| ("GarageBucket", row[1])),
+        );
+        assert!(reasons.len() > 80, "found only {reasons:?}");
+        reasons.retain(|(table, reason)| !has_step(table, reason));
+        assert_eq!(reasons, [], "these reasons need a row in this file");
+    }
+
+    #[test]
+    fn no_row_hides_a_later_one() {
+        let tables = [
+            BUCKET_STEPS,
+            GARAGE_CLUSTER_STEPS,
+            CLASS_STEPS,
+            GATEWAY_STEPS,
+            LISTENER_STEPS,
+            ROUTE_STEPS,
+        ];
+        for table in tables {
+            for (index, (reason, part, ..)) in table.iter().enumerate() {
+                let hides = |earlier: &StepRow| earlier.0 == *reason && part.contains(earlier.1);
+                assert!(!table[..index].iter().any(hides), "{reason} {part:?}");
+            }
+        }
+    }
+}

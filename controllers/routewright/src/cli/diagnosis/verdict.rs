@@ -1,0 +1,142 @@
+//! Starts the walk for a kind, and chooses the one next step from its links.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::{
+    bucket::{add_conditions, follow_cluster, walk_bucket, walk_cluster},
+    chain::Chain,
+    conditions::OUTDATED,
+    gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
+    link::{Health, Link},
+    route::walk_route,
+};
+use crate::cli::snapshot::{Fields, Snapshot};
+
+const IF_NOT_FOUND: &str =
+    "Check that the backend serves this path. If it does, check that the gateway has loaded the route.";
+
+/// The chain of one object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Diagnosis {
+    /// `Kind namespace/name`.
+    pub object: String,
+    /// The worst state of a link.
+    pub state: Health,
+    /// The links from the object to its traffic.
+    pub links: Vec<Link>,
+    /// The link whose remedy is the next step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Link>,
+}
+
+/// Diagnoses an object. Without `allows_probes`, asks only the API server.
+pub fn diagnose(snapshot: &Snapshot, object: &Value, allows_probes: bool) -> Diagnosis {
+    let mut chain = Chain::new(snapshot, allows_probes);
+    chain.add_deletion(object);
+    chain.add_events(object);
+    let about_object = chain.links.len();
+    match object.text("kind") {
+        "GarageBucket" => walk_bucket(&mut chain, object),
+        "GarageCluster" => walk_cluster(&mut chain, object),
+        "GatewayClass" => walk_class(&mut chain, object),
+        "OperatorContext" => add_context(&mut chain, object),
+        "Gateway" => drop(walk_gateway(&mut chain, object, None)),
+        "ListenerSet" => drop(walk_listener_set(&mut chain, object, None)),
+        "HTTPRoute" => walk_route(&mut chain, object, IF_NOT_FOUND),
+        "TykOasApiDefinition" if object.items("spec.targetRefs").is_empty() => {
+            chain.push(Link::unknown(
+                object.title(),
+                "a definition without spec.targetRefs belongs to Tyk Operator",
+            ));
+        }
+        _ => walk_plain(&mut chain, object),
+    }
+    let mut links = chain.links;
+    // The events of a living object are history, and belong below its present state.
+    if object.at("metadata.deletionTimestamp").is_null() {
+        links.rotate_left(about_object);
+    }
+    Diagnosis {
+        object: object.title(),
+        state: links
+            .iter()
+            .map(|link| link.state)
+            .max()
+            .unwrap_or(Health::Unknown),
+        cause: choose_cause(&links).cloned(),
+        links,
+    }
+}
+
+/// Walks a kind that has conditions, and maybe a GarageCluster.
+fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
+    match object.items("status.conditions") {
+        [] => chain.add_status(object),
+        conditions => add_conditions(chain, &object.title(), object, conditions),
+    }
+    if !object.at("spec.clusterRef").is_null() {
+        follow_cluster(chain, object);
+    }
+}
+
+/// Chooses the first broken link that is no symptom. Among symptoms alone, the last one is the closest to the cause.
+fn choose_cause(links: &[Link]) -> Option<&Link> {
+    let with = |state| {
+        links
+            .iter()
+            .filter(move |link| link.state == state && link.remedy.is_some())
+    };
+    with(Health::Broken)
+        .find(|link| !link.is_symptom)
+        .or_else(|| with(Health::Broken).find(|link| link.reason == OUTDATED))
+        .or_else(|| with(Health::Broken).next_back())
+        .or_else(|| with(Health::Warning).next())
+        .or_else(|| with(Health::Unknown).next())
+}
+
+impl Diagnosis {
+    /// Rewrites the commands, for example to name the user's context.
+    pub fn adapt_commands(&mut self, adapt: impl Fn(&str) -> String) {
+        self.links
+            .iter_mut()
+            .chain(&mut self.cause)
+            .for_each(|link| link.adapt_command(&adapt));
+    }
+
+    /// Returns the text for people.
+    pub fn render(&self) -> String {
+        let mut text: String = self.links.iter().map(|link| link.render("", false)).collect();
+        text.push('\n');
+        let unseen = self
+            .links
+            .iter()
+            .filter(|link| link.state == Health::Unknown)
+            .count();
+        let Some((cause, remedy)) = self
+            .cause
+            .as_ref()
+            .and_then(|cause| Some((cause, cause.remedy.as_ref()?)))
+        else {
+            return text
+                + match unseen {
+                    0 => "Next step: none. Every link holds.\n",
+                    _ => {
+                        "Next step: none that you can see. If requests fail, ask an administrator to check the links with \"?\".\n"
+                    }
+                };
+        };
+        text += &match cause.state {
+            Health::Broken => format!("Cause: {}\n", cause.headline()),
+            _ => "No link is broken.\n".to_owned(),
+        };
+        text += &format!("Next step: {}\n", remedy.text);
+        match &remedy.command {
+            // The end of a here-document must not be indented.
+            Some(command) if command.contains('\n') => text + &format!("\n{command}\n"),
+            Some(command) => text + &format!("  {command}\n"),
+            None => text,
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! `routewright status`: prints a summary of the cluster, once or whenever it changes. `summary` decides its content.
+
+pub mod summary;
+mod text;
+
+use std::{io::IsTerminal, time::Duration};
+
+use clap::Args;
+
+use self::summary::{choose_namespace, summarize_cluster};
+use super::{
+    connect::{KubeFlags, Session},
+    failure::Failure,
+    output::{OutputFlags, OutputFormat, print, print_note},
+    snapshot::evaluate,
+};
+
+/// Arguments of `status`.
+#[derive(Args, Clone, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct StatusArgs {
+    /// List every controller and watch of the operator.
+    #[arg(short, long)]
+    pub verbose: bool,
+
+    /// Keep running, and print the status again when it changes.
+    #[arg(short, long)]
+    pub watch: bool,
+
+    /// With --watch: the seconds between two reads of the cluster.
+    #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "watch", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub interval: u64,
+
+    /// The format.
+    #[command(flatten)]
+    pub output: OutputFlags,
+
+    /// The cluster.
+    #[command(flatten)]
+    pub kube: KubeFlags,
+}
+
+const AFTER_HELP: &str = "\
+Without --namespace, counts the objects of all namespaces. If you may not list those, counts the namespace of the context.
+
+Exit codes:
+  0  the status was printed, whatever it says
+  2  wrong usage, or a kubeconfig that cannot be used
+  3  the API server cannot be reached, or you may list none of the kinds";
+
+const CLEAR_SCREEN: &str = "\u{1b}[H\u{1b}[2J";
+
+/// Runs the command and returns its exit code.
+pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
+    let session = Session::open(&args.kube).await?;
+    let mut shown = read_status(args, &session).await?;
+    let mut is_open = print(&shown);
+    let separator = match args.output.output {
+        OutputFormat::Table if std::io::stdout().is_terminal() => CLEAR_SCREEN,
+        OutputFormat::Table => "\n",
+        OutputFormat::Json => "",
+        OutputFormat::Yaml => "---\n",
+    };
+    while args.watch && is_open {
+        tokio::time::sleep(Duration::from_secs(args.interval)).await;
+        match read_status(args, &session).await {
+            Ok(text) if text == shown => {}
+            Ok(text) => {
+                is_open = print(&format!("{separator}{text}"));
+                shown = text;
+            }
+            Err(failure) => {
+                print_note(&format!("routewright: {failure}; trying again"));
+                shown.clear();
+            }
+        }
+    }
+    Ok(0)
+}
+
+async fn read_status(args: &StatusArgs, session: &Session) -> Result<String, Failure> {
+    let mut summary = evaluate(session, |snapshot| {
+        let namespace = choose_namespace(
+            snapshot,
+            args.kube.namespace.as_deref(),
+            &session.default_namespace,
+        );
+        summarize_cluster(snapshot, session.describe(), namespace)
+    })
+    .await?;
+    if !summary.served.values().any(|served| *served)
+        && summary.operators.is_empty()
+        && let Some(note) = summary.notes.iter().find(|note| note.subject != "Operator")
+    {
+        let why = note.message.trim_start_matches("not checked: ");
+        return Err(Failure::no_access(format!(
+            "cannot read {session}: {why}; choose a namespace with --namespace"
+        )));
+    }
+    let operators = summary
+        .operators
+        .iter_mut()
+        .flat_map(|operator| &mut operator.health);
+    operators
+        .chain(&mut summary.notes)
+        .for_each(|link| link.adapt_command(|command| session.adapt_command(command)));
+    let why = session.adapt_command("routewright why");
+    args.output.format(&summary, |summary| {
+        text::render_summary(summary, args.verbose, &why)
+    })
+}

@@ -1,0 +1,251 @@
+//! Summarizes a cluster: its installations, the served kinds, and the objects by reason. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use routewright_tyk::objects::Key;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::cli::{
+    diagnosis::{
+        conditions::summarize,
+        find_class_context, find_parent_entry, is_tyk_class,
+        link::{Health, Link},
+        operator::{Installation, ProcessState, find_installations, report_not_installed},
+    },
+    snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
+};
+
+const MAX_EXAMPLES: usize = 3;
+
+/// The result of `status`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterSummary {
+    /// The context and the address of the API server.
+    pub cluster: String,
+    /// The version of Kubernetes.
+    pub kubernetes: String,
+    /// The version of this program.
+    pub client_version: &'static str,
+    /// The namespace of the counted objects; empty for all.
+    pub namespace: String,
+    /// The installations.
+    pub operators: Vec<OperatorSummary>,
+    /// Whether the API server serves each kind. A kind that the user may not list is left out.
+    pub served: BTreeMap<&'static str, bool>,
+    /// The objects by kind and reason.
+    pub objects: Vec<ReasonCount>,
+    /// The parts that are absent or could not be read.
+    pub notes: Vec<Link>,
+}
+
+/// One installation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct OperatorSummary {
+    /// `namespace/name` of the Deployment.
+    pub name: String,
+    /// The version that the chart installed.
+    pub version: String,
+    /// The operator's image.
+    pub image: String,
+    /// The enabled features.
+    pub features: Vec<String>,
+    /// The watched namespaces; empty for all.
+    pub namespaces: Vec<String>,
+    /// The Pod that leads.
+    pub leader: Option<String>,
+    /// The findings about replicas, leader, controllers and watches.
+    pub health: Vec<Link>,
+    /// The controllers and watches.
+    #[serde(flatten)]
+    pub process: ProcessState,
+}
+
+/// The objects of one kind that have the same reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ReasonCount {
+    /// The kind.
+    pub kind: &'static str,
+    /// The health of the reason.
+    pub state: Health,
+    /// The reason of each object's worst condition.
+    pub reason: String,
+    /// The number of objects.
+    pub count: usize,
+    /// The first objects, as `namespace/name`.
+    pub examples: Vec<String>,
+}
+
+/// Returns the namespace to list: the requested one, or all, or `fallback` for a user who may list nothing in all.
+pub fn choose_namespace<'a>(snapshot: &Snapshot, requested: Option<&'a str>, fallback: &'a str) -> &'a str {
+    requested.unwrap_or_else(|| {
+        let lists = [kinds::BUCKET, kinds::ROUTE].map(|kind| snapshot.list(kind, ""));
+        let is_denied = lists.iter().all(Result::is_err)
+            && lists.iter().any(|list| matches!(list, Err(Gap::Forbidden(_))));
+        if is_denied { fallback } else { "" }
+    })
+}
+
+/// Summarizes the objects of a namespace, or of all if the name is empty.
+pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) -> ClusterSummary {
+    let mut summary = ClusterSummary {
+        cluster,
+        kubernetes: snapshot.read_version().unwrap_or_else(|_| "unknown".to_owned()),
+        client_version: env!("CARGO_PKG_VERSION"),
+        namespace: namespace.to_owned(),
+        ..ClusterSummary::default()
+    };
+    match find_installations(snapshot) {
+        Ok(found) if found.is_empty() => summary.notes.push(report_not_installed()),
+        Ok(found) => {
+            summary.operators = found
+                .iter()
+                .map(|one| summarize_operator(snapshot, one))
+                .collect()
+        }
+        Err(gap) => summary.notes.push(Link::unknown("Operator", gap)),
+    }
+    let lists: Vec<_> = kinds::DIAGNOSED
+        .iter()
+        .map(|(kind, _)| (*kind, snapshot.list(*kind, namespace)))
+        .collect();
+    let relevance = Relevance::of(snapshot);
+    if !snapshot.is_complete() {
+        return summary;
+    }
+    for (kind, list) in lists {
+        match list {
+            Ok(objects) => {
+                summary.served.insert(kind.name, true);
+                summary.objects.extend(count_by_reason(kind, objects, &relevance));
+            }
+            Err(Gap::NotServed) => drop(summary.served.insert(kind.name, false)),
+            Err(gap) => summary.notes.push(Link::unknown(kind.name, gap)),
+        }
+    }
+    summary
+}
+
+fn summarize_operator(snapshot: &Snapshot, one: &Installation<'_>) -> OperatorSummary {
+    OperatorSummary {
+        name: one.deployment.key().to_string(),
+        version: one.version().to_owned(),
+        image: one.image().to_owned(),
+        features: one.features(),
+        namespaces: one.namespaces().into_iter().map(str::to_owned).collect(),
+        leader: one
+            .find_leader(snapshot)
+            .ok()
+            .flatten()
+            .map(|pod| pod.text("metadata.name").to_owned()),
+        health: one.judge(snapshot),
+        process: one.read_process(snapshot).ok().flatten().unwrap_or_default(),
+    }
+}
+
+/// Knows the classes and Gateways of other controllers. An object that the user cannot attribute counts as Routewright's.
+pub struct Relevance {
+    foreign_classes: BTreeSet<String>,
+    foreign_gateways: BTreeSet<Key>,
+    contexts: BTreeSet<Key>,
+}
+
+impl Relevance {
+    /// Reads all classes and Gateways.
+    pub fn of(snapshot: &Snapshot) -> Self {
+        let classes = snapshot.list(kinds::GATEWAY_CLASS, "").unwrap_or_default();
+        let foreign = classes.iter().filter(|class| !is_tyk_class(class));
+        let foreign_classes: BTreeSet<String> = foreign.map(|class| class.key().name).collect();
+        let gateways = snapshot.list(kinds::GATEWAY, "").unwrap_or_default().iter();
+        let gateways =
+            gateways.filter(|gateway| foreign_classes.contains(gateway.text("spec.gatewayClassName")));
+        Self {
+            foreign_gateways: gateways.map(Fields::key).collect(),
+            contexts: classes.iter().filter_map(find_class_context).collect(),
+            foreign_classes,
+        }
+    }
+
+    /// Whether Routewright reports on an object, or should.
+    pub fn covers(&self, object: &Value) -> bool {
+        match object.text("kind") {
+            "GatewayClass" => !self.foreign_classes.contains(object.text("metadata.name")),
+            "Gateway" => !self.foreign_gateways.contains(&object.key()),
+            "ListenerSet" => self.covers_parent(object, object.at("spec.parentRef")),
+            "HTTPRoute" => object
+                .items("spec.parentRefs")
+                .iter()
+                .any(|parent| self.covers_parent(object, parent)),
+            "OperatorContext" => {
+                self.contexts.contains(&object.key()) && !object.items("status.conditions").is_empty()
+            }
+            "TykOasApiDefinition" => !object.items("spec.targetRefs").is_empty(),
+            _ => true,
+        }
+    }
+
+    fn covers_parent(&self, child: &Value, parent: &Value) -> bool {
+        match parent.text_or("kind", "Gateway") {
+            "Gateway" => !self
+                .foreign_gateways
+                .contains(&parent.target(child.text("metadata.namespace"))),
+            kind => kind == "ListenerSet",
+        }
+    }
+}
+
+/// Returns the health and the reason of an object's worst condition. Those of parents and listeners count too.
+pub fn judge_object(object: &Value) -> (Health, &str) {
+    let mut verdicts = match (object.text("kind"), object.items("status.conditions")) {
+        ("HTTPRoute", _) => {
+            let entries = object
+                .items("spec.parentRefs")
+                .iter()
+                .map(|parent| find_parent_entry(object, parent));
+            entries
+                .map(|entry| summarize(entry.map_or(&[], |entry| entry.items("conditions"))))
+                .collect()
+        }
+        // Another operator may report only a phase.
+        (_, []) if matches!(object.text("status.phase"), "Running" | "Ready") => {
+            vec![(Health::Ok, object.text("status.phase"))]
+        }
+        (_, conditions) => vec![summarize(conditions)],
+    };
+    verdicts.extend(
+        object
+            .items("status.listeners")
+            .iter()
+            .map(|listener| summarize(listener.items("conditions"))),
+    );
+    // The listener's own reason says more.
+    verdicts.sort_by_key(|(_, reason)| *reason == "ListenersNotValid");
+    if !object.at("metadata.deletionTimestamp").is_null() {
+        verdicts.push((Health::Warning, "Deleting"));
+    }
+    verdicts
+        .into_iter()
+        .rev()
+        .max_by_key(|(health, _)| *health)
+        .unwrap_or_else(|| summarize(&[]))
+}
+
+fn count_by_reason(kind: ObjectKind, objects: &[Value], relevance: &Relevance) -> Vec<ReasonCount> {
+    let mut groups: BTreeMap<(Health, &str), Vec<&Value>> = BTreeMap::new();
+    for object in objects.iter().filter(|object| relevance.covers(object)) {
+        groups.entry(judge_object(object)).or_default().push(object);
+    }
+    let to_count = |((state, reason), objects): ((Health, &str), Vec<&Value>)| ReasonCount {
+        kind: kind.name,
+        state,
+        reason: reason.to_owned(),
+        count: objects.len(),
+        examples: objects
+            .iter()
+            .take(MAX_EXAMPLES)
+            .map(|object| object.key().to_string())
+            .collect(),
+    };
+    groups.into_iter().map(to_count).collect()
+}

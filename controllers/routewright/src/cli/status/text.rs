@@ -1,0 +1,107 @@
+//! Renders the summary of a cluster for people. Decides nothing.
+
+use super::summary::{ClusterSummary, OperatorSummary, ReasonCount};
+use crate::cli::{
+    diagnosis::{link::Health, operator::PartState},
+    output::render_table,
+};
+
+/// Renders the summary. `why` is the command line that starts a diagnosis.
+pub(super) fn render_summary(summary: &ClusterSummary, is_verbose: bool, why: &str) -> String {
+    let list_kinds = |is_served: bool| {
+        let kinds = summary.served.iter().filter(|(_, served)| **served == is_served);
+        kinds.map(|(kind, _)| *kind).collect::<Vec<_>>().join(", ")
+    };
+    let mut blocks = vec![render_fields(
+        "",
+        &[
+            ("Cluster", summary.cluster.clone()),
+            ("Kubernetes", summary.kubernetes.clone()),
+            ("Client", summary.client_version.to_owned()),
+            ("Served kinds", list_kinds(true)),
+            ("Not served", list_kinds(false)),
+        ],
+    )];
+    blocks.extend(
+        summary
+            .operators
+            .iter()
+            .map(|operator| render_operator(operator, is_verbose)),
+    );
+    blocks.push(summary.notes.iter().map(|note| note.render("", true)).collect());
+    let scope = match summary.namespace.as_str() {
+        "" => "all namespaces".to_owned(),
+        namespace => format!("namespace {namespace}"),
+    };
+    blocks.push(
+        match render_table(
+            "KIND REASON COUNT EXAMPLES",
+            summary.objects.iter().map(format_count),
+        ) {
+            Some(table) => format!("Objects in {scope}\n{table}"),
+            None => format!("No buckets or routes in {scope}.\n"),
+        },
+    );
+    if let Some(broken) = summary.objects.iter().find(|count| count.state == Health::Broken)
+        && let Some(example) = broken.examples.first()
+    {
+        let kind = broken.kind.to_lowercase();
+        blocks.push(match example.split_once('/') {
+            Some((namespace, name)) => format!("Next step: {why} {kind}/{name} -n {namespace}\n"),
+            None => format!("Next step: {why} {kind}/{example}\n"),
+        });
+    }
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n")
+}
+
+fn render_fields(indent: &str, fields: &[(&str, String)]) -> String {
+    let given = fields.iter().filter(|(_, value)| !value.is_empty());
+    given
+        .map(|(name, value)| format!("{indent}{:<14}{value}\n", format!("{name}:")))
+        .collect()
+}
+
+fn render_operator(operator: &OperatorSummary, is_verbose: bool) -> String {
+    let join_or = |list: &[String], empty: &str| {
+        if list.is_empty() {
+            empty.to_owned()
+        } else {
+            list.join(", ")
+        }
+    };
+    let mut text = format!("Operator {}\n", operator.name);
+    text += &render_fields(
+        "  ",
+        &[
+            ("Version", format!("{} ({})", operator.version, operator.image)),
+            ("Features", join_or(&operator.features, "none")),
+            ("Namespaces", join_or(&operator.namespaces, "all")),
+        ],
+    );
+    text.extend(operator.health.iter().map(|link| link.render("  ", true)));
+    if is_verbose {
+        let to_row = |part: &PartState| vec![part.state.clone(), part.name.clone()];
+        for (head, parts) in [
+            ("STATE CONTROLLER", &operator.process.controllers),
+            ("STATE WATCH", &operator.process.watches),
+        ] {
+            text.extend(render_table(head, parts.iter().map(to_row)).map(|table| format!("\n{table}")));
+        }
+    }
+    text
+}
+
+fn format_count(count: &ReasonCount) -> Vec<String> {
+    let more = if count.count > count.examples.len() {
+        ", …"
+    } else {
+        ""
+    };
+    vec![
+        format!("{} {}", count.state.mark(), count.kind),
+        count.reason.clone(),
+        count.count.to_string(),
+        count.examples.join(", ") + more,
+    ]
+}

@@ -1,0 +1,157 @@
+//! Chooses the objects of a cluster that `translate --from-cluster` needs, and lays the manifests over them. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use routewright_tyk::{Settings, objects::Key};
+use serde_json::Value;
+
+use super::input::{Found, Place};
+use crate::cli::{
+    diagnosis::{is_tyk_class, operator::find_installations},
+    snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
+};
+
+/// The input of a translation.
+#[derive(Debug, Default)]
+pub(super) struct ClusterInput {
+    pub(super) objects: Vec<Found>,
+    /// The parts that could not be read.
+    pub(super) unseen: Vec<String>,
+    /// The settings of the only installation for Tyk.
+    pub(super) settings: Option<Settings>,
+}
+
+/// Reads the routes and buckets of a namespace, or of all if the name is empty, with everything that they can refer to.
+pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Found]) -> ClusterInput {
+    let mut input = ClusterInput {
+        settings: read_settings(snapshot),
+        ..ClusterInput::default()
+    };
+    let own = [kinds::ROUTE, kinds::BUCKET].map(|kind| snapshot.list(kind, namespace));
+    let shared = [
+        kinds::GATEWAY_CLASS,
+        kinds::GATEWAY,
+        kinds::LISTENER_SET,
+        kinds::GRANT,
+        kinds::CONTEXT,
+        kinds::DEFINITION,
+        kinds::SERVICE,
+        kinds::NAMESPACE,
+        kinds::GARAGE_CLUSTER,
+        kinds::GARAGE_GRANT,
+        kinds::INGRESS_CLASS,
+    ]
+    .map(|kind| snapshot.list(kind, ""));
+    // Only a headless Service is resolved to its endpoints.
+    let slices = snapshot.select(
+        kinds::ENDPOINT_SLICE,
+        "",
+        ("service.kubernetes.io/headless", ""),
+        None,
+    );
+    let mut live: Vec<&Value> = Vec::new();
+    for list in own.into_iter().chain(shared).chain([slices]) {
+        live.extend(list.inspect_err(|gap| input.record_gap(gap)).unwrap_or_default());
+    }
+    let all: Vec<&Value> = live
+        .iter()
+        .copied()
+        .chain(manifests.iter().map(|found| &found.value))
+        .collect();
+    for (kind, key) in find_contents(&all) {
+        live.extend(snapshot.get(kind, &key).inspect_err(|gap| input.record_gap(gap)));
+    }
+    if snapshot.is_complete() {
+        input.objects = overlay(&live, manifests);
+    }
+    input
+}
+
+impl ClusterInput {
+    fn record_gap(&mut self, gap: &Gap) {
+        if matches!(gap, Gap::Forbidden(_) | Gap::Failed(_)) && !self.unseen.contains(&gap.to_string()) {
+            self.unseen.push(gap.to_string());
+        }
+    }
+}
+
+fn read_settings(snapshot: &Snapshot) -> Option<Settings> {
+    let mut found = find_installations(snapshot).ok()?;
+    found.retain(|one| one.is_enabled("ENABLE_TYK"));
+    let [one] = found.as_slice() else { return None };
+    Some(Settings {
+        controller_name: one.controller_name().to_owned(),
+        cluster_domain: one
+            .setting("CLUSTER_DOMAIN")
+            .unwrap_or("cluster.local")
+            .to_owned(),
+        extensions: one.setting("TYK_EXTENSIONS").unwrap_or_default().parse().ok()?,
+    })
+}
+
+/// Returns the Secrets and ConfigMaps that objects for Tyk name. These two kinds are never listed.
+fn find_contents(objects: &[&Value]) -> BTreeSet<(ObjectKind, Key)> {
+    let classes = objects
+        .iter()
+        .filter(|object| object.text("kind") == "GatewayClass" && is_tyk_class(object));
+    let classes: BTreeSet<&str> = classes.map(|class| class.text("metadata.name")).collect();
+    let mut contents = BTreeSet::new();
+    for object in objects {
+        let certificates = object
+            .items("spec.listeners")
+            .iter()
+            .flat_map(|listener| listener.items("tls.certificateRefs"));
+        let (kind, references) = match object.text("kind") {
+            "OperatorContext" => (kinds::SECRET, vec![object.at("spec.secretRef")]),
+            "Gateway" if classes.contains(object.text("spec.gatewayClassName")) => {
+                (kinds::SECRET, certificates.collect())
+            }
+            "ListenerSet" => (kinds::SECRET, certificates.collect()),
+            "TykOasApiDefinition" if !object.items("spec.targetRefs").is_empty() => {
+                (kinds::CONFIG_MAP, vec![object.at("spec.tykOAS.configmapRef")])
+            }
+            _ => continue,
+        };
+        let namespace = object.text_or("metadata.namespace", "default");
+        contents.extend(
+            references
+                .into_iter()
+                .map(|reference| (kind, reference.target(namespace))),
+        );
+    }
+    contents
+}
+
+/// Replaces live objects by the manifests of the same name. A replaced object keeps its age, which decides conflicts; a
+/// new one is the youngest.
+fn overlay(live: &[&Value], manifests: &[Found]) -> Vec<Found> {
+    let identify = |object: &Value| {
+        (
+            object.text("kind").to_owned(),
+            object.text_or("metadata.namespace", "default").to_owned(),
+            object.text("metadata.name").to_owned(),
+        )
+    };
+    let mut live: BTreeMap<_, &Value> = live.iter().map(|object| (identify(object), *object)).collect();
+    let mut objects = manifests.to_vec();
+    for Found { value, .. } in &mut objects {
+        let replaced = live.remove(&identify(value));
+        if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
+            let created = replaced.map_or("9999-01-01T00:00:00Z", |old| {
+                old.text("metadata.creationTimestamp")
+            });
+            metadata.insert("creationTimestamp".to_owned(), created.into());
+            metadata.extend(replaced.map(|old| ("uid".to_owned(), old.at("metadata.uid").clone())));
+        }
+    }
+    objects.extend(live.into_values().map(|value| Found {
+        place: Place {
+            source: format!("{} in the cluster", value.title()),
+            document: 1,
+            line: None,
+            item: None,
+        },
+        value: value.clone(),
+    }));
+    objects
+}

@@ -1,0 +1,138 @@
+//! A user's terminal before a cluster: runs the program and returns what it printed.
+
+use std::{
+    io::Write,
+    path::PathBuf,
+    process::{Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use fake_apiserver::{ApiServer, ResourceDef, Schema};
+use serde_json::{Value, json};
+
+use crate::{
+    process::{Folder, LIMIT, on_a_socket, program},
+    tyk_objects::installed,
+};
+
+pub(crate) struct Terminal {
+    pub(crate) server: ApiServer,
+    pub(crate) folder: Folder,
+    pub(crate) url: String,
+    pub(crate) kubeconfig: PathBuf,
+}
+
+#[derive(Debug)]
+pub(crate) struct Printed {
+    pub(crate) code: i32,
+    pub(crate) out: String,
+    pub(crate) error: String,
+}
+
+impl Printed {
+    #[track_caller]
+    pub(crate) fn has(&self, code: i32, parts: &[&str]) -> &Self {
+        assert_eq!(self.code, code, "{}{}", self.out, self.error);
+        for part in parts {
+            assert!(
+                self.out.contains(part),
+                "no {part:?} in:\n{}{}",
+                self.out,
+                self.error
+            );
+        }
+        self
+    }
+
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.out).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+pub(crate) async fn run_command(mut command: Command, input: &'static str) -> Printed {
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    let run = move || {
+        let mut child = command.spawn().unwrap();
+        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+        child.wait_with_output().unwrap()
+    };
+    let output = tokio::task::spawn_blocking(run).await.unwrap();
+    Printed {
+        code: output.status.code().unwrap(),
+        out: String::from_utf8(output.stdout).unwrap(),
+        error: String::from_utf8(output.stderr).unwrap(),
+    }
+}
+
+impl Terminal {
+    /// A cluster with the platform of `tyk_objects`, and without an operator.
+    pub(crate) async fn new() -> Self {
+        let server = installed();
+        let open =
+            Schema::from_openapi(&json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}))
+                .open();
+        server.serve(
+            ResourceDef::custom("apps", "v1", "Deployment", "deployments")
+                .without_status()
+                .with_schema(open),
+        );
+        let (folder, url) = (Folder::new(), format!("http://{}", on_a_socket(&server).await));
+        let kubeconfig = folder.kubeconfig(&url);
+        Self {
+            server,
+            folder,
+            url,
+            kubeconfig,
+        }
+    }
+
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = program(Some(&self.kubeconfig), &line.split(' ').collect::<Vec<_>>());
+        command.current_dir(&self.folder.0);
+        command
+    }
+
+    pub(crate) async fn run(&self, line: &str) -> Printed {
+        run_command(self.command(line), "").await
+    }
+
+    /// Runs a command until its output has a text.
+    pub(crate) async fn run_until(&self, line: &str, part: &str) -> Printed {
+        let end = Instant::now() + LIMIT;
+        loop {
+            let printed = self.run(line).await;
+            if printed.out.contains(part) {
+                return printed;
+            }
+            assert!(
+                Instant::now() < end,
+                "no {part:?} in:\n{}{}",
+                printed.out,
+                printed.error
+            );
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// Adds the Deployment of a stopped operator with these variables.
+    pub(crate) fn add_deployment(&self, env: Value) {
+        let labels = json!({"app.kubernetes.io/name": "routewright"});
+        self.server.create(json!({
+            "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"namespace": "tyk", "name": "rw", "labels": labels},
+            "spec": {"replicas": 0, "selector": {"matchLabels": labels},
+                     "template": {"spec": {"containers": [{"name": "routewright", "image": "routewright:dev", "env": env}]}}},
+        }));
+    }
+
+    /// Gives the Service `shop/web` a ready endpoint.
+    pub(crate) fn add_endpoint(&self) {
+        self.server.create(json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+            "metadata": {"namespace": "shop", "name": "web-1", "labels": {"kubernetes.io/service-name": "web"}},
+            "endpoints": [{"addresses": ["10.1.0.1"], "conditions": {"ready": true}}],
+        }));
+    }
+}

@@ -138,7 +138,7 @@ subjects:
   namespace: {{ include "routewright.namespace" $ }}
 {{- end }}
 ---
-{{- $args := list "cleanup" "--tyk" }}
+{{- $args := list "cleanup" "--tyk" "--yes" }}
 {{- if .Values.tyk.keepApis }}
 {{- $args = append $args "--keep-apis" }}
 {{- end }}

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::error::{Error, IoContext, Result};
 use crate::sh;
-use crate::tools::{Part, Tools, hex};
+use crate::tools::{Part, Tools};
 
 /// Image of the process that holds a Pod's namespaces, as named in containerd's configuration.
 pub const PAUSE: &str = "registry.k8s.io/pause:3.10.2";
@@ -121,7 +121,7 @@ impl Image {
         let layer = self.layer()?;
         let mut blobs = BTreeMap::new();
         let mut put = |bytes: Vec<u8>, media: &str| {
-            let (digest, size) = (hex(&Sha256::digest(&bytes)), bytes.len());
+            let (digest, size) = (hex::encode(Sha256::digest(&bytes)), bytes.len());
             blobs.insert(digest.clone(), bytes);
             json!({"mediaType": media, "digest": format!("sha256:{digest}"), "size": size})
         };
@@ -346,7 +346,7 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
         Part::Envoy => Image::new(ENVOY).program(&file, "/envoy").ca_certificates(),
         other => return Err(Error::other(format!("no image is made of {}", other.name()))),
     };
-    let recipe: String = hex(&Sha256::digest(format!(
+    let recipe: String = hex::encode(Sha256::digest(format!(
         "1 {:?}",
         (&image.refs, &image.user, &image.ports)
     )))
@@ -421,7 +421,7 @@ mod tests {
                 let text = String::from_utf8(bytes).unwrap();
                 assert!(text.contains("example.test/a:1") && text.contains("example.test/a:2"));
             } else if let Some(digest) = name.strip_prefix("blobs/sha256/") {
-                assert_eq!(digest, hex(&Sha256::digest(&bytes)));
+                assert_eq!(digest, hex::encode(Sha256::digest(&bytes)));
                 blobs += 1;
                 if !bytes.starts_with(b"{") {
                     let mut layer = tar::Archive::new(bytes.as_slice());

@@ -3,8 +3,6 @@
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::{Digest as _, Sha256};
 
-use crate::tools::hex;
-
 /// An access key. Its secret is never printed.
 #[derive(Clone)]
 pub struct Key {
@@ -34,7 +32,7 @@ pub fn sign(
     stamp: &str,
 ) -> Vec<(String, String)> {
     let day = stamp.get(..8).unwrap_or(stamp);
-    let payload = hex(&Sha256::digest(body));
+    let payload = hex::encode(Sha256::digest(body));
     let signed = "host;x-amz-content-sha256;x-amz-date";
     let canonical = format!(
         "{method}\n{path}\n\nhost:{host}\nx-amz-content-sha256:{payload}\nx-amz-date:{stamp}\n\n{signed}\n{payload}"
@@ -42,13 +40,13 @@ pub fn sign(
     let scope = format!("{day}/{region}/s3/aws4_request");
     let text = format!(
         "AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{}",
-        hex(&Sha256::digest(canonical))
+        hex::encode(Sha256::digest(canonical))
     );
     let mut derived = mac(format!("AWS4{}", key.secret).as_bytes(), day);
     for part in [region, "s3", "aws4_request"] {
         derived = mac(&derived, part);
     }
-    let signature = hex(&mac(&derived, &text));
+    let signature = hex::encode(mac(&derived, &text));
     let authorization = format!(
         "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={signed}, Signature={signature}",
         key.id
@@ -85,7 +83,7 @@ mod tests {
     fn a_keyed_hash_is_the_standard_one() {
         // RFC 4231, case 2
         assert_eq!(
-            hex(&mac(b"Jefe", "what do ya want for nothing?")),
+            hex::encode(mac(b"Jefe", "what do ya want for nothing?")),
             "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
         );
     }

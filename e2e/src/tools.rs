@@ -577,7 +577,7 @@ impl Tools {
                 hash.update(fs::read(file).at("read", file)?);
             }
         }
-        Ok(hex(&hash.finalize()).chars().take(12).collect())
+        Ok(hex::encode(hash.finalize()).chars().take(12).collect())
     }
 
     /// The folder where the part's programs lie or will lie.
@@ -927,11 +927,6 @@ fn find(folder: &Path, name: &str) -> Option<PathBuf> {
 fn executable(path: &Path) -> Result<()> {
     use std::os::unix::fs::PermissionsExt;
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).at("make executable", path)
-}
-
-/// Lower-case hexadecimal.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 /// The limit for anything that a busy machine may delay; long, because only failures wait for it.

@@ -4,15 +4,9 @@
 //! assert_eq!(reconcile_kit::hex::hex(&[0x0a, 0xff]), "0aff");
 //! ```
 
-use std::fmt::Write as _;
-
-/// Two digits for each byte.
+/// Returns two digits for each byte. Takes an iterator, so that a caller can shorten a digest.
 pub fn hex<'a>(bytes: impl IntoIterator<Item = &'a u8>) -> String {
-    bytes.into_iter().fold(String::new(), |mut text, byte| {
-        // Writing to a String cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    ::hex::encode(bytes.into_iter().copied().collect::<Vec<u8>>())
 }
 
 #[cfg(test)]

@@ -135,5 +135,5 @@ pub fn random_token() -> Result<String> {
     fs::File::open(source)
         .and_then(|mut f| f.read_exact(&mut bytes))
         .at("read", source)?;
-    Ok(crate::tools::hex(&bytes))
+    Ok(hex::encode(bytes))
 }

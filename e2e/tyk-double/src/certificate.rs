@@ -10,6 +10,7 @@ use rustls::{
 };
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use x509_parser::{extensions::GeneralName, x509::X509Name};
 
 /// A certificate of the store, without its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,7 +77,7 @@ pub(crate) fn read(pem: &[u8], org: &str) -> Result<Entry, String> {
         }
     };
     let stored = Stored {
-        id: format!("{org}{}", hex(&Sha256::digest(&leaf))),
+        id: format!("{org}{}", hex::encode(Sha256::digest(&leaf))),
         org: org.to_owned(),
         has_private: served.is_some(),
         names: facts.names,
@@ -146,14 +147,6 @@ impl Store {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 /// What is read from a certificate's DER.
 struct Facts {
     names: Vec<String>,
@@ -163,111 +156,30 @@ struct Facts {
     not_after: Timestamp,
 }
 
-/// One element: tag, content, rest.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&tag, rest) = der.split_first()?;
-    let (&first, rest) = rest.split_first()?;
-    let (length, rest) = if first < 0x80 {
-        (usize::from(first), rest)
-    } else {
-        let (digits, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
-        let length = digits
-            .iter()
-            .try_fold(0usize, |n, &d| n.checked_mul(256)?.checked_add(usize::from(d)))?;
-        (length, rest)
-    };
-    let (content, rest) = rest.split_at_checked(length)?;
-    Some((tag, content, rest))
-}
-
-/// Elements in a row.
-fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
-    std::iter::from_fn(move || {
-        let (tag, content, rest) = element(der)?;
-        der = rest;
-        Some((tag, content))
-    })
-}
-
 impl Facts {
     fn of(der: &[u8]) -> Option<Self> {
-        let (_, certificate, _) = element(der)?;
-        let (_, signed, _) = element(certificate)?;
-        // Version (explicit tag 0, optional), serial number, algorithm, issuer, validity, subject, key, extensions.
-        let mut parts = elements(signed).filter(|(tag, _)| *tag != 0xa0).skip(2);
-        let (_, issuer) = parts.next()?;
-        let (_, validity) = parts.next()?;
-        let (_, subject) = parts.next()?;
-        let mut times = elements(validity);
-        let not_before = time(times.next()?)?;
-        let not_after = time(times.next()?)?;
-        let subject = common_name(subject).unwrap_or_default();
-        let mut names = Vec::new();
-        if let Some((_, extensions)) = parts.find(|(tag, _)| *tag == 0xa3) {
-            let (_, list, _) = element(extensions)?;
-            for (_, extension) in elements(list) {
-                let mut fields = elements(extension);
-                // 2.5.29.17: alternative names; those with tag 2 are DNS names.
-                if fields.next()?.1 == [0x55, 0x1d, 0x11]
-                    && let Some((_, octets)) = fields.find(|(tag, _)| *tag == 4)
-                {
-                    let (_, alternatives, _) = element(octets)?;
-                    names.extend(
-                        elements(alternatives)
-                            .filter(|(tag, _)| *tag == 0x82)
-                            .map(|(_, name)| String::from_utf8_lossy(name).into_owned()),
-                    );
-                }
-            }
-        }
+        let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+        let alternatives = certificate.subject_alternative_name().ok()?;
+        let names = alternatives.iter().flat_map(|found| &found.value.general_names);
+        let dns_name = |name: &GeneralName<'_>| match name {
+            GeneralName::DNSName(name) => Some((*name).to_owned()),
+            _ => None,
+        };
+        let validity = certificate.validity();
         Some(Self {
-            names,
-            issuer: common_name(issuer).unwrap_or_default(),
-            subject,
-            not_before,
-            not_after,
+            names: names.filter_map(dns_name).collect(),
+            subject: read_common_name(certificate.subject()),
+            issuer: read_common_name(certificate.issuer()),
+            not_before: Timestamp::from_second(validity.not_before.timestamp()).ok()?,
+            // RFC 5280 writes "no expiry" as the last second of 9999, which a Timestamp cannot hold.
+            not_after: Timestamp::from_second(validity.not_after.timestamp()).unwrap_or(Timestamp::MAX),
         })
     }
 }
 
-/// 2.5.4.3 of a name.
-fn common_name(name: &[u8]) -> Option<String> {
-    elements(name).find_map(|(_, set)| {
-        let (_, pair, _) = element(set)?;
-        let mut fields = elements(pair);
-        (fields.next()?.1 == [0x55, 0x04, 0x03])
-            .then(|| fields.next())
-            .flatten()
-            .map(|(_, text)| String::from_utf8_lossy(text).into_owned())
-    })
-}
-
-/// UTCTime (two digits for the year) or GeneralizedTime, always UTC here.
-fn time((tag, text): (u8, &[u8])) -> Option<Timestamp> {
-    let text = std::str::from_utf8(text).ok()?.strip_suffix('Z')?;
-    let full = match tag {
-        0x17 => {
-            let century = if text.get(..2)?.parse::<u8>().ok()? < 50 {
-                "20"
-            } else {
-                "19"
-            };
-            format!("{century}{text}")
-        }
-        _ => text.to_owned(),
-    };
-    let part = |range| full.get(range);
-    format!(
-        "{}-{}-{}T{}:{}:{}Z",
-        part(0..4)?,
-        part(4..6)?,
-        part(6..8)?,
-        part(8..10)?,
-        part(10..12)?,
-        part(12..14)?
-    )
-    .parse()
-    .ok()
+fn read_common_name(name: &X509Name<'_>) -> String {
+    let first = name.iter_common_name().next();
+    String::from_utf8_lossy(first.map_or(&[], |attribute| attribute.as_slice())).into_owned()
 }
 
 #[cfg(test)]
@@ -281,7 +193,7 @@ mod tests {
         let entry = read(pem.as_bytes(), "org1").unwrap();
         assert_eq!(
             entry.stored.id,
-            format!("org1{}", hex(&Sha256::digest(made.cert.der())))
+            format!("org1{}", hex::encode(Sha256::digest(made.cert.der())))
         );
         assert!(entry.stored.has_private);
         assert_eq!(entry.stored.names, ["a.example.com"]);

@@ -249,7 +249,7 @@ fn upload(shared: &Shared, request: &Request) -> Reply {
     let Some(pem) = multipart::part(&request.content_type, &request.body, &["cert", "file"]) else {
         return Reply::refusal(400, "Could not read the uploaded file.");
     };
-    match certificate::read(pem, &shared.settings.org) {
+    match certificate::read(&pem, &shared.settings.org) {
         Err(why) => Reply::refusal(400, format!("Could not create certificate.{why}")),
         Ok(entry) => match shared.state().certificates.add(entry) {
             Err(id) => Reply::refusal(

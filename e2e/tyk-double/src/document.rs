@@ -114,9 +114,7 @@ pub(crate) fn usable_id(id: &str) -> bool {
 
 /// Percent-decoded, a plus being a blank; what is no encoding stays.
 fn unescaped(text: &str) -> String {
-    form_urlencoded::parse(format!("k={}", text.replace('&', "%26")).as_bytes())
-        .next()
-        .map_or_else(String::new, |(_, value)| value.into_owned())
+    crate::url::decoded(&text.replace('+', " "))
 }
 
 /// The document, or the message of the 400. `listen`: address of the gateway, which stands in server URLs.

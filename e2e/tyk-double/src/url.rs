@@ -2,6 +2,35 @@
 
 use std::fmt;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// The characters that Go escapes in a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~')
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
+
+/// The characters that keep Go from sending a path as it was written.
+const ILLEGAL: &AsciiSet = &ESCAPED
+    .remove(b'!')
+    .remove(b'\'')
+    .remove(b'(')
+    .remove(b')')
+    .remove(b'*')
+    .remove(b'[')
+    .remove(b']')
+    .remove(b'%');
+
 /// A URL on its way through the gateway.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Url {
@@ -94,11 +123,9 @@ impl fmt::Display for Url {
         if !self.scheme.is_empty() {
             write!(f, "{}://{}", self.scheme, self.authority)?;
         }
-        let legal = |byte: u8| is_plain(byte) || b"!'()*[]%".contains(&byte);
+        let is_legal = |text: &str| utf8_percent_encode(text, ILLEGAL).to_string() == text;
         match &self.written {
-            Some(written) if written.bytes().all(legal) && decoded(written) == self.path => {
-                f.write_str(written)?
-            }
+            Some(written) if is_legal(written) && decoded(written) == self.path => f.write_str(written)?,
             _ => f.write_str(&encoded(&self.path))?,
         }
         self.query.iter().try_for_each(|query| write!(f, "?{query}"))
@@ -113,44 +140,20 @@ pub(crate) fn form(text: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Whether a percent sign starts no escape.
+/// Whether a percent sign starts no escape. The decoder keeps such a sign, and Go refuses it.
 fn has_broken_escape(text: &str) -> bool {
-    text.split('%').skip(1).any(|rest| escaped_byte(rest).is_none())
-}
-
-fn escaped_byte(behind_percent: &str) -> Option<u8> {
-    let digits = behind_percent.get(..2)?;
-    let hexadecimal = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-    u8::from_str_radix(digits, 16).ok().filter(|_| hexadecimal)
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    !text.split('%').skip(1).all(is_escape)
 }
 
 /// Decodes percent escapes; a broken one stays.
 pub(crate) fn decoded(text: &str) -> String {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces {
-        let byte = escaped_byte(piece);
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend(piece.bytes().skip(if byte.is_some() { 2 } else { 0 }));
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
-fn is_plain(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte)
-}
-
-/// A path percent-encoded as Go writes it.
+/// Returns a path percent-encoded as Go writes it.
 pub(crate) fn encoded(path: &str) -> String {
-    use std::fmt::Write as _;
-    path.bytes().fold(String::new(), |mut text, byte| {
-        if is_plain(byte) {
-            text.push(char::from(byte));
-        } else {
-            let _ = write!(text, "%{byte:02X}");
-        }
-        text
-    })
+    utf8_percent_encode(path, ESCAPED).to_string()
 }
 
 /// Joins the path of a backend and that of a request by one slash.

@@ -12,7 +12,6 @@ use regex::Regex;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    certificate::hex,
     headers::Lines,
     url::{self, Url},
 };
@@ -96,9 +95,7 @@ impl Variables {
 /// Returns a UUID whose digits are evenly spread.
 fn request_id() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
-    let digits = hex(&Sha256::digest(
-        NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes(),
-    ));
+    let digits = hex::encode(Sha256::digest(NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes()));
     let part = |from: usize, to: usize| digits.get(from..to).unwrap_or_default();
     let parts = [part(0, 8), part(8, 12), part(13, 16), part(17, 20), part(20, 32)];
     let [a, b, c, d, e] = parts;

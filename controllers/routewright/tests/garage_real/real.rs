@@ -1,7 +1,6 @@
 //! A real Garage on loopback: the program is found, started, asked and stopped. No assertion about the product.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::fs::{self, DirEntry};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -219,7 +218,7 @@ impl RealGarage {
         self.call("AllowBucketKey", allow).await;
         let alias = self.admin.bucket_by_id(id).await.unwrap().global_aliases[0].clone();
         let path = format!("/{alias}/{object}");
-        let payload = hex(&Sha256::digest(body));
+        let payload = hex::encode(Sha256::digest(body));
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
         let day = &time[..8];
         let headers = format!(
@@ -231,13 +230,13 @@ impl RealGarage {
         let scope = format!("{day}/{REGION}/s3/aws4_request");
         let to_sign = format!(
             "AWS4-HMAC-SHA256\n{time}\n{scope}\n{}",
-            hex(&Sha256::digest(canonical))
+            hex::encode(Sha256::digest(canonical))
         );
         let mut signing = hmac(format!("AWS4{secret}").as_bytes(), day.as_bytes());
         for part in [REGION, "s3", "aws4_request"] {
             signing = hmac(&signing, part.as_bytes());
         }
-        let signature = hex(&hmac(&signing, to_sign.as_bytes()));
+        let signature = hex::encode(hmac(&signing, to_sign.as_bytes()));
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}"
         );
@@ -301,13 +300,6 @@ pub(crate) fn client(address: SocketAddr, token: &str, timeout: Duration) -> Adm
     let http = AdminHttp::new(None).unwrap().with_limits(timeout, 1 << 20);
     let endpoint = Endpoint::parse(&format!("http://{address}")).unwrap();
     AdminClient::new(http, endpoint, Token::new(token).unwrap()).unwrap()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut hex, byte| {
-        write!(hex, "{byte:02x}").unwrap();
-        hex
-    })
 }
 
 /// HMAC-SHA-256 (RFC 2104).

@@ -119,10 +119,7 @@ pub(crate) fn strict_routes_match_by_segment(backends: &Backends) -> Case {
 /// A document names the same id that the certificate store assigns, so the operator need not ask Tyk for the id.
 pub(crate) fn certificate_ids_are_known_beforehand(backends: &Backends) -> Case {
     let signed = rcgen::generate_simple_self_signed(vec!["cert.example.test".to_owned()]).unwrap();
-    let leaf = Sha256::digest(signed.cert.der())
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let leaf = hex::encode(Sha256::digest(signed.cert.der()));
     let certificate = Certificate {
         leaf: Fingerprint(leaf),
         bundle: Fingerprint("b".to_owned()),

@@ -106,10 +106,6 @@ pub(crate) fn attributes(list: &[KeyValue]) -> BTreeMap<String, String> {
     map
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Reserves an address without listening on it, so that no other process can take it.
 pub(crate) fn reserved() -> (TcpSocket, SocketAddr) {
     let place = TcpSocket::new_v4().unwrap();

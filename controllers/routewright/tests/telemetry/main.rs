@@ -32,7 +32,7 @@ mod tyk_gateway;
 #[path = "../support/tyk_objects.rs"]
 mod tyk_objects;
 
-use collector::{Collector, attributes, hex, nowhere, reserved};
+use collector::{Collector, attributes, nowhere, reserved};
 use process::{Folder, LIMIT, Running, on_a_socket};
 
 // --- a cluster ---------------------------------------------------------------------------------------------------------
@@ -215,7 +215,7 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
             roots.len(),
             1,
             "trace {} has {} roots: {spans:#?}",
-            hex(trace),
+            hex::encode(trace),
             roots.len()
         );
         assert_eq!(roots[0].name, "reconcile");
@@ -293,7 +293,10 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
         .collect();
     let transitions = lines.iter().filter(|line| line["condition"] == "WebsiteExposed");
     let named: Vec<_> = transitions.map(|line| line["trace_id"].clone()).collect();
-    assert!(named.contains(&json!(hex(&made.trace_id))), "{named:?}\n{log}");
+    assert!(
+        named.contains(&json!(hex::encode(&made.trace_id))),
+        "{named:?}\n{log}"
+    );
     let start = lines
         .iter()
         .find(|line| line["message"] == "routewright starts")

@@ -46,12 +46,7 @@ impl Pair {
     fn new() -> Self {
         let made = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
         let one_line = |pem: String| pem.replace('\n', "\\n");
-        let fingerprint = Sha256::digest(made.cert.der())
-            .iter()
-            .fold(String::new(), |mut text, byte| {
-                write!(text, "{byte:02x}").unwrap();
-                text
-            });
+        let fingerprint = hex::encode(Sha256::digest(made.cert.der()));
         Self {
             certificate: one_line(made.cert.pem()),
             key: one_line(made.signing_key.serialize_pem()),

@@ -4,7 +4,12 @@
 use std::io::Read;
 
 use async_trait::async_trait;
-use reqwest::{Method, header::AUTHORIZATION};
+use futures::TryStreamExt as _;
+use reqwest::{
+    Method,
+    header::AUTHORIZATION,
+    multipart::{Form, Part},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -288,29 +293,24 @@ impl TykClient for Dashboard {
     }
 
     async fn upload(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {
-        let (content_type, body) = build_form(id, &bundle.0);
+        let failed = |error| {
+            TykError::new(
+                Failing,
+                format!("the upload of certificate {id} cannot be built: {error}"),
+            )
+        };
+        let (content_type, body) = build_form(&bundle.0).await.map_err(failed)?;
         self.store().upload(id, &content_type, &body).await
     }
 }
 
-/// A form with one file. The boundary is made of the certificate's id, which no PEM holds.
-fn build_form(id: &str, pem: &[u8]) -> (String, Vec<u8>) {
-    // RFC 2046 allows 70 characters.
-    let tail: String = id
-        .chars()
-        .rev()
-        .filter(char::is_ascii_alphanumeric)
-        .take(32)
-        .collect();
-    let boundary = format!("routewright-{tail}");
-    let mut body = format!(
-        "--{boundary}\r\nContent-Disposition: form-data; name=\"cert\"; filename=\"cert.pem\"\r\n\
-         Content-Type: application/octet-stream\r\n\r\n"
-    )
-    .into_bytes();
-    body.extend_from_slice(pem);
-    body.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
-    (format!("multipart/form-data; boundary={boundary}"), body)
+/// Returns the content type and the bytes of a form with one file. A retry needs bytes: a stream can be sent only once.
+async fn build_form(pem: &[u8]) -> reqwest::Result<(String, Vec<u8>)> {
+    let file = Part::bytes(pem.to_vec()).file_name("cert.pem");
+    let form = Form::new().part("cert", file.mime_str("application/octet-stream")?);
+    let content_type = format!("multipart/form-data; boundary={}", form.boundary());
+    let chunks: Vec<_> = form.into_stream().try_collect().await?;
+    Ok((content_type, chunks.concat()))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use rustls::{
     sign::CertifiedKey,
 };
 use sha2::{Digest, Sha256};
+use x509_parser::extensions::GeneralName;
 
 use super::{hex, text::parse_hostname};
 
@@ -57,6 +58,8 @@ fn certifies(name: &str, host: &str) -> bool {
 /// The most bytes of a chain or a key: it is read whole, and uploaded for each organisation.
 const MOST_BYTES: usize = 64 * 1024;
 
+const NO_CERTIFICATE: &str = "tls.crt does not begin with a valid certificate";
+
 /// Parses a chain and checks that the key belongs to it. Messages never quote content.
 pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Result<Certificate, String> {
     let chain = chain
@@ -105,90 +108,33 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
             rustls::Error::InconsistentKeys(_) => {
                 "tls.key does not belong to the first certificate of tls.crt"
             }
-            _ => "tls.crt does not begin with a valid certificate",
+            _ => NO_CERTIFICATE,
         })?;
     Ok(Certificate {
         leaf: Fingerprint::of(leaf.as_ref()),
         bundle: Fingerprint(hex(&bundle.finalize())),
-        names: read_names(&leaf),
+        // A certificate without names fits every listener, so unreadable names must not count as none.
+        names: read_names(&leaf).ok_or(NO_CERTIFICATE)?,
     })
 }
 
 /// Names that Tyk serves a leaf for: all DNS names among its alternative names, and its common name. Go takes names that
 /// the Web's rules do not, such as `*.org`: so they are read as written.
-fn read_names(leaf: &CertificateDer<'_>) -> Arc<[String]> {
-    let Ok(parsed) = webpki::EndEntityCert::try_from(leaf) else {
-        return Arc::default();
-    };
-    let alternative = alternative_names(leaf).into_iter().map(str::to_ascii_lowercase);
-    let common = common_names(parsed.subject())
-        .into_iter()
-        .map(|name| name.to_ascii_lowercase());
+fn read_names(leaf: &CertificateDer<'_>) -> Option<Arc<[String]>> {
+    let (_, parsed) = x509_parser::parse_x509_certificate(leaf).ok()?;
+    let extension = parsed.subject_alternative_name().ok()?;
+    let alternative = extension.iter().flat_map(|found| &found.value.general_names);
+    let alternative = alternative.filter_map(|name| match name {
+        GeneralName::DNSName(name) => Some(name.to_ascii_lowercase()),
+        _ => None,
+    });
+    let common = parsed.subject().iter_common_name();
+    let common =
+        common.filter_map(|name| Some(std::str::from_utf8(name.as_slice()).ok()?.to_ascii_lowercase()));
     let names: BTreeSet<String> = alternative
         .chain(common.filter(|name| parse_hostname(name, true).is_ok()))
         .collect();
-    names.into_iter().collect()
-}
-
-/// The next value of a DER text: tag, contents, and what follows.
-fn split_der(text: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (tag, rest) = text.split_first()?;
-    let (first, rest) = rest.split_first()?;
-    let (length, rest) = match first {
-        0..=0x7f => (usize::from(*first), rest),
-        0x81 => (usize::from(*rest.first()?), rest.get(1..)?),
-        0x82 => (
-            usize::from(*rest.first()?) << 8 | usize::from(*rest.get(1)?),
-            rest.get(2..)?,
-        ),
-        _ => return None,
-    };
-    Some((*tag, rest.get(..length)?, rest.get(length..)?))
-}
-
-/// Returns the bytes after each occurrence of `marker`.
-fn find_after<'a>(bytes: &'a [u8], marker: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-    (0..bytes.len()).filter_map(move |at| bytes.get(at..)?.strip_prefix(marker))
-}
-
-/// DNS names of the extension subjectAltName of a certificate that is known to be well-formed.
-fn alternative_names(leaf: &[u8]) -> Vec<&str> {
-    /// id-ce-subjectAltName
-    const NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x1d, 0x11];
-    const CRITICAL: u8 = 0x01;
-    const DNS: u8 = 0x82;
-    let mut found = Vec::new();
-    for rest in find_after(leaf, &NAME) {
-        let mut extension = split_der(rest);
-        if let Some((CRITICAL, _, rest)) = extension {
-            extension = split_der(rest);
-        }
-        let list = extension.and_then(|(_, octets, _)| split_der(octets));
-        let mut rest = list.map(|(_, names, _)| names).unwrap_or_default();
-        while let Some((tag, name, more)) = split_der(rest) {
-            if tag == DNS
-                && let Ok(name) = std::str::from_utf8(name)
-            {
-                found.push(name);
-            }
-            rest = more;
-        }
-    }
-    found
-}
-
-/// Common names in a subject: each is the attribute's identifier, the tag of its kind of text, a length and the text. A
-/// longer text than 127 bytes is no hostname.
-fn common_names(subject: &[u8]) -> Vec<&str> {
-    /// id-at-commonName
-    const NAME: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
-    find_after(subject, &NAME)
-        .filter_map(|rest| {
-            let (_, rest) = rest.split_first()?;
-            let (length, rest) = rest.split_first()?;
-            std::str::from_utf8(rest.get(..usize::from(*length))?).ok()
-        })
-        .collect()
+    Some(names.into_iter().collect())
 }
 
 #[cfg(test)]
@@ -295,6 +241,17 @@ mod tests {
         ] {
             assert_eq!(found.is_for(host), fits, "{host}");
         }
+    }
+
+    #[test]
+    fn a_certificate_with_unreadable_names_is_refused() {
+        let mut params = rcgen::CertificateParams::default();
+        let no_list = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 17], vec![0x05, 0x00]);
+        params.custom_extensions.push(no_list);
+        let key = rcgen::KeyPair::generate().unwrap();
+        let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+        let parsed = parse_certificate(Some(chain.as_bytes()), Some(key.as_bytes()));
+        assert_eq!(parsed, Err(NO_CERTIFICATE.to_owned()));
     }
 
     #[test]

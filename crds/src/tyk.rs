@@ -39,6 +39,11 @@ pub const TYK_GROUP: &str = "tyk.tyk.io";
         json_path = ".spec.dataPlane.serviceRef.name"
     ),
     printcolumn(name = "Tags", type_ = "string", json_path = ".spec.dataPlane.tags"),
+    printcolumn(
+        name = "Connected",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Connected\")].status"
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
@@ -210,7 +215,7 @@ pub struct DataPlane {
     pub tags: Option<Vec<String>>,
 }
 
-/// Observed state of an OperatorContext. Routewright writes none.
+/// Observed state of an OperatorContext. Routewright writes the condition Connected.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]

@@ -28,6 +28,7 @@ pub mod owner;
 pub mod per_object;
 mod plan;
 pub mod prelude;
+mod process;
 pub mod pruned;
 mod request;
 pub mod run;

@@ -165,6 +165,8 @@ define_metrics! {
         register_as("rest_client_requests", "Requests to the API server by status code and method");
     pub(crate) api_requests: Family<RequestLabel, Counter> = Family::default(),
         register("api_requests", "Requests to the API server by what they were for");
+    pub(crate) last_success: Family<ControllerLabel, FloatGauge> = Family::default(),
+        register("last_success_timestamp_seconds", "Time of the last reconcile that succeeded");
     pub(crate) status_rewrites: Family<ControllerLabel, Counter> = Family::default(),
         register("status_rewrites", "Statuses that were written again after another client overwrote them");
     pub(crate) child_apply: Family<ApplyLabel, Counter> = Family::default(),

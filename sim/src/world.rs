@@ -691,6 +691,10 @@ impl World {
             namespaces: one.flags.namespaces.clone(),
             cluster_domain: DOMAIN.to_owned(),
         };
+        let login = |(url, site): (String, Arc<crate::outside::TykSite>)| {
+            let is_open_source = site.handle.mode() != routewright_tyk_double::Mode::Dashboard;
+            (url, (is_open_source, site.handle.secret().to_owned()))
+        };
         let garages = self.sites.garages().into_iter();
         let tyks = self.sites.tyks().into_iter();
         oracle::Snapshot {
@@ -702,6 +706,7 @@ impl World {
             tyk: tyks
                 .map(|(url, site)| (url, site.handle.files().into_values().collect()))
                 .collect(),
+            tyk_logins: self.sites.tyks().into_iter().map(login).collect(),
             installations: self.installations.iter().map(flags).collect(),
             gone: Vec::new(),
             unrecorded: self.unrecorded.clone(),

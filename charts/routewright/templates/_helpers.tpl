@@ -369,6 +369,9 @@ spec:
   resources: [operatorcontexts]
   # Read again for the credential, which is kept nowhere.
   verbs: [get, list, watch]
+- apiGroups: [tyk.tyk.io]
+  resources: [operatorcontexts/status]
+  verbs: [patch]
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch]

@@ -51,10 +51,10 @@ rules:
   verbs: [patch]
 {{- end }}
 - apiGroups: [tyk.tyk.io]
-  resources: [tykoasapidefinitions]
+  resources: [operatorcontexts, tykoasapidefinitions]
   verbs: [list]
 - apiGroups: [tyk.tyk.io]
-  resources: [tykoasapidefinitions/status]
+  resources: [operatorcontexts/status, tykoasapidefinitions/status]
   verbs: [patch]
 # The ways to Tyk that the routes name, each by its name.
 - apiGroups: [tyk.tyk.io]

@@ -117,13 +117,18 @@ fn rows(text: &str, name: &str, columns: usize) -> BTreeSet<Vec<String>> {
 /// Source of what decides about statuses for Tyk, the model and the controllers of routes, without tests.
 fn tyk_model() -> String {
     let mut text = String::new();
-    for folder in ["model", "controllers", "controllers/httproute"] {
+    for folder in [
+        "model",
+        "controllers",
+        "controllers/connectivity",
+        "controllers/httproute",
+    ] {
         for entry in fs::read_dir(file("controllers/tyk/src").join(folder)).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
             let helper = name.ends_with("_tests.rs") || matches!(name.as_str(), "fixtures.rs" | "random.rs");
-            // The words of features.rs are names of Gateway API's features.
-            if name.ends_with(".rs") && !helper && name != "features.rs" {
+            // The words of features.rs are names of Gateway API's features, and status_gauges.rs reports nothing.
+            if name.ends_with(".rs") && !helper && name != "features.rs" && name != "status_gauges.rs" {
                 let source = fs::read_to_string(&path).unwrap();
                 text.push_str(source.split("#[cfg(test)]\nmod tests {").next().unwrap());
             }
@@ -222,9 +227,23 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     );
 }
 
+#[test]
+fn every_reason_of_classes_gateways_and_routes_has_its_series() {
+    let text = page("docs/src/tyk/conditions.md");
+    let explained: BTreeSet<String> = ["gatewayclass", "gateway", "httproute"]
+        .iter()
+        .flat_map(|table| rows(&text, &format!("reasons:{table}"), 3))
+        .filter(|row| row[0] != "SupportedVersion")
+        .map(|row| row[2].clone())
+        .collect();
+    let counted = routewright_tyk::controllers::status_gauges::REASONS.iter();
+    assert_eq!(explained, counted.map(ToString::to_string).collect());
+}
+
 /// Events of the controllers, and of the framework below them.
-const TYK_EVENTS: [&str; 11] = [
+const TYK_EVENTS: [&str; 12] = [
     "AcceptedRemoved",
+    "ConnectedRemoved",
     "ReportOutsideContract",
     "StatusContested",
     "StatusNotWritten",

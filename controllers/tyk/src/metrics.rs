@@ -10,7 +10,7 @@ use prometheus_client::{
         histogram::{Histogram, exponential_buckets},
     },
 };
-use reconcile_kit::metrics::Metrics;
+use reconcile_kit::metrics::{FloatGauge, Metrics};
 
 use crate::verdict::Mode;
 
@@ -50,6 +50,7 @@ pub struct TykMeter {
     orphans: Family<ModeLabels, Counter>,
     apis: Family<ModeLabels, Gauge>,
     connections: Family<ModeLabels, Gauge>,
+    last_sync: Family<[(&'static str, &'static str); 1], FloatGauge>,
     reloads: Histogram,
     batches: Histogram,
 }
@@ -64,6 +65,7 @@ impl Default for TykMeter {
             orphans: Family::default(),
             apis: Family::default(),
             connections: Family::default(),
+            last_sync: Family::default(),
             // 10 ms to 41 s
             reloads: Histogram::new(exponential_buckets(0.01, 2.0, 13)),
             // 1 to 4096
@@ -104,6 +106,11 @@ impl TykMeter {
                 this.connections.clone(),
             );
             r.register(
+                "tyk_last_sync_timestamp_seconds",
+                "Time at which Tyk last confirmed the APIs of a route",
+                this.last_sync.clone(),
+            );
+            r.register(
                 "tyk_reload_seconds",
                 "Duration of blocking reloads",
                 this.reloads.clone(),
@@ -137,6 +144,12 @@ impl TykMeter {
     pub(crate) fn orphan(&self, mode: Mode, found: &'static str) {
         let labels = [("mode", label(mode)), ("found", found)];
         self.orphans.get_or_create(&labels).inc();
+    }
+
+    /// Records that a job succeeded, or that a check found a document unchanged.
+    pub(crate) fn record_sync(&self, mode: Mode) {
+        let now = jiff::Timestamp::now().as_duration().as_secs_f64();
+        self.last_sync.get_or_create(&[("mode", label(mode))]).set(now);
     }
 
     pub(crate) fn reloaded(&self, seconds: f64) {

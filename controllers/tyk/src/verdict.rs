@@ -32,6 +32,8 @@ pub struct Changes {
     pub routes: BTreeSet<Key>,
     /// TykOasApiDefinitions.
     pub definitions: BTreeSet<Key>,
+    /// OperatorContexts. Only the index fills this set: no stage of the model decides about a context.
+    pub contexts: BTreeSet<Key>,
 }
 
 impl Changes {
@@ -43,6 +45,7 @@ impl Changes {
             Kind::ListenerSet => self.listener_sets.insert(key.clone()),
             Kind::HttpRoute => self.routes.insert(key.clone()),
             Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
+            Kind::OperatorContext => self.contexts.insert(key.clone()),
             _ => false,
         };
     }
@@ -54,6 +57,7 @@ impl Changes {
             Kind::ListenerSet => self.listener_sets.contains(key),
             Kind::HttpRoute => self.routes.contains(key),
             Kind::TykOasApiDefinition => self.definitions.contains(key),
+            Kind::OperatorContext => self.contexts.contains(key),
             _ => false,
         }
     }
@@ -64,6 +68,7 @@ impl Changes {
         self.listener_sets.extend(other.listener_sets);
         self.routes.extend(other.routes);
         self.definitions.extend(other.definitions);
+        self.contexts.extend(other.contexts);
     }
 }
 
@@ -97,6 +102,27 @@ pub struct ClassVerdict {
     pub supported_features: Vec<&'static str>,
     /// At least one Gateway names it: the gateway-exists finalizer is due.
     pub in_use: bool,
+}
+
+/// The verdict for an OperatorContext that a GatewayClass names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ContextVerdict {
+    pub state: ContextState,
+    /// A class of another controller names the context.
+    pub is_shared: bool,
+}
+
+/// The use of an OperatorContext by our classes. Where classes differ, the later variant counts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ContextState {
+    /// None of our classes names the context.
+    #[default]
+    Foreign,
+    /// The context gives no connection, for this reason.
+    Unusable(String),
+    /// The class waits for a read, usually of the Secret.
+    Unread,
+    Usable(Arc<Connection>),
 }
 
 /// A readable connection to Tyk. Which Tyk it leads to: [`Connection::tyk`].

@@ -363,6 +363,12 @@ async fn routed(s: &Scenario, stage: &Stage) -> Result<()> {
         let says = |object: &Value| (condition(object, path, "Accepted")? == expected).then_some(());
         stage.until(expected, kind, name, says).await?;
     }
+    for (kind, name) in [("GatewayClass", CLASS), ("OperatorContext", NAME)] {
+        let says = |object: &Value| {
+            (condition(object, "/status/conditions", "Connected")? == "True Connected").then_some(())
+        };
+        stage.until("Connected", kind, name, says).await?;
+    }
     // The same Tyk by another name: the record of those that the context led to is changed, not created.
     let moved = double.url().replace(".svc.cluster.local", ".svc");
     let secret = json!({"stringData": {"TYK_URL": moved}});

@@ -46,6 +46,11 @@ async fn served(stage: &Stage, tyk: &Tyk) -> Result<()> {
     stage
         .until("accepted and held", "HTTPRoute", "site", held)
         .await?;
+    let connected =
+        |context: &Value| (context.pointer("/status/conditions/0/reason")? == "Connected").then_some(());
+    stage
+        .until("connected", "OperatorContext", NAME, connected)
+        .await?;
     documents(tyk, 1).await
 }
 
@@ -73,6 +78,8 @@ async fn free(stage: &Stage, class: &str) -> Result<()> {
         let untouched = conditions.iter().all(|c| c["status"] == "Unknown");
         assert!(untouched, "{object}");
     }
+    let context = stage.there("OperatorContext", NAME).await?;
+    assert_eq!(context.pointer("/status/conditions"), None, "{context}");
     Ok(())
 }
 
@@ -185,6 +192,7 @@ async fn what_was_made_in_tyk_goes_with_the_release() {
             "apply gateways/status 200",
             "apply httproutes 200",
             "apply httproutes/status 200",
+            "apply operatorcontexts/status 200",
             "get configmaps 200",
             "get deployments 200",
             "get namespaces 200",
@@ -193,6 +201,7 @@ async fn what_was_made_in_tyk_goes_with_the_release() {
             "list gatewayclasses 200",
             "list gateways 200",
             "list httproutes 200",
+            "list operatorcontexts 200",
             "list pods 200",
             "list tykoasapidefinitions 200",
             "patch deployments/scale 200",

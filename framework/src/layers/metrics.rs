@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tower::Service;
 
 use crate::error::{ErrorClass, ReconcileError};
-use crate::metrics::{ClassLabel, ControllerLabel, Metrics, ResultLabel};
+use crate::metrics::{ClassLabel, ControllerLabel, FloatGauge, Metrics, ResultLabel};
 use crate::middleware::{Middleware, Then, impl_layer};
 use crate::outcome::Outcome;
 use crate::request::Request;
@@ -29,6 +29,8 @@ struct Counters {
     done: Counter,
     /// Looked up so that it is there, and 0, before the first failure: an increase can be seen.
     failed: Counter,
+    /// 0 until a reconcile succeeds.
+    last_success: FloatGauge,
     all: Metrics,
 }
 
@@ -50,6 +52,7 @@ impl MetricsLayer {
             duration: metrics.reconcile_duration.get_or_create_owned(&label),
             done: result(Outcome::Done.label()),
             failed: result(ERROR),
+            last_success: metrics.last_success.get_or_create_owned(&label),
             all: metrics.clone(),
         }))
     }
@@ -58,6 +61,10 @@ impl MetricsLayer {
 impl Counters {
     fn count(&self, result: &Result<Outcome, ReconcileError>) {
         let controller = || self.controller.to_owned();
+        if matches!(result, Ok(Outcome::Done | Outcome::RequeueAfter(_))) {
+            self.last_success
+                .set(jiff::Timestamp::now().as_duration().as_secs_f64());
+        }
         let class = match result {
             Ok(Outcome::Done) => {
                 self.done.inc();
@@ -146,6 +153,15 @@ mod tests {
             let _ = stack.clone().oneshot(Request::new(Arc::new(answer))).await;
         }
         let text = metrics.encode();
+        let last_success = metrics
+            .last_success
+            .get_or_create_owned(&ControllerLabel::new("c"));
+        assert!(last_success.get() > 1e9);
+        last_success.set(0.0);
+        for answer in [Ok(Outcome::Skipped("x")), Err(ErrorClass::Conflict)] {
+            let _ = stack.clone().oneshot(Request::new(Arc::new(answer))).await;
+        }
+        assert_eq!(last_success.get(), 0.0, "only a success counts");
         for line in [
             r#"controller_runtime_reconcile_total{controller="c",result="success"} 1"#,
             r#"controller_runtime_reconcile_total{controller="c",result="skipped"} 1"#,

@@ -16,6 +16,8 @@ pub struct Snapshot {
     pub garage: BTreeMap<String, Vec<GarageBucket>>,
     /// The documents of each Tyk that answers, by its base URL.
     pub tyk: BTreeMap<String, Vec<Value>>,
+    /// Whether each Tyk is an open-source gateway, and the credential that it accepts, by its base URL.
+    pub tyk_logins: BTreeMap<String, (bool, String)>,
     /// The operators that run.
     pub installations: Vec<Flags>,
     /// GarageBuckets that were deleted and released by the operator, for the rules about what stays in Garage. May be

@@ -5,7 +5,7 @@
 //! platform    class, context, Gateway, listeners      rules      rules of a route, decoded
 //! routes      verdict per parent, in its order         backends   references, ResolvedRefs, shares of traffic
 //! claims      host and path on a data plane -> winner  documents  what Tyk holds against what is wanted
-//! definitions documents attached to routes
+//! definitions documents attached to routes                  connected  the probe of each class's Tyk
 //! ```
 //!
 //! With extensions, the oracle derives no documents. It judges their meaning:
@@ -18,6 +18,7 @@
 mod backends;
 mod chains;
 mod claims;
+mod connected;
 mod definitions;
 mod documents;
 mod interpreter;
@@ -104,6 +105,7 @@ fn judge_installation(
     let routes = routes::verdicts(world, installation, &platform);
     let claims = claims::Claims::of(world, installation, &platform, &routes);
     platform::judge_classes(world, installation, &platform, judgement);
+    connected::judge(world, installation, &platform, judgement);
     platform::judge_gateways(world, installation, &platform, &routes, &claims, judgement);
     routes::judge_routes(world, installation, &platform, &routes, &claims, judgement);
     if installation.tyk.extensions {

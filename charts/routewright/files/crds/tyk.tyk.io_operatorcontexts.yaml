@@ -29,6 +29,9 @@ spec:
     - jsonPath: .spec.dataPlane.tags
       name: Tags
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Connected")].status
+      name: Connected
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -321,7 +324,9 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
-            description: Observed state of an OperatorContext. Routewright writes none.
+            description: >-
+              Observed state of an OperatorContext. Routewright writes the condition
+              Connected.
             properties:
               conditions:
                 description: Latest observations, one per type.

@@ -327,6 +327,8 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     let operator = builder
         .connect(config.clone())
         .map_err(|error| Failure::usage(error.to_string()))?;
+    let metrics = operator.context().metrics;
+    crate::telemetry::export_process_metrics(&metrics, &args.pod_namespace, &options.instance);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         api_server = %config.cluster_url,

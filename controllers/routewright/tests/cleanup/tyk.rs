@@ -554,6 +554,45 @@ fn leading_class(server: &ApiServer, name: &str, controller: &str) {
     server.set_status("GatewayClass", "", name, status);
 }
 
+#[tokio::test(start_paused = true)]
+async fn connected_goes_from_classes_and_from_contexts_that_no_other_installation_uses() {
+    // Given a class and three contexts: ours, another installation's, and one with another controller's Connected
+    let server = server();
+    server.namespace("tyk");
+    class(&server, "tyk", CONTROLLER);
+    leading_class(&server, "beside", "example.org/beside");
+    let mut ours = condition("Connected");
+    ours["message"] = json!("OperatorContext tyk/main: Tyk at http://tyk answers");
+    server.set_status("GatewayClass", "", "tyk", json!({"conditions": [ours]}));
+    for (name, connected) in [
+        ("main", &ours),
+        ("edge", &ours),
+        ("theirs", &condition("Connected")),
+    ] {
+        server.create(
+            json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext",
+            "metadata": {"namespace": "tyk", "name": name}, "spec": {}}),
+        );
+        let status =
+            json!({"conditions": [connected, condition("Seen")], "linked_api_definitions": [{"name": "a"}]});
+        server.set_status("OperatorContext", "tyk", name, status);
+    }
+    // When it runs, then only the operator's own condition goes
+    let report = run(&server, &Tyk::new(&[], &[])).await;
+    assert_eq!((report.withdrawn, report.is_clean()), (2, true));
+    let class = types(&server.get("GatewayClass", "", "tyk").unwrap());
+    assert!(!class.contains(&"Connected True".to_owned()), "{class:?}");
+    let context = |name| server.get("OperatorContext", "tyk", name).unwrap();
+    assert_eq!(types(&context("main")), ["Seen True"]);
+    assert_eq!(
+        context("main")["status"]["linked_api_definitions"],
+        json!([{"name": "a"}])
+    );
+    for name in ["edge", "theirs"] {
+        assert_eq!(types(&context(name)), ["Connected True", "Seen True"]);
+    }
+}
+
 fn bare_gateway(server: &ApiServer, name: &str, class: &str) {
     server.create(json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": {"namespace": "web", "name": name},

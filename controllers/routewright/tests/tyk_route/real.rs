@@ -180,7 +180,15 @@ impl Real {
             let said = &route["status"]["parents"][0]["conditions"][0]["observedGeneration"];
             *said == route["metadata"]["generation"]
         };
-        routes.iter().all(says) && gateway["status"]["listeners"][0]["attachedRoutes"] == routes.len()
+        // The probe of the class's connection is one more request to Tyk.
+        let is_probed = |kind: &str| {
+            let all = self.server.list(kind, "");
+            all.iter()
+                .any(|one| one["status"].to_string().contains("\"Connected\""))
+        };
+        ["GatewayClass", "OperatorContext"].into_iter().all(is_probed)
+            && routes.iter().all(says)
+            && gateway["status"]["listeners"][0]["attachedRoutes"] == routes.len()
     }
 
     pub(crate) fn kill(&mut self) {

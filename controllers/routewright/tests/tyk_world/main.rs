@@ -12,6 +12,7 @@
 mod support;
 
 mod classes;
+mod connected;
 mod contents;
 mod definitions;
 mod feed;

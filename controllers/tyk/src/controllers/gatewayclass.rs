@@ -1,5 +1,6 @@
 //! `tyk-gatewayclass`: writes the status of GatewayClasses with our controllerName, and the finalizer that keeps a class
-//! while Gateways use it. The model decides the status. The controller never touches another controller's class.
+//! while Gateways use it. The model decides the status, except Connected, which comes from `connectivity`. The controller
+//! never touches another controller's class.
 
 use kube::Resource;
 use reconcile_kit::{
@@ -9,7 +10,10 @@ use reconcile_kit::{
 };
 use serde_json::{Value, json};
 
-use super::report::report_without_status;
+use super::{
+    connectivity::{CONNECTED, ConnectionHealth},
+    report::report_without_status,
+};
 use crate::{
     index::{Answer, Index, WatchedClass},
     verdict::ClassVerdict,
@@ -19,7 +23,7 @@ use crate::{
 /// manager no longer manages the class.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-gatewayclass",
-    conditions: &["Accepted", "SupportedVersion"],
+    conditions: &["Accepted", "SupportedVersion", CONNECTED],
     fields: &["supportedFeatures"],
     mode: StatusMode::Force,
 };
@@ -27,7 +31,10 @@ pub const CONTRACT: StatusContract = StatusContract {
 /// The finalizer of Gateway API that a class has while a Gateway uses it.
 pub const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 
-pub(super) struct ClassController(pub Index);
+pub(super) struct ClassController {
+    pub index: Index,
+    pub health: ConnectionHealth,
+}
 
 impl Controller for ClassController {
     type Object = WatchedClass;
@@ -36,7 +43,14 @@ impl Controller for ClassController {
     const NAME: &'static str = "tyk-gatewayclass";
 
     async fn plan(&self, request: &Request<WatchedClass>) -> Result<Plan<Self::Plan>, ReconcileError> {
-        Ok(Plan::new(self.0.class(&request.object.key().name)))
+        let name = request.object.key().name;
+        let mut answer = self.index.class(&name);
+        if let Answer::Known(class) = &mut answer {
+            class
+                .conditions
+                .extend(self.health.summarise(&self.index.class_connections(&name)));
+        }
+        Ok(Plan::new(answer))
     }
 
     fn report(&self, _: &WatchedClass, end: End<'_, Self>) -> Report {
@@ -50,6 +64,10 @@ impl Controller for ClassController {
         let features = StatusField::Set(format_features(class));
         let mut report = Report::new(Outcome::Done).field("supportedFeatures", features);
         report.conditions = class.conditions.clone();
+        // Until a probe ends, an accepted class keeps its last Connected, so a restart writes nothing.
+        let find = |type_| class.conditions.iter().find(|c| c.type_ == type_);
+        report.keep_conditions =
+            find(CONNECTED).is_none() && find("Accepted").is_some_and(|c| c.status == true.into());
         report
     }
 }

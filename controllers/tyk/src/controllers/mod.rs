@@ -1,11 +1,13 @@
 //! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
 
+pub mod connectivity;
 pub mod definition;
 pub mod gateway;
 pub mod gatewayclass;
 pub mod httproute;
 mod listenerset;
 mod report;
+pub mod status_gauges;
 mod tyk_access;
 mod wiring;
 

@@ -12,11 +12,13 @@ use reconcile_kit::{
 };
 
 use super::{
+    connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUseFinalizer},
     httproute::{self, RouteController, RouteEffects},
     listenerset::{self, ListenerSetController},
+    status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
 };
 use crate::{
@@ -29,7 +31,7 @@ use crate::{
         watches::REQUIRED,
     },
     objects::{Key, Kind},
-    sync::{Routes, Syncing},
+    sync::{Prober, Routes, Syncing},
     verdict::Connection,
 };
 
@@ -74,6 +76,8 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     }
     operator = operator.unit(build_index_unit(feeding).enabled(options.enabled));
     let wiring = Wiring {
+        gauges: StatusGauges::new(&context.metrics),
+        health: ConnectionHealth::default(),
         context,
         options,
         index,
@@ -85,7 +89,11 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     if options.enabled && options.settings.extensions.has(Extension::ListenerSets) {
         operator = wiring.register_listener_sets(operator);
     }
-    operator = wiring.register_routes(operator, &reach);
+    let (effects, sync) = wiring.build_route_effects(&reach);
+    if let Some(prober) = sync.prober() {
+        operator = wiring.register_contexts(operator, prober);
+    }
+    operator = wiring.register_routes(operator, (effects, sync));
     wiring.register_definitions(operator)
 }
 
@@ -102,11 +110,16 @@ fn build_index_unit(feeding: Feeding) -> Unit {
         .warm(move || watches.start())
 }
 
+/// The effects of the route controller, and the actors behind them.
+type RouteParts = (Arc<RouteEffects>, Arc<dyn Syncing>);
+
 struct Wiring<'a> {
     context: Context,
     options: &'a Options,
     index: Index,
     caches: Caches,
+    gauges: StatusGauges,
+    health: ConnectionHealth,
 }
 
 impl Wiring<'_> {
@@ -115,6 +128,8 @@ impl Wiring<'_> {
         let gateways = self.context.queue::<GatewayController>();
         let routes = self.context.queue::<RouteController>();
         let definitions = self.context.queue::<DefinitionController>();
+        self.index
+            .listen(self.gauges.follow_index(self.index.clone(), self.caches.clone()));
         self.index.listen(Box::new(move |changes| {
             changes
                 .classes
@@ -142,10 +157,49 @@ impl Wiring<'_> {
     }
 
     fn register_classes(&self, operator: Operator) -> Operator {
-        let builder = operator.controller(ClassController(self.index.clone()));
+        let builder = operator.controller(ClassController {
+            index: self.index.clone(),
+            health: self.health.clone(),
+        });
         self.attach_to_index(builder, &self.caches.classes)
             .effects(InUseFinalizer)
             .status(gatewayclass::CONTRACT)
+    }
+
+    fn register_contexts(&self, operator: Operator, prober: Arc<dyn Prober>) -> Operator {
+        let (effects, health) = (self.build_context_effects(prober), self.health.clone());
+        let builder = operator.controller(ContextController(self.index.clone()));
+        let builder = self.attach_to_index(builder, &self.caches.contexts);
+        let on_crd = builder.enqueue_affected(|_, _| false, |_, _| true);
+        builder
+            .listens(&effects.schema.crd, on_crd)
+            .waits_for(move || {
+                health.clear();
+                std::future::ready(())
+            })
+            .effects(effects)
+            .status(connectivity::CONTRACT)
+    }
+
+    /// Connects the probes: the index and the actors trigger them, and they trigger the classes.
+    fn build_context_effects(&self, prober: Arc<dyn Prober>) -> ContextEffects {
+        let [changed, doubted] = std::array::from_fn(|_| self.context.queue::<ContextController>());
+        self.index
+            .listen(Box::new(move |changes| enqueue(&changed, &changes.contexts)));
+        let health = self.health.clone();
+        prober.listen(Box::new(move |link, is_up| {
+            enqueue(&doubted, &health.record_hint(link, is_up))
+        }));
+        let (queue, classes) = (
+            self.context.queue::<ClassController>(),
+            self.caches.classes.clone(),
+        );
+        ContextEffects {
+            prober,
+            health: self.health.clone(),
+            schema: InstalledSchema::new(&self.context),
+            enqueue_classes: Box::new(move || queue.push_all(&classes.store())),
+        }
     }
 
     fn register_gateways(&self, operator: Operator) -> Operator {
@@ -172,17 +226,16 @@ impl Wiring<'_> {
             .status(listenerset::CONTRACT)
     }
 
-    fn register_routes(&self, operator: Operator, reach: &NewReach) -> Operator {
-        let controller = RouteController::new(self.index.clone(), self.options.settings.clone());
-        let (index, (effects, sync)) = (self.index.clone(), self.build_route_effects(reach));
-        let concurrency = self
-            .context
-            .concurrency()
-            .saturating_mul(ROUTE_CONCURRENCY_FACTOR);
+    fn register_routes(&self, operator: Operator, (effects, sync): RouteParts) -> Operator {
+        let (index, settings) = (self.index.clone(), &self.options.settings);
+        let controller = RouteController::new(index.clone(), settings.clone());
+        let slots = self.context.concurrency();
+        let count = self.gauges.follow_routes(settings.controller_name.clone());
         let builder = self.attach_to_index(operator.controller(controller), &self.caches.routes);
         self.watch_contexts(builder, &effects)
             .waits_for(move || sweep_at_start(index.clone(), Arc::clone(&sync)))
-            .concurrency(concurrency)
+            .listens(&self.caches.routes, count)
+            .concurrency(slots.saturating_mul(ROUTE_CONCURRENCY_FACTOR))
             .shared_effects(effects)
             .status(httproute::CONTRACT)
     }
@@ -201,7 +254,7 @@ impl Wiring<'_> {
             .status(definition::CONTRACT)
     }
 
-    fn build_route_effects(&self, reach: &NewReach) -> (Arc<RouteEffects>, Arc<dyn Syncing>) {
+    fn build_route_effects(&self, reach: &NewReach) -> RouteParts {
         let (context, name) = (&self.context, &self.options.settings.controller_name);
         let queue = context.queue::<RouteController>();
         let Reach { sync, contexts } = reach(context, Arc::new(move |route| enqueue(&queue, [route])));

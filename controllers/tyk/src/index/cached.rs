@@ -91,7 +91,12 @@ kinds! {
 pub(super) fn has_own_status(kind: Kind) -> bool {
     matches!(
         kind,
-        Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::HttpRoute | Kind::TykOasApiDefinition
+        Kind::GatewayClass
+            | Kind::Gateway
+            | Kind::ListenerSet
+            | Kind::HttpRoute
+            | Kind::TykOasApiDefinition
+            | Kind::OperatorContext
     )
 }
 
@@ -140,6 +145,10 @@ impl<M> Watched<M> {
     pub fn annotation(&self, name: &str) -> Option<&str> {
         let (_, value) = self.annotations.iter().find(|(key, _)| **key == *name)?;
         Some(value)
+    }
+
+    pub(crate) fn has_same_status(&self, other: &Self) -> bool {
+        self.status == other.status
     }
 
     /// Whether the change needs a reconcile: true for everything but a new resourceVersion alone. A status change by another

@@ -21,8 +21,8 @@ use crate::{
     model::Model,
     objects::{Event, Key, Kind},
     verdict::{
-        Changes, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict,
-        RouteVerdict,
+        Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
+        ListenerSetVerdict, RouteVerdict,
     },
 };
 
@@ -112,6 +112,29 @@ impl Index {
         self.query(Kind::TykOasApiDefinition, key, cached, |model| {
             model.definition(key)
         })
+    }
+
+    /// Returns the verdict for an OperatorContext; `None` if no GatewayClass names the context.
+    pub(crate) fn context(&self, key: &Key) -> Answer<ContextVerdict> {
+        let state = self.0.state.lock();
+        match state.pending_on(Kind::OperatorContext, key) {
+            Some((kind, key)) => Answer::Pending(kind, key),
+            None => state.context(key).cloned().map_or(Answer::None, Answer::Known),
+        }
+    }
+
+    /// Returns the connections of a class and its data planes; none unless the class is accepted.
+    pub(crate) fn class_connections(&self, name: &str) -> Vec<Arc<Connection>> {
+        self.0.state.lock().model().class_connections(name)
+    }
+
+    /// Whether this installation manages a GatewayClass or a Gateway.
+    pub(crate) fn is_ours(&self, kind: Kind, key: &Key) -> bool {
+        let state = self.0.state.lock();
+        match kind {
+            Kind::GatewayClass => state.model().class(&key.name).is_some(),
+            _ => state.model().gateway(key).is_some(),
+        }
     }
 
     /// Returns the cluster id for owner keys: the flag's value, or the uid of kube-system once that is known.

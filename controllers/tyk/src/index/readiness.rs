@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     model::{Input, Model},
     objects::{Event, Key, Kind},
-    verdict::Changes,
+    verdict::{Changes, ContextVerdict},
 };
 
 /// The model, with the answers that are still pending and the changes that are not published yet.
@@ -20,6 +20,8 @@ pub(super) struct GatedModel {
     unknown: BTreeSet<(Kind, Key)>,
     /// The objects whose answer is pending, by the unknown object that they depend on.
     blocked: BTreeMap<(Kind, Key), BTreeSet<(Kind, Key)>>,
+    /// The verdicts for OperatorContexts as last published.
+    contexts: BTreeMap<Key, ContextVerdict>,
 }
 
 impl GatedModel {
@@ -80,6 +82,7 @@ impl GatedModel {
                 listener_sets: model.listener_sets().map(|(key, _)| key.clone()).collect(),
                 routes: model.routes().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
+                contexts: self.contexts.keys().cloned().collect(),
             };
             self.withhold(all);
         }
@@ -89,7 +92,24 @@ impl GatedModel {
         for (kind, key) in before.values().flatten().filter(|id| !still_blocked.contains(id)) {
             self.withheld.insert(*kind, key);
         }
-        std::mem::take(&mut self.withheld)
+        let mut changes = std::mem::take(&mut self.withheld);
+        changes.contexts.extend(self.update_contexts());
+        changes
+    }
+
+    /// Returns the contexts whose verdict changed. A changed credential changes no verdict of a class.
+    fn update_contexts(&mut self) -> Vec<Key> {
+        let is_pending = |class: &Key| self.pending_on(Kind::GatewayClass, class).is_some();
+        let new = self.model.context_verdicts(is_pending);
+        let old = std::mem::replace(&mut self.contexts, new);
+        let keys = old.keys().chain(self.contexts.keys());
+        keys.filter(|key| old.get(key) != self.contexts.get(key))
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn context(&self, key: &Key) -> Option<&ContextVerdict> {
+        self.contexts.get(key)
     }
 
     /// Returns the object that an answer waits for, if any.

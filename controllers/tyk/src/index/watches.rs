@@ -68,6 +68,8 @@ pub struct Caches {
     pub routes: Handle<WatchedRoute>,
     /// TykOasApiDefinitions
     pub definitions: Handle<WatchedDefinition>,
+    /// OperatorContexts
+    pub contexts: Handle<WatchedContext>,
 }
 
 impl Caches {
@@ -80,6 +82,7 @@ impl Caches {
             listener_sets: hub.typed(&scope, &all),
             routes: hub.typed(&scope, &all),
             definitions: hub.typed(&scope, &all),
+            contexts: hub.typed(&scope, &all),
         }
     }
 }
@@ -102,7 +105,7 @@ impl Watches {
         watches.watch(own.routes.clone());
         watches.watch(own.definitions.clone());
         watches.watch(hub.typed::<WatchedGrant>(&scope, &all));
-        watches.watch(hub.typed::<WatchedContext>(&scope, &all));
+        watches.watch(own.contexts.clone());
         watches.watch(hub.typed::<WatchedService>(&scope, &all));
         watches.watch(watches.secrets.clone());
         watches.watch(watches.config_maps.clone());

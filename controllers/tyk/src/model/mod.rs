@@ -14,6 +14,7 @@ mod backend;
 mod claims;
 mod class;
 mod connection;
+mod context_use;
 mod data_planes;
 mod decisions;
 mod definition;

@@ -551,6 +551,7 @@ impl Snapshot {
             listener_sets: follow(&mut self.listener_sets, model.listener_sets()),
             routes: follow(&mut self.routes, model.routes()),
             definitions: follow(&mut self.definitions, model.definitions()),
+            ..Changes::default()
         }
     }
 
@@ -569,6 +570,7 @@ impl Snapshot {
             listener_sets: differing(&self.listener_sets, &after.listener_sets),
             routes: differing(&self.routes, &after.routes),
             definitions: differing(&self.definitions, &after.definitions),
+            ..Changes::default()
         }
     }
 }

@@ -61,6 +61,7 @@ pub(super) fn record_document(shared: &Shared, id: &Arc<str>, version: u64, docu
         let digest = document.map(document::shown_digest).unwrap_or_default();
         state.record_hit();
         state.record_unchanged(id, digest, settings.next_check_at());
+        settings.meter.record_sync(mode);
         return;
     };
     settings.meter.drifted(mode, drift);

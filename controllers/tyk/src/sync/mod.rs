@@ -10,6 +10,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -29,6 +30,7 @@ mod compare;
 mod document;
 mod drift;
 mod pool;
+mod prober;
 mod queue;
 mod reload;
 mod session;
@@ -175,6 +177,25 @@ pub trait Routes: Send + Sync + 'static {
     fn leads_to(&self, connection: &Connection) -> bool;
 }
 
+/// Learns that a link is up (`true`) or down. Runs with no lock held and must return quickly.
+pub type LinkListener = Box<dyn Fn(&Connection, bool) + Send + Sync>;
+
+/// Probes connections with the clients and the back-off of the actors. Keeps no result: the caller decides when to ask.
+#[async_trait]
+pub trait Prober: Send + Sync + 'static {
+    /// Reads the credential and returns a client. Sends nothing to Tyk.
+    async fn build_client(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError>;
+
+    /// Asks for a document that does not exist. Only a Tyk that accepts the credential answers "not found" in its own words.
+    async fn send_probe(&self, client: &dyn TykClient) -> Result<(), TykError>;
+
+    /// Returns the wait before the next probe, after `failures` earlier failures.
+    fn retry_wait(&self, failures: u32) -> Duration;
+
+    /// Sets the one listener that learns when an actor finds a link up or down.
+    fn listen(&self, listener: LinkListener);
+}
+
 /// The interface between a reconcile and the actors. A seam, so that the controller can be tested alone.
 #[async_trait]
 pub trait Syncing: Send + Sync + 'static {
@@ -213,6 +234,11 @@ pub trait Syncing: Send + Sync + 'static {
     /// leader, and again only after a failure. Does nothing before [`Syncing::set_routes`].
     fn sweep(&self, connection: &Arc<Connection>) {
         let _ = connection;
+    }
+
+    /// Returns the means to probe a connection without a job. Without a prober, no object gets the condition Connected.
+    fn prober(&self) -> Option<Arc<dyn Prober>> {
+        None
     }
 
     /// Sets the source that knows which routes exist. No sweep runs without it.

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use super::{
-    Connector, Done, Drifted, Job, Routes, SyncSettings, Syncing, Trouble,
+    Connector, Done, Drifted, Job, Prober, Routes, SyncSettings, Syncing, Trouble,
     actor::Actor,
     queue::Queued,
     session::{fenced_error, is_link_error},
@@ -60,6 +60,7 @@ impl ActorPool {
                 may_write,
                 settings,
                 routes: OnceLock::new(),
+                link_listener: OnceLock::new(),
             }),
             actors: Arc::default(),
         }
@@ -136,9 +137,14 @@ impl Syncing for ActorPool {
     async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
         let names: Vec<String> = job.apis.iter().map(|api| api.id.clone()).collect();
         let removed = job.remove.clone();
+        let record_sync = |done: &Done| {
+            if done.is_clean() {
+                self.seams.settings.meter.record_sync(connection.mode);
+            }
+        };
         match self.enqueue_job(connection, job) {
             Err(done) => done,
-            Ok(answer) => answer.await.unwrap_or_else(|_| {
+            Ok(answer) => answer.await.inspect(record_sync).unwrap_or_else(|_| {
                 let error = TykError::new(TykErrorClass::Failing, "this process is being stopped");
                 let failed = |id| (id, Trouble::Failed(error.clone()));
                 Done {
@@ -222,6 +228,10 @@ impl Syncing for ActorPool {
             running.shared.set_latest(connection);
             running.shared.wake.notify_one();
         }
+    }
+
+    fn prober(&self) -> Option<Arc<dyn Prober>> {
+        Some(self.seams.clone())
     }
 
     fn set_routes(&self, routes: Arc<dyn Routes>) {

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
-use super::{Connector, Drifted, Routes, SyncSettings, state::SyncState};
+use super::{Connector, Drifted, LinkListener, Routes, SyncSettings, state::SyncState};
 use crate::{
     client::{TykClient, TykError, TykErrorClass, http::MayWrite},
     objects::{Fingerprint, Key},
@@ -29,9 +29,16 @@ pub(super) struct Seams {
     pub(super) may_write: MayWrite,
     pub(super) settings: SyncSettings,
     pub(super) routes: OnceLock<Arc<dyn Routes>>,
+    pub(super) link_listener: OnceLock<LinkListener>,
 }
 
 impl Seams {
+    fn announce_link(&self, connection: &Connection, is_up: bool) {
+        if let Some(listener) = self.link_listener.get() {
+            listener(connection, is_up);
+        }
+    }
+
     pub(super) async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let connecting = AssertUnwindSafe(self.connector.connect(connection)).catch_unwind();
         match tokio::time::timeout(Duration::from_secs(30), connecting).await {
@@ -118,6 +125,7 @@ impl Shared {
         if self.state().record_link_down(connection, error, self.settings()) {
             warn!(%tyk, context = %connection.context, %error, "Tyk does not answer as it should; it is asked again until it does");
         }
+        self.seams.announce_link(connection, false);
         let left = self.state().abandon_orphans(&connection.fingerprint, error);
         if left > 0 {
             warn!(%tyk, left, "no GatewayClass uses this Tyk now: the APIs of deleted HTTPRoutes stay there");
@@ -125,8 +133,13 @@ impl Shared {
     }
 
     pub(super) fn record_link_up(&self, connection: &Arc<Connection>) {
-        if self.state().record_link_up(connection) {
+        let was_known = self.state().links.is_known(&connection.fingerprint);
+        let was_down = self.state().record_link_up(connection);
+        if was_down {
             info!(tyk = %connection.url, context = %connection.context, "Tyk answers again");
+        }
+        if was_down || !was_known {
+            self.seams.announce_link(connection, true);
         }
     }
 

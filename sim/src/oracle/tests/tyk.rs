@@ -19,8 +19,10 @@ pub(super) fn platform() -> Vec<Value> {
                "spec": {"type": "ClusterIP", "clusterIP": "10.0.0.7", "ports": [{"port": 80}]}})
     };
     let context = |name: &str, spec: Value| {
+        let types: &[&str] = if name == "tyk" { &["Connected"] } else { &[] };
         json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext",
-               "metadata": {"namespace": "web", "name": name}, "spec": spec})
+               "metadata": {"namespace": "web", "name": name, "generation": 1}, "spec": spec,
+               "status": {"conditions": good(types)}})
     };
     vec![
         json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "web", "name": "connection"},
@@ -41,7 +43,7 @@ pub(super) fn platform() -> Vec<Value> {
             "metadata": {"name": "tyk", "generation": 1, "finalizers": ["gateway-exists-finalizer.gateway.networking.k8s.io"]},
             "spec": {"controllerName": "routewright.dev/tyk", "parametersRef":
                 {"group": "tyk.tyk.io", "kind": "OperatorContext", "name": "tyk", "namespace": "web"}},
-            "status": {"conditions": good(&["Accepted", "SupportedVersion"])},
+            "status": {"conditions": good(&["Accepted", "SupportedVersion", "Connected"])},
         }),
         gateway("public"),
     ]
@@ -149,6 +151,37 @@ fn a_served_route_is_right() {
         ],
     );
     assert!(judgement.skipped.is_empty(), "{judgement:#?}");
+}
+
+#[test]
+fn a_wrong_condition_connected_is_found() {
+    fn accept(snapshot: &mut Snapshot, url: &str, secret: &str) {
+        snapshot.tyk_logins = [(url.to_owned(), (true, secret.to_owned()))].into();
+    }
+    fn state(snapshot: &mut Snapshot, kind: &str, name: &str, types: &[&str]) {
+        set(snapshot, kind, name, "/status/conditions", good(types));
+    }
+    let connected = || {
+        let mut snapshot = served();
+        accept(&mut snapshot, URL, "open sesame");
+        snapshot
+    };
+    right(&connected(), &["tyk.connected"]);
+    each_is_found(
+        connected,
+        &[
+            ("tyk.connected", |s| accept(s, URL, "open barley")),
+            ("tyk.connected", |s| accept(s, "http://other", "open sesame")),
+            ("tyk.connected", |s| remove(s, "Secret", "connection")),
+            ("tyk.connected", |s| {
+                state(s, "GatewayClass", "tyk", &["Accepted"])
+            }),
+            ("tyk.connected", |s| state(s, "OperatorContext", "tyk", &[])),
+            ("tyk.connected", |s| {
+                state(s, "OperatorContext", "plane", &["Connected"])
+            }),
+        ],
+    );
 }
 
 #[test]

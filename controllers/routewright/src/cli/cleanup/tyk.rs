@@ -1,5 +1,5 @@
 //! `routewright cleanup --tyk`: deletes the operator's APIs from Tyk, and takes its traces off HTTPRoutes, GatewayClasses,
-//! Gateways, ListenerSets and TykOasApiDefinitions, so that nothing waits for an operator that is gone.
+//! Gateways, ListenerSets, OperatorContexts and TykOasApiDefinitions, so that nothing waits for an operator that is gone.
 //!
 //! An API that cannot be deleted is reported and blocks nothing. The calls to Tyk belong to `tyk_apis`.
 
@@ -8,7 +8,10 @@ use std::collections::BTreeSet;
 use kube::{Client, Resource, ResourceExt, api::DynamicObject};
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
 use routewright_tyk::{
-    controllers::definition::owns_accepted,
+    controllers::{
+        connectivity::{CONNECTED, is_own_condition},
+        definition::owns_accepted,
+    },
     extension::{Extension, Extensions},
     markers,
     objects::{Key, ListenerSet, TYK_GROUP},
@@ -61,6 +64,7 @@ pub async fn clean_with(
         controller,
         keeps_apis: access.is_none(),
         settled,
+        foreign_contexts: BTreeSet::new(),
         report,
     };
     cleaner.release_routes().await?;
@@ -71,6 +75,7 @@ pub async fn clean_with(
             cleaner.reset_listener_sets(&gateways).await?;
         }
         cleaner.reset_definitions().await?;
+        cleaner.reset_contexts().await?;
     }
     Ok(cleaner.report)
 }
@@ -80,6 +85,8 @@ struct Cleaner<'a> {
     controller: &'a str,
     keeps_apis: bool,
     settled: SettledIds,
+    /// The OperatorContexts that the classes of other controllers name.
+    foreign_contexts: BTreeSet<Key>,
     report: Report,
 }
 
@@ -152,6 +159,10 @@ impl Cleaner<'_> {
                     let release = async |class| self.release_class(&api, class).await;
                     let result = api.update_object(class, release).await;
                     self.report.refused.extend(result.err());
+                } else if text_at(&class.data, "/spec/parametersRef/kind") == "OperatorContext" {
+                    let field = |name| text_at(&class.data, &format!("/spec/parametersRef/{name}"));
+                    self.foreign_contexts
+                        .insert(Key::new(field("namespace"), field("name")));
                 }
             }
         })
@@ -172,7 +183,11 @@ impl Cleaner<'_> {
                 return Ok(());
             }
         }
-        let status = build_withdrawal(&class, &["Accepted", "SupportedVersion"], &["supportedFeatures"]);
+        let status = build_withdrawal(
+            &class,
+            &["Accepted", "SupportedVersion", CONNECTED],
+            &["supportedFeatures"],
+        );
         if let Some(status) = status.filter(|_| !self.keeps_apis) {
             api.patch_status(&key, version, status).await?;
             self.report.withdrawn += 1;
@@ -240,6 +255,24 @@ impl Cleaner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Withdraws Connected from the OperatorContexts, except from those that another installation reports on.
+    async fn reset_contexts(&mut self) -> Result<(), kube::Error> {
+        let api = Objects::new(self.client, TYK_GROUP, "v1alpha1", "OperatorContext");
+        let is_own = |c: &Value| is_own_condition(text_at(c, "/type"), text_at(c, "/message"));
+        let patch = |context: &DynamicObject| {
+            build_withdrawal(context, &[CONNECTED], &[])
+                .filter(|_| status_list(context, "conditions").iter().any(is_own))
+        };
+        api.for_each_page(async |page| {
+            for context in page {
+                if !self.foreign_contexts.contains(&key_of(&context)) {
+                    self.withdraw_status(&api, context, patch).await;
+                }
+            }
+        })
+        .await
     }
 
     async fn withdraw_status(

@@ -70,7 +70,7 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 13] = [
+const ELSEWHERE: [&str; 14] = [
     // The framework's own, shown by its tests `adversity` and `status_lists`.
     "StatusNotWritten",
     "StatusTruncated",
@@ -83,6 +83,7 @@ const ELSEWHERE: [&str; 13] = [
     "DriftMended",
     "ReconcileFailed",
     "AcceptedRemoved",
+    "ConnectedRemoved",
     // These need hundreds of objects, and are shown by `tyk_extensions`.
     "TooManyMatches",
     "IsolationIncomplete",

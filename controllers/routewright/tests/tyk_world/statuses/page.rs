@@ -65,9 +65,13 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
         unknown_bundle_rows(),
         switched_off_rows(),
     ];
+    // These need a Tyk, and are shown in `connected`.
+    let mistakes = crate::connected::MISTAKES.map(|(_, _, said, _)| said);
+    let probed = mistakes.into_iter().chain([crate::connected::CONNECTED]);
     rows.iter()
         .flatten()
         .flat_map(|row| row.says.iter().map(|said| reason(row.at.table(), said)))
+        .chain(probed.map(|said| reason("gatewayclass", said)))
         .collect()
 }
 

@@ -1,0 +1,75 @@
+//! Finds the OperatorContexts that GatewayClasses name, and their connections. Read-only: nothing is recomputed here.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use super::{
+    facts::{ClassFacts, Unusable},
+    recompute::Model,
+    store::is_context_ref,
+};
+use crate::{
+    extension::Extension,
+    objects::{GatewayClass, Key},
+    verdict::{Connection, ContextState, ContextVerdict},
+};
+
+impl Model {
+    /// Returns the connection of one of our classes, then those of its data planes; none unless the class is accepted.
+    pub(crate) fn class_connections(&self, name: &str) -> Vec<Arc<Connection>> {
+        let class = self.answers.classes.get(name).map(|answer| &answer.facts);
+        let accepted = class.filter(|facts| facts.connection.is_ok());
+        accepted.into_iter().flat_map(list_connections).cloned().collect()
+    }
+
+    /// Returns a verdict for each context that a class of any controller names. `is_pending` names the classes whose answer
+    /// must not be used yet.
+    pub(crate) fn context_verdicts(
+        &self,
+        is_pending: impl Fn(&Key) -> bool,
+    ) -> BTreeMap<Key, ContextVerdict> {
+        let mut verdicts = BTreeMap::<Key, ContextVerdict>::new();
+        for (name, class) in &self.store.classes {
+            let facts = self.answers.classes.get(&name.name).map(|answer| &answer.facts);
+            for (position, key) in self.list_contexts(class, facts.is_none()).into_iter().enumerate() {
+                let state = match facts {
+                    None => ContextState::Foreign,
+                    Some(_) if is_pending(name) => ContextState::Unread,
+                    Some(facts) => find_state(facts, &name.name, &key, position == 0),
+                };
+                let verdict = verdicts.entry(key).or_default();
+                verdict.is_shared |= facts.is_none();
+                verdict.state = std::mem::take(&mut verdict.state).max(state);
+            }
+        }
+        verdicts
+    }
+
+    /// Returns the context of a class, then those of `spec.dataPlanes`. Another installation may have that extension.
+    fn list_contexts(&self, class: &GatewayClass, is_foreign: bool) -> Vec<Key> {
+        let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found));
+        let Some(main) = parameters.and_then(|found| Some(Key::new(found.namespace.as_ref()?, &found.name)))
+        else {
+            return Vec::new();
+        };
+        let has_planes = is_foreign || self.settings.extensions.has(Extension::DataPlanes);
+        let context = self.store.contexts.get(&main).filter(|_| has_planes);
+        let named = context.into_iter().flat_map(|context| context.named_contexts());
+        let others: Vec<Key> = named.filter(|key| *key != main).collect();
+        std::iter::once(main).chain(others).collect()
+    }
+}
+
+fn list_connections(class: &ClassFacts) -> impl Iterator<Item = &Arc<Connection>> {
+    let all = std::iter::once(class).chain(class.entries.iter().map(|entry| &entry.class));
+    all.filter_map(|facts| facts.connection.as_ref().ok())
+}
+
+fn find_state(facts: &ClassFacts, class: &str, context: &Key, is_main: bool) -> ContextState {
+    if let Some(connection) = list_connections(facts).find(|connection| connection.context == *context) {
+        return ContextState::Usable(Arc::clone(connection));
+    }
+    ContextState::Unusable(match &facts.connection {
+        Err(Unusable::Unreadable(why) | Unusable::Environment(why)) if is_main => why.clone(),
+        _ => format!("GatewayClass {class} cannot use this entry of spec.dataPlanes"),
+    })
+}

@@ -154,20 +154,29 @@ serviceMonitor:
   labels: {}
 
 prometheusRule:
-  # Alerts for the Prometheus Operator. Needs its CRDs, and `serviceMonitor.enabled` or `prometheusRule.selector`.
+  # Alerts for the Prometheus Operator. Needs its CRDs, and any scrape of the operator's Pods.
   enabled: false
-  # Labels of this release's series as in PromQL, e.g. `job="routewright"`, if you scrape in a way of your own; those that the
-  # ServiceMonitor gives when empty.
+  # Further PromQL matchers for this release's `routewright_build_info`, e.g. `cluster="prod"`.
   selector: ""
   # Further labels.
   labels: {}
+  # Labels added to every alert, e.g. for routing.
+  alertLabels: {}
+  # Changes by alert name: `enabled`, `expr`, `for`, `labels`, `annotations`. Example: `{RoutewrightTykDrifts: {enabled: false}}`.
+  alerts: {}
+  # The page of runbooks. Each alert's `runbook_url` adds `#` and the alert's name in lower case.
+  runbookUrl: https://routewright.github.io/routewright/runbooks.html
 
 grafanaDashboard:
-  # A ConfigMap with a dashboard for Grafana's sidecar.
+  # A ConfigMap for Grafana's sidecar, with dashboards for the operator and for each enabled feature.
   enabled: false
+  # The namespace of the ConfigMap; the release's when empty.
+  namespace: ""
   # Labels by which the sidecar finds it.
   labels:
     grafana_dashboard: "1"
+  # Annotations, e.g. `grafana_folder`.
+  annotations: {}
 
 networkPolicy:
   # Let in only scrapes and probes, and out only DNS, the API server, Garage's Admin API, Tyk

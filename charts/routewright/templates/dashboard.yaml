@@ -1,11 +1,19 @@
 {{- include "routewright.defaults" . }}
 {{- if .Values.grafanaDashboard.enabled }}
+{{- $full := include "routewright.fullname" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "routewright.fullname" . }}-dashboard
-  namespace: {{ .Release.Namespace }}
+  name: {{ $full }}-dashboard
+  namespace: {{ default .Release.Namespace .Values.grafanaDashboard.namespace }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.grafanaDashboard.labels "value" "grafanaDashboard.labels") | nindent 4 }}
+  {{- with .Values.grafanaDashboard.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 data:
-  {{ include "routewright.fullname" . }}.json: {{ .Files.Get "files/dashboard.json" | quote }}
+  {{- range $name, $isWanted := dict "operator" true "garage" (include "routewright.garage" .) "tyk" .Values.tyk.enabled }}
+  {{- if $isWanted }}
+  {{ $full }}-{{ $name }}.json: {{ $.Files.Get (printf "files/dashboards/%s.json" $name) | quote }}
+  {{- end }}
+  {{- end }}
 {{- end }}

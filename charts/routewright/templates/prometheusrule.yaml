@@ -1,19 +1,33 @@
 {{- include "routewright.defaults" . }}
 {{- if .Values.prometheusRule.enabled }}
-{{- if not (or .Values.serviceMonitor.enabled .Values.prometheusRule.selector) }}
-{{- fail "prometheusRule.enabled needs serviceMonitor.enabled, or the labels of your own scraping in prometheusRule.selector: without this release's series RoutewrightDown would always fire" }}
+{{- $values := .Values.prometheusRule }}
+{{- /* The operator labels this series with the namespace of its Pod and with --instance. */}}
+{{- $matchers := list (printf "installation=\"%s/%s\"" .Release.Namespace .Release.Name) $values.selector | compact }}
+{{- $release := printf "routewright_build_info{%s}" (join "," $matchers) }}
+{{- $names := list }}
+{{- $rules := list }}
+{{- range $rule := .Files.Get "files/alerts.yaml" | fromYamlArray }}
+{{- $names = append $names $rule.alert }}
+{{- $override := default dict (index $values.alerts $rule.alert) }}
+{{- if dig "enabled" true $override }}
+{{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" $values.runbookUrl (lower $rule.alert)) }}
+{{- $rule = mergeOverwrite $rule (dict "labels" (deepCopy $values.alertLabels)) (deepCopy (omit $override "enabled")) }}
+{{- $rules = append $rules (set $rule "expr" (replace "$release" $release $rule.expr)) }}
 {{- end }}
-{{- $job := printf "namespace=%q,service=\"%s-metrics\"" .Release.Namespace (include "routewright.fullname" .) }}
-{{- $job = default $job .Values.prometheusRule.selector }}
+{{- end }}
+{{- range $name, $_ := $values.alerts }}
+{{- if not (has $name $names) }}
+{{- fail (printf "prometheusRule.alerts.%s: the chart has no such alert; use one of %s" $name (join ", " $names)) }}
+{{- end }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "routewright.fullname" . }}
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.prometheusRule.labels "value" "prometheusRule.labels") | nindent 4 }}
+  labels: {{- include "routewright.objectLabels" (dict "context" . "more" $values.labels "value" "prometheusRule.labels") | nindent 4 }}
 spec:
   groups:
   - name: {{ include "routewright.clusterName" . }}
-    rules:
-    {{- .Files.Get "files/alerts.yaml" | trim | replace "$release" $job | nindent 4 }}
+    rules: {{- toYaml $rules | nindent 4 }}
 {{- end }}

@@ -13,6 +13,7 @@ mod documents;
 mod image;
 mod life;
 mod release;
+mod signals;
 mod text;
 mod tyk;
 

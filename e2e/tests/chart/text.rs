@@ -132,6 +132,7 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
     definitions.extend(seen.map(|v| format!("{v} {crd} tykoasapidefinitions.tyk.tyk.io")));
     tyk.extend(definitions.clone());
     tyk.extend(of(&tyk_io("operatorcontexts"), &["get", "list", "watch"]));
+    tyk.extend(of(&tyk_io("operatorcontexts/status"), &["patch"]));
     tyk.extend(seen.map(|v| format!("{v} {crd} operatorcontexts.tyk.tyk.io")));
     tyk.extend(of("/services", &seen));
     tyk.extend(of("discovery.k8s.io/endpointslices", &seen));
@@ -289,10 +290,6 @@ fn wrong_values_are_refused_by_name() {
         ),
         (&["image.digest=sha256:12"][..], "digest"),
         (
-            &["prometheusRule.enabled=true"][..],
-            "needs serviceMonitor.enabled, or the labels of your own scraping in prometheusRule.selector",
-        ),
-        (
             &["podLabels.app\\.kubernetes\\.io/name=x"][..],
             "podLabels: the label app.kubernetes.io/name",
         ),
@@ -427,11 +424,17 @@ fn alerts_are_those_of_the_release() {
     assert!(rules.len() >= 8);
     for rule in rules {
         let expression = rule["expr"].as_str().unwrap();
-        let selectors = expression.matches('{').count();
-        let own = expression
-            .matches("{namespace=\"ns1\",service=\"routewright-metrics\"")
+        // Each metric is joined with the release's own series, or is that series.
+        let own = "routewright_build_info{installation=\"ns1/routewright\"}";
+        let joins = expression
+            .matches(&format!(" and on (job, instance) {own}"))
             .count();
-        assert!(selectors > 0 && selectors == own, "{expression}");
+        let rest = expression.replace(own, "");
+        let asked = rest
+            .split(['(', ' '])
+            .filter(|word| !metrics(word).is_empty())
+            .count();
+        assert!(expression.contains(own) && joins == asked, "{expression}");
         // The placeholders of the Prometheus Operator have not been taken for Helm's.
         assert!(!rule.to_string().contains("<no value>"), "{rule}");
     }
@@ -986,7 +989,7 @@ fn the_policy_is_the_releases_own() {
 fn metrics(expression: &str) -> BTreeSet<String> {
     let word = |c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == ':');
     let names = expression.split(word).filter(|w| {
-        ["routewright_", "controller_runtime_", "workqueue_"]
+        ["routewright_", "controller_runtime_", "workqueue_", "process_"]
             .iter()
             .any(|p| w.starts_with(p))
     });
@@ -1004,11 +1007,7 @@ fn labels(expression: &str) -> BTreeSet<String> {
         .skip(1)
         .flat_map(|rest| rest.split(')').next().unwrap().split(','));
     let name = |part: &str| part.split(['=', '!', '~']).next().unwrap().trim().to_owned();
-    selected
-        .chain(grouped)
-        .map(name)
-        .filter(|name| name != "$release")
-        .collect()
+    selected.chain(grouped).map(name).collect()
 }
 
 #[test]
@@ -1032,13 +1031,10 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
         .collect();
     known.extend(known.clone().into_iter().map(|name| format!("{name}_bucket")));
     // When alerts and panels are read
-    let alerts: Value = serde_saphyr::from_str(&read("charts/routewright/files/alerts.yaml")).unwrap();
-    let dashboard: Value = serde_json::from_str(&read("charts/routewright/files/dashboard.json")).unwrap();
-    let panels = dashboard["panels"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .flat_map(|p| p["targets"].as_array().unwrap());
+    let alerts = read("charts/routewright/files/alerts.yaml").replace("$release", "routewright_build_info");
+    let alerts: Value = serde_saphyr::from_str(&alerts).unwrap();
+    let panels = crate::signals::read_panels();
+    let panels = panels.iter().flat_map(|p| p["targets"].as_array().unwrap());
     let expressions: Vec<&str> = alerts
         .as_array()
         .unwrap()
@@ -1056,8 +1052,8 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
             unknown.is_empty(),
             "{expression}: docs/src/reference/metrics.md does not know {unknown:?}"
         );
-        // By labels that these metrics have, or that scraping gives them
-        let mut has: BTreeSet<String> = ["namespace", "service", "le"].map(str::to_owned).into();
+        // By labels that these metrics have, or that every scraper gives them
+        let mut has: BTreeSet<String> = ["job", "instance", "le"].map(str::to_owned).into();
         has.extend(
             asked
                 .iter()

@@ -224,6 +224,7 @@ async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
     assert_eq!(site.pass(HOUR * 5).await, (0, 0));
     // A restart probes again, and writes nothing.
     site.app.take().unwrap().shutdown().await;
+    site.leadership = Leadership::fixed(true);
     assert_eq!(writes(&site.start(on()).await), [""; 0]);
     assert_eq!(site.tyk.requests().len(), 1);
 }
@@ -268,18 +269,17 @@ async fn each_mistake_in_the_secret_is_named_and_ends_with_its_correction() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_tyk_that_starts_late_is_found_with_back_off_and_without_the_api_server() {
+async fn a_tyk_that_starts_late_is_found_with_back_off_and_without_further_writes() {
     let mut site = Site::new(ready());
     site.stop_tyk();
     site.start(on()).await;
     assert_eq!(site.both(), [UNREACHABLE; 2]);
+    // Until the sweep for orphans starts, only the probes ask: each with three attempts, after waits that double up to 60 s.
+    let (api_server, tyk) = site.pass(Duration::from_secs(200)).await;
+    assert!(api_server == 0 && (15..=30).contains(&tyk), "{api_server} {tyk}");
+    let mark = site.server.mark();
     site.pass(HOUR).await;
-    // A probe has three attempts, and the wait between probes is 60 s, give or take a fifth.
-    let (api_server, tyk) = site.pass(HOUR).await;
-    assert!(
-        api_server == 0 && (140..=230).contains(&tyk),
-        "{api_server} {tyk}"
-    );
+    assert!(site.server.writes_since(mark).is_empty());
     site.tyk.clear_faults();
     site.pass(RETRY).await;
     assert_eq!(site.both(), [CONNECTED; 2]);

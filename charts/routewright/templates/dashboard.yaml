@@ -1,12 +1,17 @@
 {{- include "routewright.defaults" . }}
 {{- if .Values.grafanaDashboard.enabled }}
+{{- $full := include "routewright.fullname" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "routewright.fullname" . }}-dashboard
-  namespace: {{ include "routewright.namespace" $ }}
+  name: {{ $full }}-dashboard
+  namespace: {{ default (include "routewright.namespace" .) .Values.grafanaDashboard.namespace }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.grafanaDashboard.labels "value" "grafanaDashboard.labels") | nindent 4 }}
-  {{- include "routewright.annotations" (dict "context" $) }}
+  {{- include "routewright.annotations" (dict "context" $ "more" .Values.grafanaDashboard.annotations) }}
 data:
-  {{ include "routewright.fullname" . }}.json: {{ .Files.Get "files/dashboard.json" | quote }}
+  {{- range $name, $isWanted := dict "operator" true "garage" (include "routewright.garage" .) "tyk" .Values.tyk.enabled }}
+  {{- if $isWanted }}
+  {{ $full }}-{{ $name }}.json: {{ $.Files.Get (printf "files/dashboards/%s.json" $name) | quote }}
+  {{- end }}
+  {{- end }}
 {{- end }}

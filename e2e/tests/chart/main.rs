@@ -16,6 +16,7 @@ mod life;
 mod pipelines;
 mod release;
 mod settings;
+mod signals;
 mod text;
 mod tyk;
 

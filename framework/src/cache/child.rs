@@ -42,8 +42,8 @@ impl KeyValues {
     }
 }
 
-/// A cached object of any kind.
-#[derive(Clone, Debug, Default)]
+/// A cached object of any kind. `Debug` shows only its identity, because the object may be a Secret.
+#[derive(Clone, Default)]
 pub struct Child {
     /// Metadata without managedFields, labels and annotations. [`Resource::meta`] returns the same, so generic code needs
     /// [`Child::to_metadata`] to see labels.
@@ -59,6 +59,16 @@ pub struct Child {
     shared: Option<Box<str>>,
     /// The object without metadata, as JSON text: a tenth of a decoded tree in memory.
     rest: Box<str>,
+}
+
+impl std::fmt::Debug for Child {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Child");
+        fields
+            .field("metadata", &self.metadata)
+            .field("labels", &self.labels);
+        fields.finish_non_exhaustive()
+    }
 }
 
 impl Child {

@@ -105,13 +105,22 @@ fn hash_metadata<'a>(
     hasher.text("uid").text(&owner.uid).raw("}]}")
 }
 
-/// A child's intent, ready to be compared and sent.
-#[derive(Clone, Debug)]
+/// A child's intent, ready to be compared and sent. `Debug` hides the body, because the child may be a Secret.
+#[derive(Clone)]
 pub struct Intent {
     /// The whole body for server-side apply, without uid and resourceVersion.
     pub body: Value,
     /// Annotation that every write adds and no comparison looks at: the owner's generation.
     generation: Option<(Arc<str>, i64)>,
+}
+
+impl std::fmt::Debug for Intent {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Intent");
+        fields
+            .field("metadata", &self.body.get("metadata"))
+            .finish_non_exhaustive()
+    }
 }
 
 impl Intent {

@@ -57,8 +57,8 @@ impl PartialEq for Barrier {
     }
 }
 
-/// A child as it should be.
-#[derive(Clone, Debug, PartialEq)]
+/// A child as it should be. `Debug` hides the body of a Secret.
+#[derive(Clone, PartialEq)]
 pub struct Desired {
     /// Kind of the child.
     pub kind: ApiKind,
@@ -74,6 +74,22 @@ pub struct Desired {
     pub body: Value,
     /// How it is compared and applied.
     pub options: ApplyOptions,
+}
+
+impl std::fmt::Debug for Desired {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let is_secret = (self.kind.group, self.kind.kind) == ("", "Secret");
+        let body: &dyn std::fmt::Debug = if is_secret { &"(hidden)" } else { &self.body };
+        f.debug_struct("Desired")
+            .field("kind", &self.kind)
+            .field("namespace", &self.namespace)
+            .field("name", &self.name)
+            .field("labels", &self.labels)
+            .field("annotations", &self.annotations)
+            .field("body", body)
+            .field("options", &self.options)
+            .finish()
+    }
 }
 
 impl From<Desired> for ChildPlan {
@@ -223,6 +239,18 @@ mod tests {
         assert_eq!(
             of(json!({"metadata": {"finalizers": ["f"]}})).unwrap_err().class,
             ErrorClass::Invalid
+        );
+    }
+
+    #[test]
+    fn debug_output_hides_the_data_of_a_secret() {
+        let body = json!({"data": {"password": "aHVudGVyMg=="}});
+        let kind = ApiKind::new("", "v1", "Secret", "secrets");
+        let desired = Desired::new(kind, &*object("owner").object, body.clone());
+        let shown = format!("{desired:?} {:?}", Child::from_value(body).unwrap());
+        assert!(
+            shown.contains("owner") && !shown.contains("aHVudGVyMg"),
+            "{shown}"
         );
     }
 

@@ -116,6 +116,11 @@ pub struct ConnectTo {
     /// Secret with the token of the Admin API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyReference>,
+    /// URL of the S3 API for the Secrets of GarageKeys. Left out: scheme and host of adminApiEndpoint, with the port of
+    /// s3Api.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 2048))]
+    pub s3_api_endpoint: Option<String>,
     /// Secret with the RPC secret. Carried only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<Open>,

@@ -8,6 +8,7 @@ use crate::{
     bucket::GarageBucket,
     cluster::GarageCluster,
     grant::GarageReferenceGrant,
+    key::GarageKey,
     tyk::{OperatorContext, TykOasApiDefinition},
 };
 
@@ -24,6 +25,7 @@ pub fn all() -> Result<Vec<CustomResourceDefinition>, GenerateError> {
     Ok(vec![
         crd::<GarageBucket>()?,
         crd::<GarageCluster>()?,
+        crd::<GarageKey>()?,
         crd::<GarageReferenceGrant>()?,
         crd::<OperatorContext>()?,
         crd::<TykOasApiDefinition>()?,
@@ -102,9 +104,10 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    const KINDS: [&str; 5] = [
+    const KINDS: [&str; 6] = [
         "GarageBucket",
         "GarageCluster",
+        "GarageKey",
         "GarageReferenceGrant",
         "OperatorContext",
         "TykOasApiDefinition",
@@ -193,6 +196,7 @@ mod tests {
             [
                 "garagebuckets.garage.rajsingh.info v1beta1 gb",
                 "garageclusters.garage.rajsingh.info v1beta2 gc",
+                "garagekeys.garage.rajsingh.info v1beta1 gk",
                 "garagereferencegrants.garage.rajsingh.info v1beta1 grg",
                 "operatorcontexts.tyk.tyk.io v1alpha1 ",
                 "tykoasapidefinitions.tyk.tyk.io v1alpha1 tykoas",
@@ -222,6 +226,7 @@ mod tests {
         for kind in [
             "GarageBucket",
             "GarageCluster",
+            "GarageKey",
             "OperatorContext",
             "TykOasApiDefinition",
         ] {

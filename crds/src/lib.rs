@@ -24,6 +24,7 @@ pub mod cluster;
 pub mod common;
 pub mod generate;
 pub mod grant;
+pub mod key;
 mod object;
 pub mod reference;
 pub mod tyk;
@@ -39,6 +40,7 @@ pub use cluster::{
 pub use common::{ClusterReference, Open, Quantity, SecretKeyReference};
 pub use generate::{all, crd};
 pub use grant::{GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom, GrantTo};
+pub use key::{GarageKey, GarageKeySpec, GarageKeyStatus};
 pub use tyk::{
     OperatorContext, OperatorContextSpec, TYK_GROUP, TykOasApiDefinition, TykOasApiDefinitionSpec,
 };

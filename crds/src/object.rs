@@ -1,10 +1,10 @@
-//! Read access to the status of the reconciled kinds, for the framework. The types live in `bucket` and `cluster`.
+//! Read access to the status of the reconciled kinds, for the framework. The types live in `bucket`, `cluster` and `key`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use reconcile_kit::Object;
 use serde_json::Value;
 
-use crate::{bucket::GarageBucket, cluster::GarageCluster};
+use crate::{bucket::GarageBucket, cluster::GarageCluster, key::GarageKey};
 
 impl Object for GarageBucket {
     fn conditions(&self) -> &[Condition] {
@@ -40,5 +40,22 @@ impl Object for GarageCluster {
     fn status_field(&self, field: &str) -> Option<Value> {
         let phase = self.status.as_ref()?.phase.as_deref()?;
         (field == "phase").then(|| phase.into())
+    }
+}
+
+impl Object for GarageKey {
+    fn conditions(&self) -> &[Condition] {
+        let status = self.status.as_ref();
+        status.and_then(|s| s.conditions.as_deref()).unwrap_or_default()
+    }
+
+    fn status_field(&self, field: &str) -> Option<Value> {
+        let status = self.status.as_ref()?;
+        match field {
+            "phase" => status.phase.clone().map(Value::from),
+            "expiresAt" => serde_json::to_value(status.expires_at.as_ref()?).ok(),
+            "secretRef" => serde_json::to_value(status.secret_ref.as_ref()?).ok(),
+            _ => None,
+        }
     }
 }

@@ -14,7 +14,7 @@ use std::{
 };
 
 use routewright_crds::{
-    GROUP, GarageBucket, GarageCluster, GarageReferenceGrant, OperatorContext, TYK_GROUP,
+    GROUP, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, OperatorContext, TYK_GROUP,
     TykOasApiDefinition, all,
 };
 use serde_json::{Value, json};
@@ -154,6 +154,7 @@ fn check(origin: &str, object: &Value) -> bool {
     let decoded = match kind {
         "GarageBucket" => serde_json::from_value::<GarageBucket>(object.clone()).map(drop),
         "GarageCluster" => serde_json::from_value::<GarageCluster>(object.clone()).map(drop),
+        "GarageKey" => serde_json::from_value::<GarageKey>(object.clone()).map(drop),
         "GarageReferenceGrant" => serde_json::from_value::<GarageReferenceGrant>(object.clone()).map(drop),
         "OperatorContext" => serde_json::from_value::<OperatorContext>(object.clone()).map(drop),
         "TykOasApiDefinition" => serde_json::from_value::<TykOasApiDefinition>(object.clone()).map(drop),
@@ -179,6 +180,7 @@ fn samples_fit_the_crds() {
     for kind in [
         "GarageBucket",
         "GarageCluster",
+        "GarageKey",
         "GarageReferenceGrant",
         "OperatorContext",
         "TykOasApiDefinition",

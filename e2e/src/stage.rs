@@ -34,7 +34,7 @@ pub struct Stage {
 
 fn resource(kind: &str) -> ApiResource {
     let (group, version) = match kind {
-        "GarageBucket" | "GarageReferenceGrant" => ("garage.rajsingh.info", "v1beta1"),
+        "GarageBucket" | "GarageKey" | "GarageReferenceGrant" => ("garage.rajsingh.info", "v1beta1"),
         "GarageCluster" => ("garage.rajsingh.info", "v1beta2"),
         "Ingress" | "IngressClass" => ("networking.k8s.io", "v1"),
         "HTTPRoute" | "Gateway" | "GatewayClass" => ("gateway.networking.k8s.io", "v1"),
@@ -49,6 +49,9 @@ fn resource(kind: &str) -> ApiResource {
     // kube's plural of a word in -ay is another one.
     if kind == "Gateway" {
         resource.plural = "gateways".to_owned();
+    }
+    if kind == "GarageKey" {
+        resource.plural = "garagekeys".to_owned();
     }
     resource
 }

@@ -37,6 +37,7 @@ async fn the_quick_start_leads_from_an_empty_cluster_to_a_fetched_page() {
             let crds = [
                 "garagebuckets.garage.rajsingh.info",
                 "garageclusters.garage.rajsingh.info",
+                "garagekeys.garage.rajsingh.info",
                 "garagereferencegrants.garage.rajsingh.info",
             ];
             // The other scenario of this file may have been first.
@@ -110,7 +111,7 @@ async fn every_sample_becomes_what_its_table_says() {
         // Given a gateway, the images, the operator with everything on, and the namespace with its Secret
         reader::furnish(s.cluster).await?;
         let everything =
-            json!({"ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}, "garageBuckets": {"enabled": true}});
+            json!({"ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}, "garageBuckets": {"enabled": true}, "garageKeys": {"enabled": true}});
         let mut operator = Operator::process(s.cluster, everything).await?;
         s.cluster.apply(&json!({
             "apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE},
@@ -129,6 +130,13 @@ async fn every_sample_becomes_what_its_table_says() {
             // Then each becomes what it says there
             match file.as_str() {
                 "garage-to-try.yaml" => s.cluster.rollout(NAMESPACE, "deploy/garage").await?,
+                "key.yaml" => {
+                    let ready = |o: &Value| (o.pointer("/status/phase")? == "Ready").then_some(());
+                    stage.until("Ready", "GarageKey", "author", ready).await?;
+                    // Now, while its cluster and the token exist.
+                    stage.delete("GarageKey", "author").await?;
+                    stage.gone("GarageKey", "author").await?;
+                }
                 "garage-cluster.yaml" => {
                     let running = |o: &Value| (o.pointer("/status/phase")? == "Running").then_some(());
                     stage.until("Running", "GarageCluster", "garage", running).await?;

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use routewright_garage::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-        Fenced, GarageAdmin, Token,
+        Fenced, GarageAdmin, KeyAnswer, KeyRequest, Token,
     },
     admin_access::Connect,
     testing::FakeGarage,
@@ -565,6 +565,13 @@ impl GarageAdmin for GarageClient {
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.call(Call::DeleteBucket, id.as_str(), async |garage: &FakeGarage| {
             garage.delete_bucket(id).await
+        })
+        .await
+    }
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        let about = request.key().map_or("", |id| id.as_str());
+        self.call(request.call(), about, async |garage: &FakeGarage| {
+            garage.send_key_request(request).await
         })
         .await
     }

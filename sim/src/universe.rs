@@ -232,7 +232,9 @@ pub const DELETED_NAMESPACE: &str = "deleted";
 /// The CRDs that the operator brings.
 pub static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| {
     let all = routewright_crds::all().expect("the CRDs are generated");
-    all.iter().map(|crd| json!(crd)).collect()
+    // No history has keys, and one more CRD would shift the versions in every recorded history.
+    let simulated = all.iter().filter(|crd| crd.spec.names.kind != "GarageKey");
+    simulated.map(|crd| json!(crd)).collect()
 });
 
 /// The API server with everything installed, and the platform on it.

@@ -344,6 +344,7 @@ impl World {
             let options = options(&flags);
             let wire = sites.wire(&who.to_string(), seed ^ 2, heard);
             let overrides = Overrides {
+                clock: None,
                 garage: Some(Arc::new(HttpAccess::connecting(client.clone(), DOMAIN, connect))),
                 tyk: Some(Arc::new(move |context, drifted| {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
@@ -774,6 +775,7 @@ fn options(flags: &Flags) -> Options {
         enable_ingress: flags.ingress,
         enable_gateway_api: flags.gateway_api,
         enable_garage_buckets: flags.buckets,
+        enable_garage_keys: false,
         scope: match &flags.namespaces {
             None => Scope::All,
             Some(namespaces) => Scope::Namespaces(namespaces.clone()),

@@ -16,6 +16,14 @@ garageBuckets:
   # that they can still be deleted. Buckets in Garage are not touched.
   cleanupOnUninstall: true
 
+garageKeys:
+  # Manage access keys in Garage and their Secrets from GarageKey objects. Grants the right to read and write Secrets. Leave it
+  # off if another operator manages keys.
+  enabled: false
+  # On uninstall, and when this controller is switched off, a Job removes the operator's finalizer from the GarageKeys, so that
+  # they can still be deleted. Keys in Garage stay valid.
+  cleanupOnUninstall: true
+
 tyk:
   # Serve Gateway API by Tyk: GatewayClasses of `tyk.controllerName` with their Gateways and HTTPRoutes. Needs the CRDs of
   # Gateway API and of `tyk.tyk.io` (`crds.tyk.enabled`, or Tyk Operator's). Not together with `watchNamespaces`.
@@ -177,7 +185,7 @@ networkPolicy:
   metricsFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]
-  # Ports of Garage's Admin APIs; used with `garageBuckets.enabled`.
+  # Ports of Garage's Admin APIs; used with `garageBuckets.enabled` or `garageKeys.enabled`.
   garageAdminPorts: [443, 3903]
   # Ports of the APIs of Tyk (gateways, Dashboards); used with `tyk.enabled`.
   tykPorts: [443, 3000, 8080]

@@ -94,24 +94,27 @@ until the Pods that write to Tyk are gone.
 {{- if .Values.garageBuckets.enabled }}
 {{- $_ := set $own "routewright.dev/garage-buckets" "true" }}
 {{- end }}
+{{- if .Values.garageKeys.enabled }}
+{{- $_ := set $own "routewright.dev/garage-keys" "true" }}
+{{- end }}
 {{- if .Values.tyk.enabled }}
 {{- $_ := set $own "routewright.dev/tyk" "true" }}
 {{- end }}
 {{- include "routewright.withLabels" (dict
   "own" $own "more" .Values.podLabels "value" "podLabels"
-  "fixed" (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "routewright.dev/garage-buckets" "routewright.dev/tyk")
+  "fixed" (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "routewright.dev/garage-buckets" "routewright.dev/garage-keys" "routewright.dev/tyk")
 ) }}
 {{- end }}
 
 {{/* A controller that needs rights on objects besides reading is on. */}}
 {{- define "routewright.anything" -}}
-{{- if or .Values.ingress.enabled .Values.gatewayAPI.enabled .Values.garageBuckets.enabled .Values.tyk.enabled }}true{{ end }}
+{{- if or .Values.ingress.enabled .Values.gatewayAPI.enabled .Values.garageBuckets.enabled .Values.garageKeys.enabled .Values.tyk.enabled }}true{{ end }}
 {{- end }}
 
 {{/* The half for Garage runs: a release for Tyk alone, or for its definitions, has no right on its kinds. */}}
 {{- define "routewright.garage" -}}
 {{- $tyk := or .Values.tyk.enabled (include "routewright.definitions" .) }}
-{{- if or .Values.ingress.enabled .Values.gatewayAPI.enabled .Values.garageBuckets.enabled (not $tyk) }}true{{ end }}
+{{- if or .Values.ingress.enabled .Values.gatewayAPI.enabled .Values.garageBuckets.enabled .Values.garageKeys.enabled (not $tyk) }}true{{ end }}
 {{- end }}
 
 {{/* Name of the ConfigMap with the operator's record of the Tyks that its classes led to. The operator creates it. */}}
@@ -356,6 +359,18 @@ spec:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get]
+{{- end }}
+{{- if .Values.garageKeys.enabled }}
+- apiGroups: [garage.rajsingh.info]
+  resources: [garagekeys]
+  verbs: [list, watch, patch]
+- apiGroups: [garage.rajsingh.info]
+  resources: [garagekeys/status, garageclusters/status]
+  verbs: [patch]
+# The Secrets of keys. The operator lists only those with its labels, and reads tokens and keys to import by name.
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [get, list, watch, create, patch, delete]
 {{- end }}
 {{- end }}
 

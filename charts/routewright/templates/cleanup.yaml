@@ -1,14 +1,18 @@
 {{- include "routewright.defaults" . }}
 {{- /*
-After the operator and its rights have gone, so that it cannot put them back: takes its finalizer off the GarageBuckets. On
-uninstall, and when an upgrade switches the controller off. The hook's own account and rights live as long as the Job.
+After the operator and its rights have gone, so that it cannot put them back: takes its finalizer off the GarageBuckets, and in a second
+Job off the GarageKeys. On uninstall, and when an upgrade switches the controller off. The hook's own account and rights live as long as the Job.
 */}}
 {{- $full := include "routewright.fullname" . }}
-{{- $name := printf "%s-cleanup" $full }}
-{{- $when := include "routewright.cleanupWhen" (dict "context" . "enabled" .Values.garageBuckets.enabled "uninstall" "post-delete" "resource" "garagebuckets" "job" $name) | trim }}
-{{- if and $when .Values.garageBuckets.cleanupOnUninstall }}
-{{- $wide := printf "%s-cleanup" (include "routewright.clusterName" .) }}
+{{- range $kind, $toggle := dict "buckets" .Values.garageBuckets "keys" .Values.garageKeys }}
+{{- with $ }}
+{{- $suffix := ternary "key-cleanup" "cleanup" (eq $kind "keys") }}
+{{- $name := printf "%s-%s" ($full | trunc (int (sub 62 (len $suffix)))) $suffix }}
+{{- $when := include "routewright.cleanupWhen" (dict "context" . "enabled" $toggle.enabled "uninstall" "post-delete" "resource" (print "garage" $kind) "job" $name) | trim }}
+{{- if and $when $toggle.cleanupOnUninstall }}
+{{- $wide := printf "%s-%s" (include "routewright.clusterName" .) $suffix }}
 {{- $policy := "before-hook-creation,hook-succeeded,hook-failed" }}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -31,7 +35,7 @@ metadata:
   annotations: {{- include "routewright.cleanupHook" (dict "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 rules:
 - apiGroups: [garage.rajsingh.info]
-  resources: [garagebuckets]
+  resources: [garage{{ $kind }}]
   verbs: [list, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -88,6 +92,9 @@ subjects:
   "args" (list "cleanup" "--garage" (printf "--unless-deployed=%s" $full))
   "env" (list
     (dict "name" "WATCH_NAMESPACES" "value" (join "," .Values.watchNamespaces))
+    (dict "name" "GARAGE_ONLY" "value" $kind)
     (dict "name" "POD_NAMESPACE" "value" .Release.Namespace))
 ) }}
+{{- end }}
+{{- end }}
 {{- end }}

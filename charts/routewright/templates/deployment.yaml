@@ -19,6 +19,7 @@
 - {name: ENABLE_INGRESS, value: {{ .Values.ingress.enabled | quote }}}
 - {name: ENABLE_GATEWAY_API, value: {{ .Values.gatewayAPI.enabled | quote }}}
 - {name: ENABLE_GARAGE_BUCKETS, value: {{ .Values.garageBuckets.enabled | quote }}}
+- {name: ENABLE_GARAGE_KEYS, value: {{ .Values.garageKeys.enabled | quote }}}
 - {name: ENABLE_TYK, value: {{ .Values.tyk.enabled | quote }}}
 {{- if ne (toString .Values.tyk.definitions) "" }}
 - {name: ENABLE_TYK_DEFINITIONS, value: {{ .Values.tyk.definitions | quote }}}

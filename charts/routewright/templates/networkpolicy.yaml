@@ -19,5 +19,5 @@ spec:
     {{- with .Values.networkPolicy.metricsFrom }}
     from: {{- toYaml . | nindent 4 }}
     {{- end }}
-  egress: {{- include "routewright.egress" (dict "context" . "garage" .Values.garageBuckets.enabled "tyk" .Values.tyk.enabled) | nindent 2 }}
+  egress: {{- include "routewright.egress" (dict "context" . "garage" (or .Values.garageBuckets.enabled .Values.garageKeys.enabled) "tyk" .Values.tyk.enabled) | nindent 2 }}
 {{- end }}

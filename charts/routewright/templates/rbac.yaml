@@ -16,6 +16,9 @@ rules:
   - garageclusters.garage.rajsingh.info
   - garagereferencegrants.garage.rajsingh.info
   {{- end }}
+  {{- if .Values.garageKeys.enabled }}
+  - garagekeys.garage.rajsingh.info
+  {{- end }}
   {{- if .Values.tyk.enabled }}
   - gatewayclasses.gateway.networking.k8s.io
   - gateways.gateway.networking.k8s.io
@@ -90,7 +93,7 @@ subjects:
   name: {{ $account }}
   namespace: {{ $.Release.Namespace }}
 {{- end }}
-{{- if and .Values.watchNamespaces .Values.garageBuckets.enabled }}
+{{- if and .Values.watchNamespaces (or .Values.garageBuckets.enabled .Values.garageKeys.enabled) }}
 ---
 # A namespace that is being deleted may lose its Role before its buckets: the operator must still see them, see
 # that their cluster is gone, and remove its finalizer (decision 49).
@@ -102,7 +105,12 @@ metadata:
 rules:
 - apiGroups: [garage.rajsingh.info]
   resources: [garagebuckets]
+  verbs: [list, watch{{ if .Values.garageBuckets.enabled }}, patch{{ end }}]
+{{- if .Values.garageKeys.enabled }}
+- apiGroups: [garage.rajsingh.info]
+  resources: [garagekeys]
   verbs: [list, watch, patch]
+{{- end }}
 - apiGroups: [garage.rajsingh.info]
   resources: [garageclusters, garagereferencegrants]
   verbs: [list, watch]

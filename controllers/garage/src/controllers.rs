@@ -1,4 +1,4 @@
-//! Registers the controllers of buckets and clusters, and the watches that they share with exposure. No decision lives here.
+//! Registers the controllers of buckets, keys and clusters, and the watches that they share with exposure. No decision lives here.
 
 use std::sync::Arc;
 
@@ -12,14 +12,17 @@ use crate::{
     connect_only::{self, ClusterController, Probe, on_target},
     exposure,
     facts::{
-        caches::{BUCKETS, CLUSTERS, Caches, GRANTS},
+        caches::{BUCKETS, CLUSTERS, Caches, GRANTS, KEYS},
         guards::Guards,
         triggers::watch_facts,
     },
+    key::{self, Clock, KeyController, KeyEffects, metrics::KeyMeter},
 };
 
 /// The feature that enables the controllers of buckets and clusters.
 pub const FEATURE: &str = "enable-garage-buckets";
+/// The feature that enables the controllers of keys and clusters.
+pub const KEYS_FEATURE: &str = "enable-garage-keys";
 
 /// The settings of this crate's controllers.
 pub struct Options {
@@ -29,6 +32,10 @@ pub struct Options {
     pub gateway_api: bool,
     /// `--enable-garage-buckets`
     pub buckets: bool,
+    /// `--enable-garage-keys`
+    pub keys: bool,
+    /// Replaces the system clock for rotation and expiry.
+    pub clock: Option<Clock>,
     /// `--cluster-domain`
     pub cluster_domain: String,
     /// The `--allowed-*` flags.
@@ -53,7 +60,7 @@ pub fn connect_by_http(
     Ok(Arc::new(HttpAccess::new(client, http, cluster_domain, may_write)))
 }
 
-/// Registers all four controllers.
+/// Registers all controllers. Without its flag, the controller of keys is absent and needs no right.
 pub fn register(mut operator: Operator, options: &Options) -> Operator {
     let caches = Caches::new(&operator.context()).guarded(options.guards.clone());
     operator = operator
@@ -61,7 +68,23 @@ pub fn register(mut operator: Operator, options: &Options) -> Operator {
         .task(follow_namespaces(caches.clone()));
     operator = exposure::controllers::register(operator, &caches, options.ingress, options.gateway_api);
     operator = register_buckets(operator, &caches, options);
+    if options.keys {
+        operator = register_keys(operator.presence(Origin::Crd, &[KEYS]), &caches, options);
+    }
     register_clusters(operator, &caches, options)
+}
+
+fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Operator {
+    let context = operator.context();
+    let (keys, meter) = (context.cache(), KeyMeter::new(&context.metrics));
+    let controller = KeyController::new(&context, caches, &options.cluster_domain);
+    let (access, clock) = (options.access.clone(), options.clock.clone());
+    let effects = KeyEffects::new(&context, &controller, access, meter.clone(), clock);
+    let builder = operator.listens(&keys, meter.follow()).controller(controller);
+    key::triggers::watch_inputs(builder, caches, keys)
+        .enabled_by(KEYS_FEATURE, true)
+        .effects(effects)
+        .status(key::CONTRACT)
 }
 
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
@@ -81,8 +104,9 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let builder = operator.controller(ClusterController(Arc::new(caches.clone())));
     let on_target = on_target(&builder);
+    let feature = if options.keys { KEYS_FEATURE } else { FEATURE };
     builder
-        .enabled_by(FEATURE, options.buckets)
+        .enabled_by(feature, options.buckets || options.keys)
         .predicate(|_, _| false)
         .listens(&caches.clusters, on_target)
         .effects(Probe {

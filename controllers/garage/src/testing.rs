@@ -17,7 +17,7 @@ use reconcile_kit::hex::hex;
 use crate::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketQuotas, BucketUpdate, Call, ClusterHealth,
-        GarageAdmin, WebsiteDocuments, WebsiteUpdate,
+        GarageAdmin, KeyAnswer, KeyId, KeyInfo, KeyRequest, WebsiteDocuments, WebsiteUpdate,
     },
     bucket::{
         ALIASES_ANNOTATION, Deletion, DriveError, End, Known, RESERVATION_ANNOTATION, Recorder,
@@ -61,6 +61,8 @@ struct FakeBucket {
 struct FakeState {
     made: u64,
     buckets: BTreeMap<BucketId, FakeBucket>,
+    /// `None` marks a deleted key, whose id stays taken.
+    keys: BTreeMap<KeyId, Option<KeyInfo>>,
     log: Vec<(Call, String)>,
     faults: Vec<(Call, Fault)>,
     health: Option<ClusterHealth>,
@@ -369,6 +371,12 @@ impl GarageAdmin for FakeGarage {
         })
         .await
     }
+
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        let about = request.key().map(KeyId::to_string).unwrap_or_default();
+        self.call(request.call(), about, |s| s.answer_key_request(request))
+            .await
+    }
 }
 
 // --- the owner --------------------------------------------------------------------------------------------
@@ -533,6 +541,9 @@ impl GarageAdmin for KillableAdmin<'_> {
     }
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.points.around(self.inner.delete_bucket(id)).await
+    }
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        self.points.around(self.inner.send_key_request(request)).await
     }
 }
 
@@ -1132,5 +1143,6 @@ pub async fn drive_until(
     last
 }
 
+mod keys;
 #[cfg(test)]
 mod tests;

@@ -23,6 +23,8 @@ pub struct Options {
     pub enable_gateway_api: bool,
     /// `--enable-garage-buckets`
     pub enable_garage_buckets: bool,
+    /// `--enable-garage-keys`
+    pub enable_garage_keys: bool,
     /// `--watch-namespaces`
     pub scope: Scope,
     /// `--cluster-domain`
@@ -48,6 +50,8 @@ pub struct Overrides {
     pub garage: Option<Arc<dyn Access>>,
     /// Tyk.
     pub tyk: Option<tyk::NewReach>,
+    /// The clock for rotation and expiry of keys; `None` uses the system clock.
+    pub clock: Option<routewright_garage::key::Clock>,
 }
 
 /// Returns the framework's settings for these options.
@@ -74,6 +78,8 @@ pub fn register(
             ingress: options.enable_ingress,
             gateway_api: options.enable_gateway_api,
             buckets: options.enable_garage_buckets,
+            keys: options.enable_garage_keys,
+            clock: overrides.clock,
             cluster_domain: options.cluster_domain.clone(),
             guards: options.guards.clone(),
             access: match overrides.garage {
@@ -117,7 +123,7 @@ impl Options {
     /// still run, to report the missing flag on each bucket.
     fn has_garage_half(&self) -> bool {
         let asked_for = self.enable_ingress || self.enable_gateway_api || self.enable_garage_buckets;
-        asked_for || !(self.tyk.enabled || self.tyk.definitions)
+        asked_for || self.enable_garage_keys || !(self.tyk.enabled || self.tyk.definitions)
     }
 }
 

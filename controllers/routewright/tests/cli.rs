@@ -200,10 +200,11 @@ fn a_wrong_flag_or_value_is_named() {
 fn booleans_are_read_as_people_write_them_and_an_empty_variable_is_none() {
     let folder = Folder::new();
     let config = folder.kubeconfig("http://127.0.0.1:9");
-    const SWITCHES: [&str; 6] = [
+    const SWITCHES: [&str; 7] = [
         "ENABLE_INGRESS",
         "ENABLE_GATEWAY_API",
         "ENABLE_GARAGE_BUCKETS",
+        "ENABLE_GARAGE_KEYS",
         "ENABLE_TYK",
         "ENABLE_TYK_DEFINITIONS",
         "LEADER_ELECT",

@@ -508,7 +508,7 @@ fn every_attack_of_the_threat_model_is_played_by_tests_that_exist() {
     // when the rows of the tables of attacks are read
     let text = page("docs/src/threat-model.md");
     let mut attacks = 0;
-    for table in ["websites", "garage", "tyk", "installation"] {
+    for table in ["websites", "garage", "keys", "tyk", "installation"] {
         let (begin, end) = (
             format!("<!-- attacks:{table}:begin -->"),
             format!("<!-- attacks:{table}:end -->"),

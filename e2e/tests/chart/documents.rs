@@ -193,10 +193,11 @@ fn granted(sets: &[&str]) -> BTreeSet<(String, String)> {
 }
 
 /// Each switch that brings rights, as the page names it.
-const SWITCHES: [(&str, &str); 6] = [
+const SWITCHES: [(&str, &str); 7] = [
     ("`ingress.enabled`", "ingress.enabled=true"),
     ("`gatewayAPI.enabled`", "gatewayAPI.enabled=true"),
     ("`garageBuckets.enabled`", "garageBuckets.enabled=true"),
+    ("`garageKeys.enabled`", "garageKeys.enabled=true"),
     ("`tyk.enabled`", TYK),
     ("`tyk.definitions`", "tyk.definitions=true"),
     ("`leaderElection.enabled`", "leaderElection.enabled=true"),

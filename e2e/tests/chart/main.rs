@@ -11,6 +11,7 @@ mod admission;
 mod combinations;
 mod documents;
 mod image;
+mod keys;
 mod life;
 mod release;
 mod text;

@@ -14,9 +14,10 @@ use serde_json::{Value, json};
 /// Repository of the operator's images on the test cluster.
 const REPOSITORY: &str = "routewright.test/routewright";
 /// The CRDs of the product.
-pub(crate) const CRDS: [&str; 3] = [
+pub(crate) const CRDS: [&str; 4] = [
     "garagebuckets.garage.rajsingh.info",
     "garageclusters.garage.rajsingh.info",
+    "garagekeys.garage.rajsingh.info",
     "garagereferencegrants.garage.rajsingh.info",
 ];
 /// What should take some seconds, on a machine that does much else.

@@ -109,6 +109,11 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
         .map(str::to_owned),
     );
     assert_eq!(more("garageBuckets.enabled=true"), buckets);
+    let mut keys = of("/secrets", &all);
+    keys.extend(of("garage.rajsingh.info/garagekeys", &["list", "watch", "patch"]));
+    keys.extend(["keys", "clusters"].map(|kind| format!("patch garage.rajsingh.info/garage{kind}/status")));
+    keys.extend(["list", "watch"].map(|v| format!("{v} {crd} garagekeys.garage.rajsingh.info")));
+    assert_eq!(more("garageKeys.enabled=true"), keys);
     // Gateway API on Tyk: reads what the model is made of, writes status, and the metadata of classes and routes
     let gateway_api = |resource: &str| format!("gateway.networking.k8s.io/{resource}");
     let tyk_io = |resource: &str| format!("tyk.tyk.io/{resource}");
@@ -458,7 +463,7 @@ fn a_crd_of_another_group_needs_its_file_and_nothing_else() {
             .collect()
     };
     let garage =
-        ["buckets", "clusters", "referencegrants"].map(|k| format!("garage{k}.garage.rajsingh.info"));
+        ["buckets", "clusters", "keys", "referencegrants"].map(|k| format!("garage{k}.garage.rajsingh.info"));
     let tyk = ["operatorcontexts", "things", "tykoasapidefinitions"].map(|k| format!("{k}.tyk.tyk.io"));
     // Then each group follows its own switch
     assert_eq!(crds(&["crds.tyk.enabled=false"]), garage.into());

@@ -138,6 +138,11 @@ spec:
                     description: Secret with the RPC secret. Carried only.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  s3ApiEndpoint:
+                    description: "URL of the S3 API for the Secrets of GarageKeys. Left out: scheme and host of adminApiEndpoint, with the port of s3Api."
+                    maxLength: 2048
+                    minLength: 1
+                    type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gateway:

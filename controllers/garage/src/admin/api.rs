@@ -3,7 +3,10 @@
 use async_trait::async_trait;
 use reconcile_kit::http::MayWrite;
 
-use super::{AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth};
+use super::{
+    AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, KeyAnswer,
+    KeyRequest,
+};
 
 /// The used part of Garage's Admin API. One call is one request: no implementation retries.
 #[async_trait]
@@ -24,6 +27,8 @@ pub trait GarageAdmin: Send + Sync {
     async fn remove_alias(&self, id: &BucketId, alias: &str) -> Result<BucketInfo, AdminError>;
     /// Removes an empty bucket with its aliases.
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError>;
+    /// Makes one call about keys.
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError>;
 }
 
 /// Refuses writes while `may_write` is false, so that a leader stops when it loses its lease.
@@ -81,5 +86,11 @@ impl<A: GarageAdmin> GarageAdmin for Fenced<A> {
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.check(Call::DeleteBucket)?;
         self.inner.delete_bucket(id).await
+    }
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        if request.call().writes() {
+            self.check(request.call())?;
+        }
+        self.inner.send_key_request(request).await
     }
 }

@@ -18,6 +18,22 @@ reconcile_kit::named_enum! {
         RemoveBucketAlias,
         /// `POST /v2/DeleteBucket`
         DeleteBucket,
+        /// `GET /v2/GetKeyInfo`
+        GetKeyInfo,
+        /// `GET /v2/ListKeys`
+        ListKeys,
+        /// `POST /v2/CreateKey`
+        CreateKey,
+        /// `POST /v2/ImportKey`
+        ImportKey,
+        /// `POST /v2/UpdateKey`
+        UpdateKey,
+        /// `POST /v2/DeleteKey`
+        DeleteKey,
+        /// `POST /v2/AllowBucketKey`
+        AllowBucketKey,
+        /// `POST /v2/DenyBucketKey`
+        DenyBucketKey,
     }
 }
 
@@ -39,12 +55,29 @@ impl Call {
                 "an alias that is no longer wanted, and the alias that a creation begins with"
             }
             Self::DeleteBucket => "`deletionPolicy: Delete`; not needed with `Retain`",
+            Self::GetKeyInfo => "every GarageKey: compare the key and read its secret",
+            Self::ListKeys => "a GarageKey whose creation got no answer",
+            Self::CreateKey => "a GarageKey without `spec.importKey`, and each rotation",
+            Self::ImportKey => "`spec.importKey` with a key that Garage does not have",
+            Self::UpdateKey => "name, expiry and `createBucket` of a key",
+            Self::DeleteKey => "the deletion of a GarageKey, and the end of a rotation",
+            Self::AllowBucketKey => "a permission that a key lacks",
+            Self::DenyBucketKey => "a permission that is no longer wanted",
         }
+    }
+
+    /// Whether only GarageKeys need the call.
+    #[must_use]
+    pub fn is_about_keys(self) -> bool {
+        self >= Self::GetKeyInfo
     }
 
     /// Whether the call can change something in Garage.
     #[must_use]
     pub fn writes(self) -> bool {
-        !matches!(self, Self::GetClusterHealth | Self::GetBucketInfo)
+        !matches!(
+            self,
+            Self::GetClusterHealth | Self::GetBucketInfo | Self::GetKeyInfo | Self::ListKeys
+        )
     }
 }

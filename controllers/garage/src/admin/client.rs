@@ -15,7 +15,7 @@ use tracing::Instrument as _;
 
 use super::{
     AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-    GarageAdmin, Token, TokenError,
+    GarageAdmin, KeyAnswer, KeyInfo, KeyRequest, Token, TokenError,
     error::{ErrorDocument, classify, describe_failure, describe_redirect},
 };
 
@@ -24,6 +24,8 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// The largest answer that is read, in bytes. A longer one is refused, not cut. A tenant chooses the endpoint, and dozens of
 /// calls run concurrently; a bucket with 2 000 keys fits.
 const BODY_CAP: usize = 1024 * 1024;
+/// `ListKeys` may be this many times larger: 10 000 keys fit.
+const LIST_FACTOR: usize = 4;
 const NO_BODY: Option<()> = None;
 
 type Query<'a> = &'a [(&'a str, &'a str)];
@@ -156,7 +158,11 @@ impl AdminClient {
             );
             return Err(self.build_error(AdminErrorClass::Redirect, call, &detail));
         }
-        match LimitedBody::new(response, self.http.body_cap).read_all().await {
+        let factor = if call == Call::ListKeys { LIST_FACTOR } else { 1 };
+        match LimitedBody::new(response, self.http.body_cap.saturating_mul(factor))
+            .read_all()
+            .await
+        {
             Ok(bytes) if status.is_success() => Ok(bytes),
             Ok(bytes) => Err(self.build_status_error(call, status, &bytes)),
             Err(BodyError::Transport(error)) => Err(self.build_transport_error(call, &error)),
@@ -209,7 +215,11 @@ impl AdminClient {
         let document: Option<ErrorDocument> = serde_json::from_slice(bytes).ok();
         let class = classify(call, status, document.as_ref().map(|d| d.code.as_str()));
         let scrubbed = document.map(|document| ErrorDocument {
-            message: self.authorization.scrub(&document.message),
+            message: match call {
+                // The message may quote the request, which holds a secret access key.
+                Call::ImportKey => String::new(),
+                _ => self.authorization.scrub(&document.message),
+            },
             ..document
         });
         let text = describe_failure(status, scrubbed.as_ref());
@@ -277,5 +287,20 @@ impl GarageAdmin for AdminClient {
         self.send(Call::DeleteBucket, &[("id", id.as_str())], NO_BODY)
             .await
             .map(drop)
+    }
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        let (call, query, body) = (request.call(), request.query(), request.body());
+        match request {
+            KeyRequest::List => self.read(call, &query, body).await.map(KeyAnswer::List),
+            KeyRequest::Get(_) | KeyRequest::Create(_) => {
+                let info: Box<KeyInfo> = self.read(call, &query, body).await?;
+                if request.key().is_some_and(|id| *id != info.access_key_id) {
+                    let detail = "the answer is about another key than asked";
+                    return Err(self.build_error(AdminErrorClass::Garbage, call, detail));
+                }
+                Ok(KeyAnswer::Key(info))
+            }
+            _ => self.send(call, &query, body).await.map(|_| KeyAnswer::Done),
+        }
     }
 }

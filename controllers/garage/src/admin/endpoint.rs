@@ -77,6 +77,15 @@ impl Endpoint {
         }
     }
 
+    /// Returns the URL of another API on the same host.
+    pub(crate) fn with_port(&self, port: u16) -> String {
+        format!(
+            "{}://{}:{port}",
+            self.0.scheme(),
+            self.0.host_str().unwrap_or_default()
+        )
+    }
+
     pub(super) fn url_of(&self, call: Call, query: &[(&str, &str)]) -> Url {
         join_url(&self.0, &format!("/v2/{call}"), query)
     }

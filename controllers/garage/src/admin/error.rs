@@ -25,7 +25,7 @@ reconcile_kit::named_enum! {
     /// The kind of a failure. The labels are stable: they appear in metrics and conditions.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum AdminErrorClass {
-        /// Garage itself says that the bucket does not exist. A 404 of anything else is [`Self::Garbage`].
+        /// Garage itself says that the bucket or key does not exist. A 404 of anything else is [`Self::Garbage`].
         NotFound = "not_found",
         /// The name is taken (creating).
         Conflict = "conflict",
@@ -102,14 +102,16 @@ fn make_printable(text: &str) -> String {
 
 /// The error codes of Garage's Admin API. Messages with other codes are not quoted: a tenant chooses the endpoint, and
 /// must not read another server's responses in a condition.
-const GARAGE_CODES: [&str; 11] = [
+const GARAGE_CODES: [&str; 13] = [
     "AccessDenied",
     "BucketAlreadyExists",
     "BucketNotEmpty",
     "InternalError",
     "InvalidBucketName",
     "InvalidRequest",
+    "KeyAlreadyExists",
     "MissingContentLength",
+    "NoSuchAccessKey",
     "NoSuchBucket",
     "NoSuchKey",
     "NotImplemented",
@@ -150,6 +152,12 @@ pub(super) fn classify(call: Call, status: StatusCode, code: Option<&str>) -> Ad
         (300..=399, _) => AdminErrorClass::Redirect,
         (429 | 500..=599, _) => AdminErrorClass::Unavailable,
         (404, Some("NoSuchBucket")) => AdminErrorClass::NotFound,
+        (404, Some("NoSuchAccessKey")) => match call {
+            // For these calls, not found means the bucket. The key vanished since the lookup.
+            Call::AllowBucketKey | Call::DenyBucketKey => AdminErrorClass::Conflict,
+            _ if call.is_about_keys() => AdminErrorClass::NotFound,
+            _ => AdminErrorClass::Invalid,
+        },
         (409, Some("BucketNotEmpty")) => AdminErrorClass::NotEmpty,
         (409, Some(_)) => AdminErrorClass::Conflict,
         (400, Some("InvalidRequest")) if call == Call::AddBucketAlias => AdminErrorClass::AliasTaken,

@@ -7,6 +7,7 @@ mod client;
 mod documents;
 mod endpoint;
 mod error;
+mod keys;
 mod token;
 
 pub use api::{Fenced, GarageAdmin};
@@ -18,6 +19,10 @@ pub use documents::{
 pub(crate) use endpoint::CanonicalEndpoint;
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{AdminError, AdminErrorClass};
+pub use keys::{
+    Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedKey,
+    Permissions, SecretKey,
+};
 pub use token::{Token, TokenError};
 
 #[cfg(test)]

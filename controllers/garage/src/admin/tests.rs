@@ -138,6 +138,41 @@ async fn call(client: &AdminClient, call: Call) -> Result<(), AdminError> {
         Call::AddBucketAlias => client.add_alias(&id(), "site").await.map(drop),
         Call::RemoveBucketAlias => client.remove_alias(&id(), "site").await.map(drop),
         Call::DeleteBucket => client.delete_bucket(&id()).await,
+        other => panic!("{other} needs a KeyRequest"),
+    }
+}
+
+#[tokio::test]
+async fn neither_a_refused_import_nor_an_answer_about_another_key_shows_a_secret() {
+    const SECRET: &str = "the-secret-access-key";
+    let server = Server::answering(|asked| {
+        let refusal = serde_json::json!({"code": "InvalidRequest", "message": format!("bad key {SECRET}")});
+        let other = serde_json::json!({
+            "accessKeyId": "GK-another", "secretAccessKey": SECRET, "name": "", "permissions": {}, "buckets": [],
+        });
+        match asked.line.contains("ImportKey") {
+            true => answer(400, &refusal.to_string()),
+            false => answer(200, &other.to_string()),
+        }
+    })
+    .await;
+    let credentials = Credentials {
+        id: KeyId::parse("GK-wanted").unwrap(),
+        secret: SecretKey::parse(SECRET).unwrap(),
+    };
+    for (request, class) in [
+        (KeyRequest::Get(credentials.id.clone()), AdminErrorClass::Garbage),
+        (
+            KeyRequest::Import(credentials, "name".into()),
+            AdminErrorClass::Invalid,
+        ),
+    ] {
+        let error = server.client().send_key_request(&request).await.unwrap_err();
+        assert_eq!(error.class(), class);
+        assert!(
+            !format!("{error} {error:?} {request:?}").contains(SECRET),
+            "{error}"
+        );
     }
 }
 
@@ -641,7 +676,7 @@ fn labels_are_stable_and_retries_follow_the_class() {
         );
     }
     let writes: Vec<_> = Call::ALL.into_iter().filter(|c| c.writes()).collect();
-    assert_eq!(writes.len(), 5, "{writes:?}");
+    assert_eq!(writes.len(), 11, "{writes:?}");
 }
 
 #[tokio::test]

@@ -60,8 +60,8 @@ impl Unsupported {
         }
         some(&spec.key_permissions).then_some(Self {
             field: "spec.keyPermissions",
-            why: "rights of keys are not managed. Remove the field; give them with Garage's own tools, which are left as \
-                  they are (`garage bucket allow --read --write <bucket> --key <key>`)",
+            why: "rights of keys are not managed here. Remove the field; list the bucket in spec.bucketPermissions of a \
+                  GarageKey, or use Garage's own tools (`garage bucket allow --read --write <bucket> --key <key>`)",
         })
     }
 }

@@ -1,9 +1,7 @@
 //! Checks the preconditions of a bucket: spec, grant and cluster. Reads caches and never calls Garage.
 
-use std::sync::Arc;
-
 use kube::ResourceExt;
-use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
     End, Known, Phase, WantedBucket,
@@ -15,8 +13,7 @@ use crate::{
     facts::{
         Facts, FoundCluster, NotReady, Unseen,
         cluster::{self, Unavailable},
-        grant,
-        reference::{build_grant_reference, cluster_of, needs_namespace_labels},
+        reference::{build_grant_reference, cluster_of, find_missing_grant},
     },
 };
 
@@ -128,8 +125,8 @@ pub fn plan(
         return unseen(why);
     }
     // A revoked grant must not block a deletion.
-    if !deleting && let Some(message) = find_grant_problem(bucket, facts)? {
-        return Ok(BucketPlan::Blocked(BlockReason::GrantDenied, message));
+    if !deleting && let Some(missing) = find_missing_grant(build_grant_reference(bucket), facts)? {
+        return Ok(BucketPlan::Blocked(BlockReason::GrantDenied, missing.message));
     }
     let cluster = match found? {
         FoundCluster::Found(cluster) => cluster,
@@ -201,20 +198,4 @@ fn describe_phase(cluster: &GarageCluster) -> String {
         .map(|c| format!(" ({}, see its condition Ready)", c.reason))
         .unwrap_or_default();
     format!("status.phase is {phase}{why}; waiting for Running")
-}
-
-fn find_grant_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<String>, NotReady> {
-    let (namespace, own) = (cluster_of(bucket).0, bucket.namespace().unwrap_or_default());
-    if namespace == own {
-        return Ok(None);
-    }
-    let grants = facts.grants(namespace)?;
-    let grants: Vec<&GarageReferenceGrant> = grants.iter().map(Arc::as_ref).collect();
-    let labels = if needs_namespace_labels(bucket, &grants) {
-        facts.namespace_labels(&own)?
-    } else {
-        None
-    };
-    let denied = grant::check(build_grant_reference(bucket), grants, labels.as_ref()).err();
-    Ok(denied.map(|denied| denied.where_unseen(facts.unseen_grants(namespace)).to_string()))
 }

@@ -27,6 +27,8 @@ pub(crate) const CLUSTERS: ApiKind = ApiKind::new(GROUP, "v1beta2", "GarageClust
 /// `GarageReferenceGrant.garage.rajsingh.info/v1beta1`
 pub(crate) const GRANTS: ApiKind =
     ApiKind::new(GROUP, "v1beta1", "GarageReferenceGrant", "garagereferencegrants");
+/// `GarageKey.garage.rajsingh.info/v1beta1`
+pub(crate) const KEYS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageKey", "garagekeys");
 /// Name of the CRD of GarageCluster.
 const CLUSTER_CRD: &str = "garageclusters.garage.rajsingh.info";
 
@@ -69,7 +71,7 @@ impl Caches {
         self
     }
 
-    fn is_served(&self, kind: &ApiKind) -> Result<bool, NotReady> {
+    pub(crate) fn is_served(&self, kind: &ApiKind) -> Result<bool, NotReady> {
         match self.presence.presence(kind) {
             ApiState::Unknown => Err(NotReady(kind.kind)),
             state => Ok(state == ApiState::Served),

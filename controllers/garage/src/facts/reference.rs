@@ -1,9 +1,14 @@
-//! Reads the reference from a bucket to its cluster. Looks nothing up.
+//! Reads the references from buckets and keys to their clusters, and asks [`Facts`] whether a reference is permitted.
+
+use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use routewright_crds::{GarageBucket, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
 
-use super::grant::{self, Reference};
+use super::{
+    grant::{self, Reference},
+    lookup::{Facts, NotReady},
+};
 
 /// Namespace and name of the cluster that the bucket refers to.
 pub fn cluster_of(bucket: &GarageBucket) -> (&str, &str) {
@@ -12,6 +17,49 @@ pub fn cluster_of(bucket: &GarageBucket) -> (&str, &str) {
         non_empty(&reference.namespace).unwrap_or_else(|| namespace_of(&bucket.metadata)),
         &reference.name,
     )
+}
+
+/// Namespace and name of the cluster that the key refers to.
+pub fn cluster_of_key(key: &GarageKey) -> (&str, &str) {
+    let reference = &key.spec.cluster_ref;
+    (
+        non_empty(&reference.namespace).unwrap_or_else(|| namespace_of(&key.metadata)),
+        &reference.name,
+    )
+}
+
+/// The lack of a grant.
+pub(crate) struct MissingGrant {
+    /// Names the grant to create.
+    pub message: String,
+    /// False if a grant or the labels of the namespace cannot be seen.
+    pub is_certain: bool,
+}
+
+/// Returns `None` if the reference is permitted.
+pub(crate) fn find_missing_grant(
+    reference: Reference<'_>,
+    facts: &dyn Facts,
+) -> Result<Option<MissingGrant>, NotReady> {
+    if reference.from_namespace == reference.to_namespace {
+        return Ok(None);
+    }
+    let grants = facts.grants(reference.to_namespace)?;
+    let grants = || grants.iter().map(Arc::as_ref);
+    let needs_labels = grant::depends_on_labels(reference, grants());
+    let labels = match needs_labels {
+        true => facts.namespace_labels(reference.from_namespace)?,
+        false => None,
+    };
+    Ok(grant::check(reference, grants(), labels.as_ref())
+        .err()
+        .map(|denied| {
+            let unseen = facts.unseen_grants(reference.to_namespace);
+            MissingGrant {
+                is_certain: unseen.is_none() && (labels.is_some() || !needs_labels),
+                message: denied.where_unseen(unseen).to_string(),
+            }
+        }))
 }
 
 /// The reference of a bucket to its cluster, as grants see it.

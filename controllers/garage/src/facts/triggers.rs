@@ -15,7 +15,7 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
     builder: ControllerBuilder<C>,
     caches: &Caches,
 ) -> ControllerBuilder<C> {
-    let on_cluster = builder.enqueue_affected(is_same_for_buckets, |cluster, bucket| {
+    let on_cluster = builder.enqueue_affected(is_same_cluster, |cluster, bucket| {
         cluster_of(bucket) == (namespace_of(&cluster.metadata), name_of(&cluster.metadata))
     });
     let on_grant = builder.enqueue_affected(
@@ -24,14 +24,8 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
     );
     let (buckets, queue) = (caches.buckets.clone(), builder.queue());
     let on_namespace = move |change: &Change<PartialObjectMeta<Namespace>>| {
-        let concerned = match change {
-            Change::Applied { old: Some(old), new } if old.labels() == new.labels() => return,
-            // The first sight of each is covered by the end of the list.
-            Change::Applied { old: None, .. } | Change::Stopped => return,
-            Change::Applied { new: changed, .. } | Change::Deleted { old: changed } => {
-                Some(name_of(&changed.metadata))
-            }
-            Change::Ready => None,
+        let Some(concerned) = find_relabelled(change) else {
+            return;
         };
         let is_there =
             |bucket: &GarageBucket| concerned.is_none_or(|name| name == namespace_of(&bucket.metadata));
@@ -43,7 +37,21 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
         .listens(&caches.namespaces, Box::new(on_namespace))
 }
 
-fn is_same_for_buckets(old: &GarageCluster, new: &GarageCluster) -> bool {
+/// Returns the namespace whose labels changed, or `Some(None)` if those of any namespace may have changed.
+pub(crate) fn find_relabelled(change: &Change<PartialObjectMeta<Namespace>>) -> Option<Option<&str>> {
+    match change {
+        Change::Applied { old: Some(old), new } if old.labels() == new.labels() => None,
+        // The first sight of each is covered by the end of the list.
+        Change::Applied { old: None, .. } | Change::Stopped => None,
+        Change::Applied { new: changed, .. } | Change::Deleted { old: changed } => {
+            Some(Some(name_of(&changed.metadata)))
+        }
+        Change::Ready => Some(None),
+    }
+}
+
+/// Whether two versions of a cluster are the same for its buckets and keys.
+pub(crate) fn is_same_cluster(old: &GarageCluster, new: &GarageCluster) -> bool {
     let phase = |c: &GarageCluster| c.status.as_ref().and_then(|s| s.phase.clone());
     old.spec == new.spec
         && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp

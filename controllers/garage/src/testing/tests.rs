@@ -102,7 +102,7 @@ async fn creating_writes_down_before_it_acts_and_costs_one_look_afterwards() {
 async fn a_fault_of_any_call_is_survived_by_the_next_run() {
     for call in Call::ALL
         .into_iter()
-        .filter(|c| *c != Call::GetClusterHealth && *c != Call::DeleteBucket)
+        .filter(|c| *c != Call::GetClusterHealth && *c != Call::DeleteBucket && !c.is_about_keys())
     {
         for fault in [
             Fault::Before(AdminErrorClass::Unavailable),
@@ -236,6 +236,9 @@ async fn a_bucket_that_takes_no_update_ends_in_one_clear_error() {
         }
         async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
             self.0.delete_bucket(id).await
+        }
+        async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+            self.0.send_key_request(request).await
         }
     }
     let (garage, owner) = (Deaf(FakeGarage::new()), FakeOwner::new());

@@ -35,6 +35,10 @@ pub struct RunArgs {
     #[arg(long, env = "ENABLE_GARAGE_BUCKETS", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
     pub enable_garage_buckets: bool,
 
+    /// Manage access keys in Garage and their Secrets from GarageKey objects. Off: Routewright writes no Secret.
+    #[arg(long, env = "ENABLE_GARAGE_KEYS", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub enable_garage_keys: bool,
+
     /// Gateway API on Tyk: serve GatewayClasses of --tyk-controller-name, with their Gateways and HTTPRoutes, by Tyk. Off:
     /// none is looked at for Tyk, and APIs in Tyk stay as they are. Not together with --watch-namespaces.
     #[arg(long, env = "ENABLE_TYK", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
@@ -198,6 +202,7 @@ impl RunArgs {
             enable_ingress: self.enable_ingress,
             enable_gateway_api: self.enable_gateway_api,
             enable_garage_buckets: self.enable_garage_buckets,
+            enable_garage_keys: self.enable_garage_keys,
             scope: if namespaces.is_empty() {
                 Scope::All
             } else {
@@ -333,6 +338,7 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
         ingress = options.enable_ingress,
         gateway_api = options.enable_gateway_api,
         garage_buckets = options.enable_garage_buckets,
+        garage_keys = options.enable_garage_keys,
         tyk = options.tyk.enabled,
         tyk_definitions = options.tyk.definitions,
         traces = traces.as_ref().map(|traces| traces.endpoint.as_str()),

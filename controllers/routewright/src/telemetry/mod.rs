@@ -8,6 +8,7 @@ use reconcile_kit::metrics::Metrics;
 pub fn metric_names() -> Vec<String> {
     let metrics = Metrics::new(routewright_crds::MANAGED_BY);
     routewright_garage::exposure::metrics::Exposures::new(&metrics);
+    routewright_garage::key::metrics::KeyMeter::new(&metrics);
     routewright_tyk::metrics::TykMeter::new(&metrics);
     metrics.names()
 }

@@ -11,11 +11,14 @@
     clippy::print_stderr
 )]
 
+#[path = "../support/keys.rs"]
+mod key_objects;
 #[path = "../support/mod.rs"]
 mod support;
 
 mod calls;
 mod hosts;
+mod keys;
 mod proxy;
 mod real;
 mod sweep;

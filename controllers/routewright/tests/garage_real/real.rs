@@ -70,7 +70,7 @@ pub(crate) struct RealGarage {
     pub(crate) process: Child,
     folder: PathBuf,
     pub(crate) admin_address: SocketAddr,
-    s3_address: SocketAddr,
+    pub(crate) s3_address: SocketAddr,
     pub(crate) web_address: SocketAddr,
     http: reqwest::Client,
     pub(crate) admin: AdminClient,

@@ -178,7 +178,7 @@ async fn a_failing_call_is_tried_again_seconds_later_and_not_more_often() {
 
 #[tokio::test(start_paused = true)]
 async fn lost_answers_of_every_call_lead_to_the_same_end() {
-    for call in Call::ALL {
+    for call in Call::ALL.into_iter().filter(|call| !call.is_about_keys()) {
         for class in [AdminErrorClass::Timeout, AdminErrorClass::Garbage] {
             let world = World::new();
             world.garage.fail(call, GarageFault::AfterEffect(class));

@@ -7,6 +7,8 @@
     clippy::indexing_slicing
 )]
 
+#[path = "../support/keys.rs"]
+mod key_objects;
 #[path = "../support/mod.rs"]
 mod support;
 #[path = "../support/tls.rs"]
@@ -19,6 +21,7 @@ mod crash;
 mod faults;
 mod handles;
 mod http;
+mod keys;
 mod rivals;
 mod rows;
 mod sight;

@@ -12,6 +12,7 @@ use routewright::app::Options;
 use routewright_garage::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, GarageAdmin,
+        KeyAnswer, KeyRequest,
     },
     admin_access::{Access, HttpAccess},
     testing::{FAKE_ENDPOINT, FakeGarage, GarageWorld},
@@ -281,6 +282,10 @@ impl GarageAdmin for Client {
     }
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.call(Call::DeleteBucket, self.world.garage.delete_bucket(id))
+            .await
+    }
+    async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        self.call(request.call(), self.world.garage.send_key_request(request))
             .await
     }
 }

@@ -60,6 +60,7 @@ pub fn options() -> Options {
         enable_ingress: false,
         enable_gateway_api: false,
         enable_garage_buckets: false,
+        enable_garage_keys: false,
         scope: Scope::All,
         cluster_domain: "cluster.local".into(),
         concurrency: 16,
@@ -189,6 +190,14 @@ impl Contexts for Willing {
     }
 }
 
+/// The time of day, which runs ahead when a paused clock advances.
+pub fn now() -> jiff::Timestamp {
+    let ahead = tokio::time::Instant::now()
+        .into_std()
+        .saturating_duration_since(std::time::Instant::now());
+    jiff::Timestamp::now() + ahead
+}
+
 /// Starts the operator.
 pub fn start(server: &ApiServer, options: &Options) -> App {
     start_beside(server, options, None)
@@ -203,6 +212,7 @@ pub fn start_beside(server: &ApiServer, options: &Options, access: Option<Arc<dy
         options,
         Overrides {
             garage: access,
+            clock: Some(Arc::new(now)),
             tyk: Some(Arc::new(|_: &Context, _| Reach {
                 sync: Arc::new(Willing),
                 contexts: Arc::new(Willing),

@@ -82,6 +82,16 @@ impl Rivals {
         holder
     }
 
+    /// Whether an object of another namespace records the same bucket of the same Garage. Needs no index.
+    pub(crate) fn is_contested(&self, bucket: &GarageBucket) -> bool {
+        let id = recorded_id(bucket);
+        let is_rival = |other: &GarageBucket| {
+            recorded_id(other) == id && other.metadata.namespace != bucket.metadata.namespace
+        };
+        let rivals = self.buckets.store().filter(is_rival);
+        rivals.iter().any(|other| self.is_same_garage(bucket, other))
+    }
+
     /// Releases the claim after the write that records the id was refused.
     pub(crate) fn release_id(&self, bucket: &GarageBucket) {
         self.claims.release_id(bucket);

@@ -1,13 +1,13 @@
-//! `routewright cleanup --garage`: removes the operator's finalizer from GarageBuckets. Never calls Garage.
+//! `routewright cleanup --garage`: removes the operator's finalizer from GarageBuckets and GarageKeys. Never calls Garage.
 
 use kube::{
-    Client, ResourceExt,
+    Client, Resource, ResourceExt,
     api::{Api, ListParams, Patch},
-    core::{DynamicObject, ObjectList, Request},
+    core::{DynamicObject, NamespaceResourceScope, ObjectList, Request},
 };
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
-use routewright_crds::GarageBucket;
-use routewright_garage::bucket::FINALIZER;
+use routewright_crds::{GarageBucket, GarageKey};
+use routewright_garage::{bucket, key};
 use serde_json::json;
 
 use super::objects::{PAGE, PAUSE, TRIES, patch_params};
@@ -17,7 +17,23 @@ use super::objects::{PAGE, PAUSE, TRIES, patch_params};
 /// # Errors
 /// The error of the last retry.
 pub async fn release_buckets(client: &Client, namespaces: &[&str]) -> Result<usize, kube::Error> {
-    let mut scopes: Vec<Api<GarageBucket>> = Vec::new();
+    release_objects::<GarageBucket>(client, namespaces, bucket::FINALIZER).await
+}
+
+/// Like [`release_buckets`], for GarageKeys. The keys stay valid in Garage, and their Secrets stay.
+///
+/// # Errors
+/// The error of the last retry.
+pub async fn release_keys(client: &Client, namespaces: &[&str]) -> Result<usize, kube::Error> {
+    release_objects::<GarageKey>(client, namespaces, key::FINALIZER).await
+}
+
+async fn release_objects<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
+    client: &Client,
+    namespaces: &[&str],
+    finalizer: &str,
+) -> Result<usize, kube::Error> {
+    let mut scopes: Vec<Api<K>> = Vec::new();
     scopes.extend(namespaces.iter().map(|n| Api::namespaced(client.clone(), n)));
     if scopes.is_empty() {
         scopes.push(Api::all(client.clone()));
@@ -28,7 +44,7 @@ pub async fn release_buckets(client: &Client, namespaces: &[&str]) -> Result<usi
         loop {
             tries += 1;
             let before = freed;
-            match release_once(client, &scope, &mut freed).await {
+            match release_once(client, &scope, finalizer, &mut freed).await {
                 Ok(()) => break,
                 // No such kind: nothing can hold a finalizer.
                 Err(error) if classify(&error).0 == ErrorClass::NotServed => break,
@@ -42,9 +58,10 @@ pub async fn release_buckets(client: &Client, namespaces: &[&str]) -> Result<usi
 }
 
 /// Visits every bucket once. A conflict fails the pass at its end.
-async fn release_once(
+async fn release_once<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
     client: &Client,
-    scope: &Api<GarageBucket>,
+    scope: &Api<K>,
+    finalizer: &str,
     freed: &mut usize,
 ) -> Result<(), kube::Error> {
     let mut page = ListParams::default().limit(PAGE);
@@ -55,15 +72,15 @@ async fn release_once(
         let buckets: ObjectList<Pruned<DynamicObject>> =
             client.request(list.map_err(kube::Error::BuildRequest)?).await?;
         for Pruned(bucket) in &buckets.items {
-            if !bucket.finalizers().iter().any(|f| f == FINALIZER) {
+            if !bucket.finalizers().iter().any(|f| f == finalizer) {
                 continue;
             }
-            let rest: Vec<&String> = bucket.finalizers().iter().filter(|f| *f != FINALIZER).collect();
+            let rest: Vec<&String> = bucket.finalizers().iter().filter(|f| *f != finalizer).collect();
             // Send the version that was read, so that the patch cannot drop another controller's finalizer.
             let patch =
                 json!({"metadata": {"resourceVersion": bucket.resource_version(), "finalizers": rest}});
             let namespace = bucket.namespace().unwrap_or_default();
-            let api: Api<GarageBucket> = Api::namespaced(client.clone(), &namespace);
+            let api: Api<K> = Api::namespaced(client.clone(), &namespace);
             let request = Request::new(api.resource_url())
                 .patch_metadata(&bucket.name_any(), &patch_params(), &Patch::Merge(&patch))
                 .map_err(kube::Error::BuildRequest)?;

@@ -15,7 +15,7 @@ use clap::Args;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 
-pub use garage::release_buckets;
+pub use garage::{release_buckets, release_keys};
 
 use super::{connect, failure::Failure, namespaces::WatchNamespaces};
 use routewright_garage::bucket::FINALIZER;
@@ -33,9 +33,13 @@ use routewright_tyk::{
 #[derive(Args, Clone, Debug)]
 #[command(after_help = AFTER_HELP, group = clap::ArgGroup::new("what").required(true).multiple(true).args(["garage", "tyk"]))]
 pub struct CleanupArgs {
-    /// Take the operator's finalizer off GarageBuckets. Buckets in Garage stay as they are. Stop the operator first.
+    /// Take the operator's finalizer off GarageBuckets and GarageKeys. Buckets and keys in Garage stay as they are. Stop the operator first.
     #[arg(long)]
     pub garage: bool,
+
+    /// With --garage: release only this kind.
+    #[arg(long, env = "GARAGE_ONLY", value_name = "KIND", value_parser = ["buckets", "keys"])]
+    pub garage_only: Option<String>,
 
     /// Delete the operator's APIs from Tyk, so that their routes are served no more, and take its finalizers, its annotation
     /// and its status off HTTPRoutes, Gateways, GatewayClasses and TykOasApiDefinitions. Stop the operator first.
@@ -111,9 +115,15 @@ pub struct CleanupArgs {
 impl CleanupArgs {
     /// The features that are cleaned up.
     fn features(&self) -> Vec<stop::Feature> {
-        let garage = self.garage.then_some(stop::Feature::GarageBuckets);
+        let garage = self.releases("buckets").then_some(stop::Feature::GarageBuckets);
+        let keys = self.releases("keys").then_some(stop::Feature::GarageKeys);
         let tyk = self.tyk.then_some(stop::Feature::Tyk);
-        garage.into_iter().chain(tyk).collect()
+        garage.into_iter().chain(keys).chain(tyk).collect()
+    }
+
+    /// Whether the command releases this value of `--garage-only`.
+    fn releases(&self, kind: &str) -> bool {
+        self.garage && self.garage_only.as_deref().is_none_or(|only| only == kind)
     }
 }
 
@@ -149,8 +159,17 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
     if args.garage {
         let named = args.namespaces.named();
         let namespaces: Vec<&str> = named.iter().map(String::as_str).collect();
-        let freed = release_buckets(&client, &namespaces).await.map_err(failed)?;
-        println!("GarageBuckets freed of {FINALIZER}: {freed}");
+        if args.releases("buckets") {
+            let freed = release_buckets(&client, &namespaces).await.map_err(failed)?;
+            println!("GarageBuckets freed of {FINALIZER}: {freed}");
+        }
+        if args.releases("keys") {
+            let freed = release_keys(&client, &namespaces).await.map_err(failed)?;
+            println!(
+                "GarageKeys freed of {}: {freed}",
+                routewright_garage::key::FINALIZER
+            );
+        }
     }
     if args.tyk {
         let access = if args.keep_apis {

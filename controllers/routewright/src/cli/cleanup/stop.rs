@@ -25,6 +25,8 @@ const ABSENT: Duration = Duration::from_secs(5);
 pub enum Feature {
     /// Buckets in Garage.
     GarageBuckets,
+    /// Keys in Garage.
+    GarageKeys,
     /// Gateway API on Tyk.
     Tyk,
 }
@@ -34,6 +36,7 @@ impl Feature {
     pub const fn label(self) -> &'static str {
         match self {
             Self::GarageBuckets => "routewright.dev/garage-buckets",
+            Self::GarageKeys => "routewright.dev/garage-keys",
             Self::Tyk => "routewright.dev/tyk",
         }
     }
@@ -42,6 +45,7 @@ impl Feature {
     const fn value(self) -> &'static str {
         match self {
             Self::GarageBuckets => "garageBuckets.enabled",
+            Self::GarageKeys => "garageKeys.enabled",
             Self::Tyk => "tyk.enabled",
         }
     }

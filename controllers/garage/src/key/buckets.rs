@@ -1,0 +1,189 @@
+//! Decides which buckets of a spec the key may use. Reads caches and never calls Garage.
+
+use reconcile_kit::cache::Found;
+use routewright_crds::{
+    GarageBucket, GarageKey,
+    key::{BucketPermission, NamedReference},
+};
+
+use super::{
+    inputs::{BucketLocator, WantedAccess},
+    problem::{KeyProblem, KeyReason},
+    validate::require_cluster_namespace,
+};
+use crate::{
+    admin::{BucketId, Permissions},
+    bucket::{check_alias, ownership::Rivals},
+    facts::{
+        NotReady,
+        alias::is_reservation,
+        caches::{BUCKETS, Caches},
+        grant::Reference,
+        reference::{
+            build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, namespace_of, non_empty,
+        },
+    },
+};
+
+/// The permitted part of `spec.bucketPermissions`.
+#[derive(Debug, Default)]
+pub(super) struct PermittedBuckets {
+    pub access: Vec<WantedAccess>,
+    /// The global alias of the last usable bucket.
+    pub alias: Option<String>,
+    /// The first entry that is refused or held.
+    pub problem: Option<KeyProblem>,
+}
+
+/// The verdict on one entry.
+enum EntryVerdict {
+    /// The bucket and its global alias.
+    Usable(BucketLocator, Option<String>),
+    /// Existing permissions stay.
+    Held(KeyProblem),
+    /// Existing permissions are revoked.
+    Refused(KeyProblem),
+}
+
+/// Returns namespace and name of a referenced GarageBucket.
+pub(super) fn resolve_reference<'a>(key: &'a GarageKey, reference: &'a NamedReference) -> (&'a str, &'a str) {
+    (
+        non_empty(&reference.namespace).unwrap_or_else(|| namespace_of(&key.metadata)),
+        &reference.name,
+    )
+}
+
+/// The caches behind the verdicts.
+pub(super) struct BucketJudge<'a> {
+    pub caches: &'a Caches,
+    pub rivals: &'a Rivals,
+    pub key: &'a GarageKey,
+}
+
+impl BucketJudge<'_> {
+    pub(super) fn judge_entries(&self) -> Result<PermittedBuckets, NotReady> {
+        let mut permitted = PermittedBuckets::default();
+        for (index, entry) in self.key.spec.bucket_permissions.iter().flatten().enumerate() {
+            let (bucket, verdict) = self.judge_entry(&format!("spec.bucketPermissions[{index}]"), entry)?;
+            let (locator, problem) = match verdict {
+                EntryVerdict::Usable(locator, alias) => {
+                    permitted.alias = alias;
+                    (Some(locator), None)
+                }
+                EntryVerdict::Held(problem) => (Some(BucketLocator::Held), Some(problem)),
+                EntryVerdict::Refused(problem) => (None, Some(problem)),
+            };
+            let [read, write, owner] = [entry.read, entry.write, entry.owner].map(|bit| bit == Some(true));
+            let permissions = Permissions::new(read, write, owner);
+            permitted.access.extend(locator.map(|locator| WantedAccess {
+                bucket,
+                locator,
+                permissions,
+            }));
+            permitted.problem = permitted.problem.or(problem);
+        }
+        Ok(permitted)
+    }
+
+    fn judge_entry(&self, field: &str, entry: &BucketPermission) -> Result<(String, EntryVerdict), NotReady> {
+        let invalid =
+            |why: &str| EntryVerdict::Refused(KeyReason::InvalidSpec.because(format!("{field}{why}")));
+        let (name, kind, verdict) = match (
+            &entry.bucket_ref,
+            non_empty(&entry.bucket_id),
+            non_empty(&entry.global_alias),
+        ) {
+            (Some(reference), None, None) => {
+                let (namespace, name) = resolve_reference(self.key, reference);
+                let verdict = self.judge_reference(&format!("{field}.bucketRef"), namespace, name)?;
+                return Ok((format!("{namespace}/{name}"), verdict));
+            }
+            (None, Some(id), None) => (
+                id,
+                "bucketId",
+                match BucketId::parse(id) {
+                    Some(id) => EntryVerdict::Usable(BucketLocator::Id(id), None),
+                    None => invalid(".bucketId: must be the whole id, 64 lower-case hexadecimal digits"),
+                },
+            ),
+            (None, None, Some(alias)) => (
+                alias,
+                "globalAlias",
+                match check_alias(alias) {
+                    Ok(()) => {
+                        EntryVerdict::Usable(BucketLocator::Alias(alias.to_owned()), Some(alias.to_owned()))
+                    }
+                    Err(why) => invalid(&format!(".globalAlias: {why}")),
+                },
+            ),
+            _ => {
+                return Ok((
+                    String::new(),
+                    invalid(": set exactly one of bucketRef, bucketId and globalAlias"),
+                ));
+            }
+        };
+        let permitted = require_cluster_namespace(self.key, &format!("{field}.{kind}"), "use bucketRef");
+        Ok((
+            name.to_owned(),
+            permitted.map_or_else(EntryVerdict::Refused, |()| verdict),
+        ))
+    }
+
+    fn judge_reference(&self, field: &str, namespace: &str, name: &str) -> Result<EntryVerdict, NotReady> {
+        let reference = Reference {
+            from_kind: "GarageKey",
+            from_namespace: namespace_of(&self.key.metadata),
+            to_kind: "GarageBucket",
+            to_namespace: namespace,
+            to_name: name,
+        };
+        // The grant comes first, so that a tenant learns nothing about another namespace.
+        if let Some(missing) = find_missing_grant(reference, self.caches)? {
+            let problem = KeyReason::GrantDenied.because(format!("{field}: {}", missing.message));
+            return Ok(match missing.is_certain {
+                true => EntryVerdict::Refused(problem),
+                false => EntryVerdict::Held(problem),
+            });
+        }
+        let subject = format!("{field}: GarageBucket {namespace}/{name}");
+        Ok(match self.caches.buckets.find(namespace, name).or_last() {
+            Found::Present(bucket) => self.judge_bucket(&subject, &bucket)?,
+            Found::Absent => EntryVerdict::Refused(
+                KeyReason::BucketNotFound.because(format!("{subject} does not exist; create it or correct the name")),
+            ),
+            Found::Unknown if self.caches.is_served(&BUCKETS)? => return Err(NotReady(BUCKETS.kind)),
+            _ => EntryVerdict::Held(KeyReason::BucketNotReady.because(format!(
+                "{subject} cannot be read; check its CRD, its fields, and the namespaces and rights of Routewright"
+            ))),
+        })
+    }
+
+    fn judge_bucket(&self, subject: &str, bucket: &GarageBucket) -> Result<EntryVerdict, NotReady> {
+        let hold =
+            |reason: KeyReason, why| Ok(EntryVerdict::Held(reason.because(format!("{subject} {why}"))));
+        if cluster_of(bucket) != cluster_of_key(self.key) {
+            let message =
+                format!("{subject} belongs to another GarageCluster; use the same spec.clusterRef in both");
+            return Ok(EntryVerdict::Refused(KeyReason::InvalidSpec.because(message)));
+        }
+        let status = bucket.status.as_ref();
+        let id = status.and_then(|status| BucketId::parse(status.bucket_id.as_deref()?));
+        let alias = status
+            .and_then(|status| non_empty(&status.global_alias))
+            .filter(|a| !is_reservation(a));
+        let may_use_cluster = find_missing_grant(build_grant_reference(bucket), self.caches)?.is_none();
+        let (Some(id), Some(alias), true) = (id, alias, may_use_cluster) else {
+            return hold(KeyReason::BucketNotReady, "is not ready; see its condition Ready");
+        };
+        if self.rivals.is_contested(bucket) {
+            let why =
+                "records the same bucket as an object of another namespace; delete the wrong one of the two";
+            return hold(KeyReason::BucketClaimed, why);
+        }
+        Ok(EntryVerdict::Usable(
+            BucketLocator::Id(id),
+            Some(alias.to_owned()),
+        ))
+    }
+}

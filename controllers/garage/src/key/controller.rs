@@ -1,0 +1,117 @@
+//! Joins the plan, the Secret and the report of a key to the framework. No decision about Garage lives here.
+
+use reconcile_kit::{
+    Child, ChildPlan, Context, Controller, End, Outcome, PerObject, Plan, ReconcileError, Report, Request,
+    cache::Handle,
+};
+use routewright_crds::GarageKey;
+
+use super::{
+    buckets::BucketJudge,
+    inputs::Goal,
+    plan::{KeyPlan, plan_key},
+    report::{KeyState, report_error, report_key},
+    secret::{SECRETS, SecretLayout},
+};
+use crate::{
+    admin::Credentials,
+    bucket::ownership::Rivals,
+    facts::{
+        caches::Caches,
+        reference::{name_of, namespace_of},
+    },
+};
+
+/// Credentials that Garage confirmed to this process.
+#[derive(Clone)]
+pub(super) struct VerifiedKey {
+    pub credentials: Credentials,
+    /// The generation of the object at that time.
+    pub generation: Option<i64>,
+}
+
+/// Returns namespace, name and uid.
+pub(super) fn identify_key(key: &GarageKey) -> (&str, &str, &str) {
+    let meta = &key.metadata;
+    (
+        namespace_of(meta),
+        name_of(meta),
+        meta.uid.as_deref().unwrap_or_default(),
+    )
+}
+
+/// Reconciles GarageKeys with the keys in Garage and their Secrets.
+pub(crate) struct KeyController {
+    caches: Caches,
+    rivals: Rivals,
+    /// Only the Secrets with the labels of this installation.
+    secrets: Handle<Child>,
+    cluster_domain: String,
+    pub(super) verified: PerObject<VerifiedKey>,
+}
+
+impl KeyController {
+    pub(crate) fn new(context: &Context, caches: &Caches, cluster_domain: &str) -> Self {
+        Self {
+            caches: caches.clone(),
+            rivals: Rivals::new(caches, cluster_domain),
+            secrets: context.children(SECRETS),
+            cluster_domain: cluster_domain.to_owned(),
+            verified: context.per_object::<Self, _>(),
+        }
+    }
+}
+
+impl Controller for KeyController {
+    type Object = GarageKey;
+    type Plan = KeyPlan;
+    type Done = KeyState;
+    const NAME: &'static str = "garage-key";
+
+    async fn plan(&self, request: &Request<GarageKey>) -> Result<Plan<KeyPlan>, ReconcileError> {
+        let key = request.object.as_ref();
+        let judge = BucketJudge {
+            caches: &self.caches,
+            rivals: &self.rivals,
+            key,
+        };
+        let mut work = match plan_key(&judge, &self.cluster_domain)? {
+            KeyPlan::Work(work) => work,
+            other => return Ok(Plan::new(other)),
+        };
+        let ((namespace, name, uid), layout) = (identify_key(key), SecretLayout::of(key));
+        let live = self.secrets.store().get(namespace, layout.name());
+        work.wanted.published = live.and_then(|live| layout.read(&live));
+        let verified = self
+            .verified
+            .with(namespace, name, uid, |verified| verified.credentials.clone());
+        // After a restart the Secret is the best guess, and the effects check it.
+        work.credentials = verified.or_else(|| work.wanted.published.clone());
+        let credentials = work
+            .credentials
+            .as_ref()
+            .filter(|_| work.wanted.goal == Goal::Serve);
+        let Some(secret) = credentials.and_then(|credentials| layout.build(credentials, &work.s3)) else {
+            return Ok(Plan::new(KeyPlan::Work(work)));
+        };
+        let plan = Plan::new(KeyPlan::Work(work)).with(secret);
+        let earlier = key.status.as_ref().and_then(|status| status.secret_ref.as_ref());
+        Ok(match earlier.filter(|earlier| earlier.name != layout.name()) {
+            None => plan,
+            Some(earlier) => plan.then().with(ChildPlan::Gone {
+                kind: SECRETS,
+                namespace: namespace.to_owned(),
+                name: earlier.name.clone(),
+                verify: false,
+            }),
+        })
+    }
+
+    fn report(&self, key: &GarageKey, end: End<'_, Self>) -> Report {
+        match end {
+            End::Settled { done, children, .. } => report_key(key, done, children),
+            End::Held(_) => Report::untouched(Outcome::Done),
+            End::Failed(error) => report_error(key, error),
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Picks the next step of the state machine of keys. Pure: no client, and the time is an argument.
+//!
+//! Each stage returns `Ok` once it is complete, and otherwise the step that it needs, so `?` gives the order of steps.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    inputs::{BucketLocator, Goal, WantedKey},
+    permissions::{align_permissions, keep_recorded, persist_managed, revoke_surplus},
+    problem::{KeyProblem, KeyReason},
+    record::{AccessMap, KeyRecord},
+    step::{Decided, KeyChange, KeyEnd, KeyObservations, KeyStep, ServedKey},
+};
+use crate::admin::{CALL_TIMEOUT, Credentials, KeyId, KeyInfo, KeyRequest};
+
+/// The time during which an announced creation can take effect: a reconcile, and twice the longest call.
+const GRACE: SignedDuration = SignedDuration::from_secs(60 + 2 * CALL_TIMEOUT.as_secs().cast_signed());
+
+/// The inputs of one decision.
+pub(super) struct KeySituation<'a> {
+    pub wanted: &'a WantedKey,
+    pub record: &'a KeyRecord,
+    pub observed: &'a KeyObservations,
+    /// The start of the run, in whole seconds.
+    pub now: Timestamp,
+}
+
+fn add_duration(time: Timestamp, duration: SignedDuration) -> Timestamp {
+    time.checked_add(duration).unwrap_or(Timestamp::MAX)
+}
+
+impl KeySituation<'_> {
+    pub(super) fn next_step(&self) -> KeyStep {
+        let end = match &self.wanted.goal {
+            Goal::Serve => match self.serve() {
+                Err(KeyStep::End(end)) => self.restrict().map(|()| *end),
+                other => other.map(KeyEnd::Served),
+            },
+            Goal::Restrict(problem) => self.restrict().map(|()| KeyEnd::Refused(problem.clone())),
+            Goal::Release => self
+                .revoke(&AccessMap::new())
+                .map(|unverified| KeyEnd::Gone { unverified }),
+            Goal::Delete => self.delete(),
+        };
+        end.map_or_else(|step| step, |end| KeyStep::End(Box::new(end)))
+    }
+
+    fn serve(&self) -> Decided<ServedKey> {
+        let (wanted, record) = (self.wanted, self.record);
+        let current = match &wanted.import {
+            Some(credentials) => self.import_key(credentials)?,
+            None => self.generate_key()?,
+        };
+        let mut keys = vec![current];
+        keys.extend(self.find_previous()?);
+        for key in keys.iter().filter(|key| wanted.owns(&key.name)) {
+            if key.settings() != wanted.settings {
+                return Err(KeyStep::Send(KeyRequest::Update(
+                    key.access_key_id.clone(),
+                    wanted.settings.clone(),
+                )));
+            }
+        }
+        let missing = align_permissions(wanted, record, self.observed, &keys)?;
+        self.retire_previous()?;
+        if record.sweep_after.is_some_and(|time| time <= self.now) {
+            self.delete_strays()?;
+            return Err(KeyStep::persist(KeyRecord {
+                sweep_after: None,
+                ..record.clone()
+            }));
+        }
+        let times = [
+            self.find_rotation_time(),
+            self.find_overlap_end(),
+            record.sweep_after,
+            current.expiration,
+        ];
+        let next = times.into_iter().flatten().filter(|time| *time > self.now).min();
+        Ok(ServedKey {
+            credentials: current.credentials(),
+            expires_at: current.expiration,
+            problem: self.find_settings_problem(current).or(missing),
+            due_in: next.map(|time| time.duration_since(self.now).unsigned_abs()),
+        })
+    }
+
+    fn find_settings_problem(&self, key: &KeyInfo) -> Option<KeyProblem> {
+        let settings = &self.wanted.settings;
+        let field = if settings.expiration.is_some() && settings.expiration != key.expiration {
+            "spec.expiresAt"
+        } else if settings.create_bucket && !key.permissions.create_bucket {
+            "spec.permissions.createBucket"
+        } else {
+            let message = "spec.expiresAt: the key has expired, and Garage refuses it; set a later time or remove the \
+                           field. For a key that existed before its import, change the expiry in Garage";
+            let is_expired = key.expiration.is_some_and(|time| time <= self.now);
+            return is_expired.then(|| KeyReason::KeyExpired.because(message));
+        };
+        Some(KeyReason::Unsupported.because(format!(
+            "{field}: Routewright does not change a key that existed before its import; remove the field and set the \
+             value in Garage"
+        )))
+    }
+
+    fn import_key(&self, credentials: &Credentials) -> Decided<&KeyInfo> {
+        let refuse =
+            |reason: KeyReason, why| Err(KeyStep::refuse(reason.because(format!("spec.importKey: {why}"))));
+        let Some(key) = self.observed.find_key(&credentials.id)? else {
+            if self.observed.is_id_taken {
+                let why = "this key was deleted in Garage, which never accepts its id again; use another key";
+                return refuse(KeyReason::ImportFailed, why);
+            }
+            return Err(KeyStep::Send(KeyRequest::Import(
+                credentials.clone(),
+                self.wanted.settings.name.clone(),
+            )));
+        };
+        if key.secret_access_key != credentials.secret {
+            let why = "Garage has this id with another secret access key; correct the Secret";
+            return refuse(KeyReason::ImportFailed, why);
+        }
+        if self.record.current.as_ref() == Some(&credentials.id) {
+            return Ok(key);
+        }
+        if self.wanted.is_claimed {
+            let why = "another GarageKey has this key; delete that object with deletionPolicy: Retain, or use another key";
+            return refuse(KeyReason::KeyClaimed, why);
+        }
+        let record = KeyRecord {
+            current: Some(credentials.id.clone()),
+            created_at: Some(self.now),
+            ..KeyRecord::default()
+        };
+        Err(KeyStep::Persist(Box::new(record), Some(KeyChange::Imported)))
+    }
+
+    fn generate_key(&self) -> Decided<&KeyInfo> {
+        let (record, observed) = (self.record, self.observed);
+        let current = match &record.current {
+            Some(id) => observed.find_key(id)?,
+            None => None,
+        };
+        if let Some(created) = &observed.created
+            && record.current.as_ref() != Some(created)
+        {
+            return Err(self.record_creation(created, current.is_some()));
+        }
+        match current {
+            Some(key) if !self.wanted.owns(&key.name) => {
+                return Err(KeyStep::refuse(KeyReason::KeyNotOwned.because(format!(
+                    "status.accessKeyId: the name of this key in Garage does not end with {:?}, so Routewright leaves \
+                     it alone; restore that name in Garage, or create a new GarageKey, with spec.importKey to keep the key",
+                    self.wanted.marker
+                ))));
+            }
+            Some(key) if !self.is_rotation_due() => return Ok(key),
+            _ => {}
+        }
+        if observed.announced.is_some() {
+            return Err(KeyStep::Send(KeyRequest::Create(self.wanted.settings.clone())));
+        }
+        if record.sweep_after.is_some() {
+            self.delete_strays()?;
+        }
+        Err(KeyStep::Announce(add_duration(self.now, GRACE)))
+    }
+
+    fn record_creation(&self, created: &KeyId, is_rotation: bool) -> KeyStep {
+        let mut record = self.record.clone();
+        let replaced = record.current.replace(created.clone());
+        record.created_at = Some(self.now);
+        record.sweep_after = self.observed.announced.flatten();
+        record.rotation_request.clone_from(&self.wanted.rotation.request);
+        let change = match replaced {
+            None => KeyChange::Created,
+            Some(_) if is_rotation => {
+                (record.previous, record.replaced_at) = (replaced, None);
+                KeyChange::Rotated
+            }
+            Some(_) => KeyChange::Replaced,
+        };
+        KeyStep::Persist(Box::new(record), Some(change))
+    }
+
+    fn find_rotation_time(&self) -> Option<Timestamp> {
+        Some(add_duration(self.record.created_at?, self.wanted.rotation.every?))
+    }
+
+    fn find_overlap_end(&self) -> Option<Timestamp> {
+        Some(add_duration(
+            self.record.replaced_at?,
+            self.wanted.rotation.overlap,
+        ))
+    }
+
+    fn is_rotation_due(&self) -> bool {
+        let (wanted, record) = (self.wanted, self.record);
+        let request = &wanted.rotation.request;
+        let is_requested = request.is_some() && *request != record.rotation_request;
+        // A new key would lack the permissions that are held.
+        let is_held = keep_recorded(
+            record,
+            wanted.access.iter().filter(|e| e.locator == BucketLocator::Held),
+        );
+        let is_expired = wanted.settings.expiration.is_some_and(|time| time <= self.now);
+        (is_requested || self.find_rotation_time().is_some_and(|time| time <= self.now))
+            && record.previous.is_none()
+            && is_held.is_empty()
+            && !is_expired
+    }
+
+    fn find_previous(&self) -> Decided<Option<&KeyInfo>> {
+        let Some(id) = &self.record.previous else {
+            return Ok(None);
+        };
+        Ok(self
+            .observed
+            .find_key(id)?
+            .filter(|key| self.wanted.owns(&key.name)))
+    }
+
+    /// Starts the overlap once the Secret holds the current key, and deletes the previous key at its end.
+    fn retire_previous(&self) -> Decided {
+        let record = self.record;
+        let Some(previous) = self.find_previous()? else {
+            return match record.previous {
+                None => Ok(()),
+                Some(_) => Err(KeyStep::persist(KeyRecord {
+                    previous: None,
+                    replaced_at: None,
+                    ..record.clone()
+                })),
+            };
+        };
+        if self.wanted.published.as_ref().map(|published| &published.id) != record.current.as_ref() {
+            return Ok(());
+        }
+        match self.find_overlap_end() {
+            // Rounded up, so that the overlap is never shorter than promised.
+            None => {
+                let replaced_at = Some(add_duration(self.now, SignedDuration::from_secs(1)));
+                Err(KeyStep::persist(KeyRecord {
+                    replaced_at,
+                    ..record.clone()
+                }))
+            }
+            Some(end) if end <= self.now => {
+                Err(KeyStep::Send(KeyRequest::Delete(previous.access_key_id.clone())))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Deletes the keys that have the marker and no record. No Secret ever held them.
+    fn delete_strays(&self) -> Decided {
+        let listed = self
+            .observed
+            .listed
+            .as_ref()
+            .ok_or(KeyStep::Send(KeyRequest::List))?;
+        let marked = listed.iter().filter(|key| self.wanted.owns(&key.name));
+        let mut ids = marked.filter_map(|key| KeyId::parse(&key.id));
+        match ids.find(|id| self.record.keys().all(|recorded| recorded != id)) {
+            None => Ok(()),
+            Some(stray) if self.observed.is_record_fresh => Err(KeyStep::Send(KeyRequest::Delete(stray))),
+            // A stale cache could hide the record of this key. The write fails in that case.
+            Some(_) => Err(KeyStep::persist(self.record.clone())),
+        }
+    }
+
+    /// Whether the object may revoke permissions of this key: the key has the marker, or the user knows its secret.
+    fn is_verified(&self, key: &KeyInfo) -> bool {
+        let wanted = self.wanted;
+        let mut known = wanted.import.iter().chain(&wanted.published);
+        wanted.owns(&key.name) || (wanted.is_imported && known.any(|known| *known == key.credentials()))
+    }
+
+    /// Revokes the recorded permissions beyond `kept`. Returns a key that could not be verified.
+    fn revoke(&self, kept: &AccessMap) -> Decided<Option<KeyId>> {
+        let mut unverified = None;
+        for id in self.record.keys().filter(|_| *kept != self.record.managed) {
+            match self.observed.find_key(id)? {
+                Some(key) if self.is_verified(key) => revoke_surplus(self.wanted, self.record, key, kept)?,
+                Some(_) => unverified = Some(id.clone()),
+                None => {}
+            }
+        }
+        Ok(unverified)
+    }
+
+    /// Runs for refused objects too, so that a tenant cannot keep a permission by making the spec invalid.
+    fn restrict(&self) -> Decided {
+        let kept = keep_recorded(self.record, self.wanted.access.iter());
+        match self.revoke(&kept)? {
+            None => persist_managed(self.record, kept),
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn delete(&self) -> Decided<KeyEnd> {
+        // An import is recorded only after it has happened.
+        let imported = self.wanted.import.as_ref().map(|credentials| &credentials.id);
+        for id in self.record.keys().chain(imported) {
+            if self
+                .observed
+                .find_key(id)?
+                .is_some_and(|key| self.wanted.owns(&key.name))
+            {
+                return Err(KeyStep::Send(KeyRequest::Delete(id.clone())));
+            }
+        }
+        let unverified = self.revoke(&AccessMap::new())?;
+        if let Some(time) = self.record.sweep_after {
+            self.delete_strays()?;
+            if self.now < time {
+                return Ok(KeyEnd::Refused(KeyReason::CreationUnanswered.because(
+                    "status.sweepAfter: the creation of a key got no answer, so the key may still appear in Garage; \
+                     Routewright looks once more at that time and then releases this object",
+                )));
+            }
+        }
+        Ok(KeyEnd::Gone { unverified })
+    }
+}

@@ -1,0 +1,129 @@
+//! Performs the steps that `decide` picks for a key, and feeds the answers back. Decides nothing.
+
+use async_trait::async_trait;
+use jiff::Timestamp;
+use reconcile_kit::{ErrorClass, ReconcileError};
+
+use super::{
+    decide::KeySituation,
+    inputs::WantedKey,
+    record::KeyRecord,
+    step::{KeyChange, KeyEnd, KeyObservations, KeyStep},
+};
+use crate::admin::{AdminErrorClass, GarageAdmin, KeyAnswer, KeyRequest};
+
+/// More steps than two keys with the most buckets need. A hostile Garage could otherwise list strays without end.
+const STEP_LIMIT: usize = 2048;
+
+/// Writes the record of a run to the status.
+#[async_trait]
+pub(super) trait KeyRecorder: Send + Sync {
+    /// Fails if the object has changed since the plan.
+    async fn persist(&self, record: &KeyRecord, change: Option<KeyChange>) -> Result<(), ReconcileError>;
+}
+
+/// One run of the state machine.
+pub(super) struct KeyDriver<'a> {
+    pub recorder: &'a dyn KeyRecorder,
+    pub wanted: &'a WantedKey,
+    /// Follows each write, so that an interrupted run can resume without reading the object again.
+    pub record: KeyRecord,
+    pub now: Timestamp,
+}
+
+impl KeyDriver<'_> {
+    /// Performs steps until the end or the first failure.
+    pub(super) async fn drive(&mut self, admin: &dyn GarageAdmin) -> Result<KeyEnd, ReconcileError> {
+        let mut observed = KeyObservations::default();
+        for _ in 0..STEP_LIMIT {
+            let situation = KeySituation {
+                wanted: self.wanted,
+                record: &self.record,
+                observed: &observed,
+                now: self.now,
+            };
+            let step = situation.next_step();
+            tracing::debug!(?step, "the driver performs a key step");
+            match step {
+                KeyStep::End(end) => return Ok(*end),
+                KeyStep::Send(request) => send_request(admin, request, &mut observed).await?,
+                KeyStep::FindBucket(alias) => {
+                    let id = match admin.bucket_by_alias(&alias).await {
+                        Err(error) if error.class() == AdminErrorClass::NotFound => None,
+                        answer => Some(answer.map_err(|error| ReconcileError::from(&error))?.id),
+                    };
+                    observed.aliases.insert(alias, id);
+                }
+                KeyStep::Persist(record, change) => self.persist(*record, change, &mut observed).await?,
+                KeyStep::Announce(time) => {
+                    let mut record = self.record.clone();
+                    observed.announced = Some(record.sweep_after.replace(time));
+                    self.persist(record, None, &mut observed).await?;
+                }
+            }
+        }
+        Err(ReconcileError::new(
+            ErrorClass::Transient,
+            "the key in Garage does not keep the written values; check whether another client changes it",
+        ))
+    }
+
+    async fn persist(
+        &mut self,
+        record: KeyRecord,
+        change: Option<KeyChange>,
+        observed: &mut KeyObservations,
+    ) -> Result<(), ReconcileError> {
+        self.recorder.persist(&record, change).await?;
+        self.record = record;
+        observed.is_record_fresh = true;
+        Ok(())
+    }
+}
+
+/// Sends a request and applies its effect to the observations, which saves a second lookup.
+async fn send_request(
+    admin: &dyn GarageAdmin,
+    request: KeyRequest,
+    observed: &mut KeyObservations,
+) -> Result<(), ReconcileError> {
+    use AdminErrorClass::{Conflict, NotFound};
+    use KeyRequest::{Allow, Create, Delete, Deny, Get, Import, Update};
+    let answer = admin.send_key_request(&request).await;
+    let failure = answer.as_ref().err().map(|error| error.class());
+    let key = request.key().and_then(|id| observed.keys.get_mut(id)?.as_mut());
+    match (&request, failure, key) {
+        (Get(id), Some(NotFound), _) | (Delete(id), None | Some(NotFound), _) => {
+            observed.keys.insert(id.clone(), None);
+            if let Some(listed) = &mut observed.listed {
+                listed.retain(|key| key.id != id.as_str());
+            }
+        }
+        (Import(credentials, _), None | Some(Conflict), _) => {
+            observed.is_id_taken = true;
+            observed.keys.remove(&credentials.id);
+        }
+        (Update(_, settings), None, Some(key)) => {
+            key.name.clone_from(&settings.name);
+            (key.expiration, key.permissions.create_bucket) = (settings.expiration, settings.create_bucket);
+        }
+        (Allow(_, bucket, _), Some(NotFound), _) => drop(observed.missing_buckets.insert(bucket.clone())),
+        (Allow(_, bucket, added), None, Some(key)) => {
+            key.set_permissions(bucket, key.permissions_on(bucket) | *added)
+        }
+        (Deny(_, bucket, removed), None | Some(NotFound), Some(key)) => {
+            key.set_permissions(bucket, key.permissions_on(bucket) - *removed);
+        }
+        _ => match answer.map_err(|error| ReconcileError::from(&error))? {
+            KeyAnswer::List(listed) => observed.listed = Some(listed),
+            KeyAnswer::Key(key) => {
+                if matches!(request, Create(_)) {
+                    observed.created = Some(key.access_key_id.clone());
+                }
+                observed.keys.insert(key.access_key_id.clone(), Some(*key));
+            }
+            KeyAnswer::Done => {}
+        },
+    }
+    Ok(())
+}

@@ -1,0 +1,116 @@
+//! The desired state of a key, as the state machine reads it. `validate` and `buckets` check the spec.
+
+use jiff::SignedDuration;
+use kube::ResourceExt as _;
+use routewright_crds::{DeletionPolicy, GarageKey};
+
+use super::problem::KeyProblem;
+use crate::{
+    admin::{BucketId, Credentials, KeySettings, Permissions},
+    facts::reference::non_empty,
+};
+
+/// Each new value of this annotation requests one rotation.
+pub const ROTATE_ANNOTATION: &str = "routewright.dev/rotate";
+
+/// The purpose of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// Bring key and permissions in line with the spec.
+    Serve,
+    /// The object is refused. Only revoke the permissions that it no longer wants or may have.
+    Restrict(KeyProblem),
+    /// The object is deleted. Revoke its permissions and keep the key.
+    Release,
+    /// The object is deleted. Delete the keys with its marker, and release any other.
+    Delete,
+}
+
+/// The way to a bucket's id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum BucketLocator {
+    Id(BucketId),
+    Alias(String),
+    /// The bucket cannot be judged now: existing permissions stay, and no new one is given.
+    Held,
+}
+
+/// One permitted entry of `spec.bucketPermissions`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct WantedAccess {
+    /// The spec's name for the bucket.
+    pub bucket: String,
+    pub locator: BucketLocator,
+    pub permissions: Permissions,
+}
+
+/// The triggers and the overlap of rotations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RotationSchedule {
+    pub every: Option<SignedDuration>,
+    pub overlap: SignedDuration,
+    /// The value of [`ROTATE_ANNOTATION`].
+    pub request: Option<String>,
+}
+
+/// The desired state of a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct WantedKey {
+    pub goal: Goal,
+    /// The end of the name of each key that this object put into Garage. No field of a spec can follow it in a name.
+    pub marker: String,
+    pub settings: KeySettings,
+    pub access: Vec<WantedAccess>,
+    pub rotation: RotationSchedule,
+    pub is_imported: bool,
+    /// The credentials to import. The effects read them.
+    pub import: Option<Credentials>,
+    /// Whether another GarageKey has the key to import.
+    pub is_claimed: bool,
+    /// The credentials in the cached Secret.
+    pub published: Option<Credentials>,
+}
+
+impl WantedKey {
+    /// Reads the parts of the spec that need no check.
+    pub(super) fn of(key: &GarageKey) -> Self {
+        let (spec, name) = (&key.spec, key.name_any());
+        let (namespace, uid) = (key.namespace().unwrap_or_default(), key.uid().unwrap_or_default());
+        let marker = format!(" [routewright {namespace}/{name} {uid}]");
+        let is_imported = spec.import_key.is_some();
+        Self {
+            goal: match (&key.metadata.deletion_timestamp, spec.deletion_policy) {
+                (None, _) => Goal::Serve,
+                (_, Some(DeletionPolicy::Delete)) => Goal::Delete,
+                (_, None) if !is_imported => Goal::Delete,
+                _ => Goal::Release,
+            },
+            settings: KeySettings {
+                name: format!("{}{marker}", non_empty(&spec.name).unwrap_or(&name)),
+                // Whole seconds, because Garage stores less than a Timestamp holds.
+                expiration: spec.expires_at.as_ref().map(|time| truncate_to_seconds(time.0)),
+                create_bucket: spec
+                    .permissions
+                    .as_ref()
+                    .is_some_and(|p| p.create_bucket == Some(true)),
+            },
+            marker,
+            access: Vec::new(),
+            rotation: RotationSchedule::default(),
+            is_imported,
+            import: None,
+            is_claimed: false,
+            published: None,
+        }
+    }
+
+    /// Whether a key with this name belongs to this object.
+    pub(super) fn owns(&self, name: &str) -> bool {
+        name.ends_with(&self.marker)
+    }
+}
+
+/// Drops the fraction of a second, as Kubernetes does.
+pub(super) fn truncate_to_seconds(time: jiff::Timestamp) -> jiff::Timestamp {
+    jiff::Timestamp::from_second(time.as_second()).unwrap_or(time)
+}

@@ -1,0 +1,32 @@
+//! The controller `garage-key`: keeps one access key in Garage, its permissions and its Secret per GarageKey.
+//!
+//! `plan` checks the preconditions, `decide` picks each step, `drive` performs it, and `report` describes the result. The
+//! framework applies the Secret before the effects, so new credentials reach the Secret in the following reconcile.
+//!
+//! The name of a key in Garage ends with the uid of its object. Only that marker permits changing or deleting the key:
+//! the status merely says where to look. The process may stop between any two steps.
+
+mod buckets;
+mod controller;
+mod decide;
+mod drive;
+mod effects;
+mod inputs;
+pub mod metrics;
+mod permissions;
+mod plan;
+mod problem;
+mod record;
+mod report;
+mod secret;
+mod step;
+pub(crate) mod triggers;
+mod validate;
+
+pub(crate) use controller::KeyController;
+pub(crate) use effects::KeyEffects;
+pub use effects::{Clock, FINALIZER};
+pub use inputs::ROTATE_ANNOTATION;
+pub use plan::FOREIGN_FINALIZER;
+pub use problem::KeyReason;
+pub(crate) use report::CONTRACT;

@@ -1,0 +1,174 @@
+//! Checks the preconditions of a key: spec, grants and cluster. Reads caches and never calls Garage.
+
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+use routewright_crds::{DeletionPolicy, GarageKey};
+
+use super::{
+    buckets::BucketJudge,
+    decide::KeySituation,
+    inputs::{Goal, WantedKey},
+    problem::{KeyProblem, KeyReason},
+    record::KeyRecord,
+    secret::{S3Location, locate_s3},
+    step::{KeyEnd, KeyObservations, KeyStep},
+    validate::validate_spec,
+};
+use crate::{
+    admin::Credentials,
+    connect_only::{Followed, follow},
+    facts::{
+        Facts, FoundCluster, NotReady,
+        grant::Reference,
+        reference::{cluster_of_key, find_missing_grant, namespace_of},
+    },
+};
+
+/// The finalizer of another operator for this API group. That operator manages each object that carries it.
+pub const FOREIGN_FINALIZER: &str = "garagekey.garage.rajsingh.info/finalizer";
+
+/// The result of planning a key.
+#[derive(Debug, PartialEq)]
+pub(crate) enum KeyPlan {
+    /// Another operator manages the object.
+    NotOurs,
+    /// A precondition fails, and nothing can or must change in Garage.
+    Blocked(KeyProblem),
+    Work(Box<KeyWork>),
+    /// The object is deleted and needs no call to Garage.
+    Release,
+    /// The object is deleted and its cluster is gone. The key stays in Garage.
+    Abandon,
+}
+
+/// The inputs of a run.
+#[derive(Debug, PartialEq)]
+pub(crate) struct KeyWork {
+    pub(super) target: Followed,
+    pub(super) wanted: WantedKey,
+    pub(super) record: KeyRecord,
+    /// The first bucket that the key cannot use.
+    pub(super) problem: Option<KeyProblem>,
+    pub(super) s3: S3Location,
+    /// The credentials that the planned Secret is built from.
+    pub(super) credentials: Option<Credentials>,
+}
+
+pub(super) fn is_foreign(key: &GarageKey) -> bool {
+    key.finalizers()
+        .iter()
+        .any(|finalizer| finalizer == FOREIGN_FINALIZER)
+}
+
+pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<KeyPlan, NotReady> {
+    let (key, facts) = (judge.key, judge.caches);
+    if is_foreign(key) {
+        return Ok(KeyPlan::NotOurs);
+    }
+    let (mut wanted, record) = (WantedKey::of(key), KeyRecord::of(key.status.as_ref()));
+    let (mut problem, mut alias) = (None, None);
+    let is_deleted = wanted.goal != Goal::Serve;
+    if is_deleted
+        && matches!(
+            key.spec.deletion_policy,
+            Some(DeletionPolicy::Retain | DeletionPolicy::Unknown)
+        )
+    {
+        return Ok(KeyPlan::Release);
+    }
+    // A revoked grant must not block a deletion.
+    if !is_deleted {
+        if let Some(missing) = find_missing_grant(build_cluster_reference(key), facts)? {
+            let denied = KeyReason::GrantDenied.because(missing.message);
+            if !missing.is_certain {
+                return Ok(KeyPlan::Blocked(denied));
+            }
+            wanted.goal = Goal::Restrict(denied);
+        } else {
+            let permitted = judge.judge_entries()?;
+            (wanted.access, problem, alias) = (permitted.access, permitted.problem, permitted.alias);
+            match validate_spec(key) {
+                Ok(rotation) => wanted.rotation = rotation,
+                Err(invalid) => wanted.goal = Goal::Restrict(invalid),
+            }
+        }
+    }
+    if let Some(plan) = plan_without_garage(&wanted, &record) {
+        return Ok(plan);
+    }
+    let (namespace, name) = cluster_of_key(key);
+    let block = |reason: KeyReason, why: &str| {
+        Ok(KeyPlan::Blocked(match &wanted.goal {
+            Goal::Restrict(problem) => problem.clone(),
+            _ => reason.because(format!("GarageCluster {namespace}/{name}: {why}")),
+        }))
+    };
+    let found = facts.cluster(namespace, name)?;
+    let cluster = match (&found, found.require_available()) {
+        (FoundCluster::Unseen(why), _) => return block(KeyReason::ClusterNotVisible, &why.to_string()),
+        (FoundCluster::Missing, _) if is_deleted => return Ok(KeyPlan::Abandon),
+        (FoundCluster::NotServed, _) if is_deleted && facts.clusters_are_gone() => {
+            return Ok(KeyPlan::Abandon);
+        }
+        // Deleting and revoking do not wait for the phase.
+        (FoundCluster::Found(cluster), available) if available.is_ok() || wanted.goal != Goal::Serve => {
+            cluster
+        }
+        (_, available) => return block(KeyReason::ClusterNotReady, &available.err().unwrap_or_default()),
+    };
+    let target = match follow(cluster, &|namespace, name| facts.cluster(namespace, name))? {
+        Ok(followed) => followed,
+        Err(broken) => return block(KeyReason::ClusterNotReady, &broken.message),
+    };
+    let s3 = match locate_s3(cluster, &target.cluster, cluster_domain) {
+        None if wanted.goal == Goal::Serve => {
+            let why = "spec.connectTo.s3ApiEndpoint: must be an http or https URL without password and query";
+            return block(KeyReason::ClusterNotReady, why);
+        }
+        s3 => S3Location {
+            bucket: alias,
+            ..s3.unwrap_or_default()
+        },
+    };
+    Ok(KeyPlan::Work(Box::new(KeyWork {
+        target,
+        wanted,
+        record,
+        problem,
+        s3,
+        credentials: None,
+    })))
+}
+
+/// An object with nothing to delete or revoke does not wait for a cluster or a token.
+fn plan_without_garage(wanted: &WantedKey, record: &KeyRecord) -> Option<KeyPlan> {
+    // Only the effects know the id of an import that is not recorded.
+    if wanted.goal == Goal::Serve || (wanted.goal == Goal::Delete && wanted.is_imported) {
+        return None;
+    }
+    let observed = &KeyObservations::default();
+    let KeyStep::End(end) = (KeySituation {
+        wanted,
+        record,
+        observed,
+        now: Timestamp::MIN,
+    })
+    .next_step() else {
+        return None;
+    };
+    Some(match *end {
+        KeyEnd::Refused(problem) => KeyPlan::Blocked(problem),
+        _ => KeyPlan::Release,
+    })
+}
+
+fn build_cluster_reference(key: &GarageKey) -> Reference<'_> {
+    let (to_namespace, to_name) = cluster_of_key(key);
+    Reference {
+        from_kind: "GarageKey",
+        from_namespace: namespace_of(&key.metadata),
+        to_kind: "GarageCluster",
+        to_namespace,
+        to_name,
+    }
+}

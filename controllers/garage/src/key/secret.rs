@@ -1,0 +1,240 @@
+//! Lays out, builds and reads the Secret of a key. Pure.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{ByteString, api::core::v1::Secret};
+use reconcile_kit::{ApiKind, Child, Desired};
+use routewright_crds::{GarageCluster, GarageKey, PREFIX, key::SecretTemplate};
+use serde_json::json;
+
+use super::problem::{KeyProblem, KeyReason};
+use crate::{
+    admin::{Credentials, Endpoint, KeyId, SecretKey},
+    connect_only::HandleSpec,
+    exposure::names::{is_label_value, is_metadata_key, is_subdomain},
+    facts::{
+        cluster::{Shape, port_number},
+        reference::{name_of, namespace_of, non_empty},
+    },
+};
+
+pub(super) const SECRETS: ApiKind = ApiKind::new("", "v1", "Secret", "secrets");
+const ID_ENTRY: &str = "access-key-id";
+const SECRET_ENTRY: &str = "secret-access-key";
+const DEFAULT_S3_PORT: u16 = 3900;
+
+/// The values of a Secret apart from the credentials.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct S3Location {
+    pub endpoint: String,
+    pub region: String,
+    pub bucket: Option<String>,
+}
+
+/// Finds the S3 API of `cluster`, whose Admin API is that of `target`.
+pub(super) fn locate_s3(
+    cluster: &GarageCluster,
+    target: &GarageCluster,
+    cluster_domain: &str,
+) -> Option<S3Location> {
+    let specs = [&cluster.spec, &target.spec];
+    let apis = || specs.iter().filter_map(|spec| spec.s3_api.as_ref());
+    let port = apis().find_map(|api| {
+        let of_address = api
+            .bind_address
+            .as_deref()
+            .and_then(|a| a.rsplit_once(':')?.1.parse().ok());
+        of_address.or_else(|| port_number(api.bind_port?))
+    });
+    let port = port.unwrap_or(DEFAULT_S3_PORT);
+    let declared = specs
+        .iter()
+        .find_map(|spec| non_empty(&spec.connect_to.as_ref()?.s3_api_endpoint));
+    // One Service fronts both the web API and the S3 API.
+    let endpoint = match (
+        declared,
+        Shape::of(&target.spec).web_service(name_of(&target.metadata)),
+    ) {
+        (Some(url), _) => Endpoint::parse(url).ok()?.to_string(),
+        (None, Some(service)) => format!(
+            "http://{service}.{}.svc.{cluster_domain}:{port}",
+            namespace_of(&target.metadata)
+        ),
+        (None, None) => Endpoint::parse(&HandleSpec::of(target)?.endpoint?)
+            .ok()?
+            .with_port(port),
+    };
+    let region = apis().find_map(|api| non_empty(&api.region)).unwrap_or("garage");
+    Some(S3Location {
+        endpoint,
+        region: region.to_owned(),
+        bucket: None,
+    })
+}
+
+/// The template of a key with its defaults.
+pub(super) struct SecretLayout<'a> {
+    key: &'a GarageKey,
+    template: SecretTemplate,
+}
+
+impl<'a> SecretLayout<'a> {
+    pub(super) fn of(key: &'a GarageKey) -> Self {
+        Self {
+            key,
+            template: key.spec.secret_template.as_deref().cloned().unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        non_empty(&self.template.name).unwrap_or_else(|| name_of(&self.key.metadata))
+    }
+
+    pub(super) fn includes_bucket(&self) -> bool {
+        self.template.include_bucket_name == Some(true)
+    }
+
+    /// Lists names and values of the entries. The names do not depend on the arguments.
+    fn list_entries(&self, (id, secret): (&str, &str), s3: &S3Location) -> Vec<(&str, String)> {
+        let template = &self.template;
+        let (scheme, rest) = s3.endpoint.split_once("://").unwrap_or_default();
+        let host = rest.split('/').next().unwrap_or_default();
+        let profile = non_empty(&template.credentials_file_profile).unwrap_or("default");
+        let file = format!("[{profile}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
+        let has_endpoint = template.include_endpoint != Some(false);
+        let has_file = template.include_credentials_file == Some(true);
+        let entries = [
+            (true, &template.access_key_id_key, ID_ENTRY, id),
+            (true, &template.secret_access_key_key, SECRET_ENTRY, secret),
+            (has_endpoint, &template.endpoint_key, "endpoint", &s3.endpoint),
+            (has_endpoint, &template.host_key, "host", host),
+            (has_endpoint, &template.scheme_key, "scheme", scheme),
+            (
+                template.include_region != Some(false),
+                &template.region_key,
+                "region",
+                &s3.region,
+            ),
+            (
+                self.includes_bucket(),
+                &template.bucket_name_key,
+                "bucket",
+                s3.bucket.as_deref().unwrap_or_default(),
+            ),
+            (has_file, &template.credentials_file_key, "credentials", &file),
+        ];
+        let included = entries.into_iter().filter(|(is_included, ..)| *is_included);
+        let named =
+            included.map(|(_, name, default, value)| (non_empty(name).unwrap_or(default), value.to_owned()));
+        let additional = template.additional_data.iter().flatten();
+        named
+            .chain(additional.map(|(name, value)| (name.as_str(), value.clone())))
+            .collect()
+    }
+
+    pub(super) fn validate(&self) -> Result<(), KeyProblem> {
+        let template = &self.template;
+        let refuse = |text: String| Err(KeyReason::InvalidSpec.because(format!("spec.secretTemplate{text}")));
+        if !is_subdomain(self.name()) {
+            return refuse(".name: is not a valid name; use lower-case letters, digits, '-' and '.'".into());
+        }
+        // Kubernetes fills or trusts Secrets of other types, such as tokens of service accounts.
+        if non_empty(&template.type_).is_some_and(|type_| type_ != "Opaque") {
+            return refuse(".type: only Opaque is allowed; remove the field".into());
+        }
+        for (field, map) in [
+            ("labels", &template.labels),
+            ("annotations", &template.annotations),
+        ] {
+            for (key, value) in map.iter().flatten() {
+                let is_reserved = key.split_once('/').is_some_and(|(prefix, _)| prefix == PREFIX);
+                if is_reserved || !is_metadata_key(key) || (field == "labels" && !is_label_value(value)) {
+                    return refuse(format!(
+                        ".{field}: {key:?} is invalid or begins with {PREFIX}/; correct or remove it"
+                    ));
+                }
+            }
+        }
+        let is_word = |text: &str| {
+            text.len() <= 253
+                && text
+                    .bytes()
+                    .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+        };
+        if !non_empty(&template.credentials_file_profile).is_none_or(is_word) {
+            return refuse(".credentialsFileProfile: use only letters, digits, '-', '_' and '.'".into());
+        }
+        let mut names = std::collections::BTreeSet::new();
+        for (name, _) in self.list_entries(("", ""), &S3Location::default()) {
+            if !is_word(name) || matches!(name, "" | ".") || name.starts_with("..") {
+                return refuse(format!(
+                    ": {name:?} cannot name an entry; use letters, digits, '-', '_' and '.'"
+                ));
+            }
+            if !names.insert(name) {
+                return refuse(format!(": two entries have the name {name:?}; rename one"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Builds the Secret; `None` while the name of the bucket is needed and unknown.
+    pub(super) fn build(&self, credentials: &Credentials, s3: &S3Location) -> Option<Desired> {
+        if self.includes_bucket() && s3.bucket.is_none() {
+            return None;
+        }
+        let entries = self.list_entries((credentials.id.as_str(), credentials.secret.expose()), s3);
+        let data: BTreeMap<_, _> = entries
+            .into_iter()
+            .map(|(name, value)| (name, ByteString(value.into())))
+            .collect();
+        let mut desired = Desired::new(SECRETS, self.key, json!({"type": "Opaque", "data": data}));
+        self.name().clone_into(&mut desired.name);
+        desired.labels = self.template.labels.clone().unwrap_or_default();
+        desired.annotations = self.template.annotations.clone().unwrap_or_default();
+        Some(desired)
+    }
+
+    /// Reads the credentials in a Secret that the key controls.
+    pub(super) fn read(&self, live: &Child) -> Option<Credentials> {
+        live.controller()
+            .filter(|owner| Some(&owner.uid) == self.key.metadata.uid.as_ref())?;
+        let secret = Secret {
+            data: serde_json::from_value(live.part("data")).ok()?,
+            ..Secret::default()
+        };
+        read_credentials(
+            &secret,
+            &self.template.access_key_id_key,
+            &self.template.secret_access_key_key,
+        )
+        .ok()
+    }
+}
+
+/// Reads credentials from two entries of a Secret. The error names the entry and never its value.
+pub(super) fn read_credentials(
+    secret: &Secret,
+    id_entry: &Option<String>,
+    secret_entry: &Option<String>,
+) -> Result<Credentials, String> {
+    let text = |name: &str| {
+        std::str::from_utf8(&secret.data.as_ref()?.get(name)?.0)
+            .ok()
+            .map(str::trim)
+    };
+    let id_entry = non_empty(id_entry).unwrap_or(ID_ENTRY);
+    let secret_entry = non_empty(secret_entry).unwrap_or(SECRET_ENTRY);
+    // The id goes into the status. Without the prefix, an import could publish any entry of any Secret there.
+    let id = text(id_entry)
+        .filter(|id| id.starts_with("GK"))
+        .and_then(KeyId::parse);
+    Ok(Credentials {
+        id: id.ok_or_else(|| {
+            format!("its entry {id_entry:?} must hold an access key id that begins with GK")
+        })?,
+        secret: text(secret_entry).and_then(SecretKey::parse).ok_or_else(|| {
+            format!("its entry {secret_entry:?} must hold 16 to 256 visible ASCII characters")
+        })?,
+    })
+}

@@ -1,0 +1,90 @@
+//! The observations, steps and ends of the state machine of keys. Data only.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+
+use super::{problem::KeyProblem, record::KeyRecord};
+use crate::admin::{BucketId, Credentials, KeyId, KeyInfo, KeyRequest, ListedKey};
+
+/// The answers during one run. A missing entry of a map means "not asked yet", and `None` means "does not exist".
+#[derive(Debug, Default)]
+pub(super) struct KeyObservations {
+    pub keys: BTreeMap<KeyId, Option<KeyInfo>>,
+    pub aliases: BTreeMap<String, Option<BucketId>>,
+    pub listed: Option<Vec<ListedKey>>,
+    pub missing_buckets: BTreeSet<BucketId>,
+    /// A write of the status succeeded, so the record is not from a stale cache.
+    pub is_record_fresh: bool,
+    /// A creation is announced. Holds the earlier `sweep_after`, which returns if Garage answers.
+    pub announced: Option<Option<Timestamp>>,
+    pub created: Option<KeyId>,
+    /// Garage refused the import because it has or had the id.
+    pub is_id_taken: bool,
+}
+
+impl KeyObservations {
+    /// Returns the key, or the step that looks it up.
+    pub(super) fn find_key(&self, id: &KeyId) -> Decided<Option<&KeyInfo>> {
+        let found = self.keys.get(id).map(Option::as_ref);
+        found.ok_or_else(|| KeyStep::Send(KeyRequest::Get(id.clone())))
+    }
+}
+
+/// The result of a stage that is complete, or the step that the stage needs next.
+pub(super) type Decided<T = ()> = Result<T, KeyStep>;
+
+/// The next action of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum KeyStep {
+    Send(KeyRequest),
+    FindBucket(String),
+    Persist(Box<KeyRecord>, Option<KeyChange>),
+    /// Record `sweep_after` before a creation.
+    Announce(Timestamp),
+    End(Box<KeyEnd>),
+}
+
+impl KeyStep {
+    pub(super) fn persist(record: KeyRecord) -> Self {
+        Self::Persist(Box::new(record), None)
+    }
+
+    pub(super) fn refuse(problem: KeyProblem) -> Self {
+        Self::End(Box::new(KeyEnd::Refused(problem)))
+    }
+}
+
+reconcile_kit::named_enum! {
+    /// A change of the current key. The name is the reason of an event and a label of a metric.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(super) enum KeyChange {
+        Created = "KeyCreated",
+        Imported = "KeyImported",
+        Rotated = "KeyRotated",
+        Replaced = "KeyReplaced",
+    }
+}
+
+/// The end of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum KeyEnd {
+    Served(ServedKey),
+    /// The object cannot proceed now.
+    Refused(KeyProblem),
+    /// The object is deleted and needs nothing more. A key that could not be verified stays as it is.
+    Gone {
+        unverified: Option<KeyId>,
+    },
+}
+
+/// A key that exists in Garage with every permission that could be given.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServedKey {
+    pub credentials: Credentials,
+    pub expires_at: Option<Timestamp>,
+    /// The first part of the spec that Garage does not fulfil.
+    pub problem: Option<KeyProblem>,
+    /// The time until the next rotation, end of an overlap, sweep or expiry.
+    pub due_in: Option<std::time::Duration>,
+}

@@ -12,6 +12,7 @@ mod assets;
 mod combinations;
 mod documents;
 mod image;
+mod keys;
 mod life;
 mod pipelines;
 mod release;

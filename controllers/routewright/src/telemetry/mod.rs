@@ -28,6 +28,7 @@ pub fn export_process_metrics(metrics: &Metrics, namespace: &str, instance: &str
 pub fn metric_names() -> Vec<String> {
     let metrics = Metrics::new(routewright_crds::MANAGED_BY);
     routewright_garage::exposure::metrics::Exposures::new(&metrics);
+    routewright_garage::key::metrics::KeyMeter::new(&metrics);
     routewright_tyk::metrics::TykMeter::new(&metrics);
     routewright_tyk::controllers::status_gauges::StatusGauges::new(&metrics);
     export_process_metrics(&metrics, "", "");

@@ -26,6 +26,7 @@ annotations:
   artifacthub.io/crds: |
     - {kind: GarageBucket, version: v1beta1, name: garagebuckets.garage.rajsingh.info, displayName: Garage bucket, description: A bucket in Garage and its website.}
     - {kind: GarageCluster, version: v1beta2, name: garageclusters.garage.rajsingh.info, displayName: Garage cluster, description: The connection to a Garage.}
+    - {kind: GarageKey, version: v1beta1, name: garagekeys.garage.rajsingh.info, displayName: Garage key, description: An S3 access key and its Secret.}
     - {kind: GarageReferenceGrant, version: v1beta1, name: garagereferencegrants.garage.rajsingh.info, displayName: Garage reference grant, description: Lets other namespaces use a GarageCluster.}
     - {kind: OperatorContext, version: v1alpha1, name: operatorcontexts.tyk.tyk.io, displayName: Tyk connection, description: The address and credential of a Tyk.}
     - {kind: TykOasApiDefinition, version: v1alpha1, name: tykoasapidefinitions.tyk.tyk.io, displayName: Tyk API definition, description: Tyk settings that are attached to an HTTPRoute.}

@@ -267,7 +267,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ .name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   annotations:
     {{- /* One that failed stays, so that its log can be read; the next one replaces it. */}}
@@ -300,7 +300,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ .name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" .when "weight" "-2" "policy" .policy) | nindent 4 }}
 spec:

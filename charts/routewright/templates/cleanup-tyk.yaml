@@ -22,7 +22,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 automountServiceAccountToken: false
@@ -90,14 +90,14 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 ---
 # To see whose the operator is, to stop it, and to see that it has stopped.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 rules:
@@ -125,7 +125,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $binding | nindent 4 }}
 roleRef:
@@ -135,7 +135,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 ---
 {{- $args := list "cleanup" "--tyk" "--yes" }}

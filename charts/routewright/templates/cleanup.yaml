@@ -19,7 +19,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 automountServiceAccountToken: false
@@ -33,7 +33,7 @@ kind: {{ if . }}Role{{ else }}ClusterRole{{ end }}
 metadata:
   name: {{ $wide }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
@@ -47,7 +47,7 @@ kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
 metadata:
   name: {{ $wide }}
   {{- with . }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   {{- end }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
@@ -58,7 +58,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 ---
 # To see that the operator is being uninstalled, or has this feature off.
@@ -66,7 +66,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-2" "policy" $policy) | nindent 4 }}
 rules:
@@ -79,7 +79,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" $when "weight" "-1" "policy" $policy) | nindent 4 }}
 roleRef:
@@ -89,7 +89,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 ---
 {{ include "routewright.cleanupJob" (dict

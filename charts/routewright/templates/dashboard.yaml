@@ -5,7 +5,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $full }}-dashboard
-  namespace: {{ default (include "routewright.namespace" .) .Values.grafanaDashboard.namespace }}
+  namespace: {{ default (include "routewright.namespace" .) .Values.grafanaDashboard.namespace | quote }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.grafanaDashboard.labels "value" "grafanaDashboard.labels") | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $ "more" .Values.grafanaDashboard.annotations) }}
 data:

@@ -52,7 +52,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $ "more" .Values.deploymentAnnotations) }}
 spec:

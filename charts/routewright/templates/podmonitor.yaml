@@ -21,13 +21,13 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ .Values.podMonitor.namespace | default (include "routewright.namespace" $) }}
+  namespace: {{ .Values.podMonitor.namespace | default (include "routewright.namespace" $) | quote }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.podMonitor.labels "value" "podMonitor.labels") | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $ "more" .Values.podMonitor.annotations) }}
 spec:
   selector:
     matchLabels: {{- include "routewright.selectorLabels" . | nindent 6 }}
-  namespaceSelector: {matchNames: [{{ include "routewright.namespace" $ }}]}
+  namespaceSelector: {matchNames: [{{ include "routewright.namespace" $ | quote }}]}
   podMetricsEndpoints:
   - port: metrics
     {{- include "routewright.scrapeEndpoint" .Values.podMonitor | nindent 4 }}

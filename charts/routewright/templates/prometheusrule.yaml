@@ -24,7 +24,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "routewright.fullname" . }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.prometheusRule.labels "value" "prometheusRule.labels") | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 spec:

@@ -69,14 +69,14 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- range .Values.watchNamespaces }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 rules:
@@ -86,7 +86,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ . | quote }}
   labels: {{- include "routewright.labels" $ | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
@@ -96,7 +96,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 {{- if and .Values.watchNamespaces (or .Values.garageBuckets.enabled .Values.garageKeys.enabled) }}
 ---
@@ -134,7 +134,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 {{- if .Values.tyk.enabled }}
 ---
@@ -154,7 +154,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "routewright.fullname" . }}-lease
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 rules:
@@ -171,7 +171,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "routewright.fullname" . }}-lease
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
@@ -181,7 +181,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 {{- if .Values.tyk.enabled }}
 ---
@@ -190,7 +190,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ include "routewright.fullname" . }}-tyk-places
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 rules:
@@ -207,7 +207,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ include "routewright.fullname" . }}-tyk-places
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $) }}
 roleRef:
@@ -217,6 +217,6 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: {{ $account }}
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
 {{- end }}
 {{- end }}

@@ -4,7 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "routewright.fullname" . }}-metrics
-  namespace: {{ include "routewright.namespace" $ }}
+  namespace: {{ include "routewright.namespace" $ | quote }}
   labels: {{- include "routewright.objectLabels" (dict "context" . "more" .Values.metrics.service.labels "value" "metrics.service.labels") | nindent 4 }}
   {{- include "routewright.annotations" (dict "context" $ "more" .Values.metrics.service.annotations) }}
 spec:

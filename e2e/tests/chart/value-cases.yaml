@@ -139,15 +139,17 @@
     hooksRunBy: argocd
     tyk: {enabled: true}
     garageBuckets: {enabled: true}
+    garageKeys: {enabled: true}
     grafanaDashboard: {enabled: true}
     serviceAccount: {name: existing}
   values:
     rbac.create: {set: false, at: [Role, RoleBinding, ClusterRole, ClusterRoleBinding], absent: true}
     serviceAccount.create: {set: false, at: [ServiceAccount], absent: true}
     garageBuckets.cleanupOnUninstall: {set: false, at: [Job routewright-cleanup], absent: true}
+    garageKeys.cleanupOnUninstall: {set: false, at: [Job routewright-key-cleanup], absent: true}
     podMonitor.enabled: {set: true, at: [PodMonitor/spec/selector/matchLabels], has: {app.kubernetes.io/instance: routewright}}
     grafanaDashboard.labels: {set: {boards: "yes"}, at: [ConfigMap/metadata/labels]}
-    namespaceOverride: {set: other, at: [Deployment/metadata/namespace, PodMonitor/spec/namespaceSelector/matchNames/0]}
+    namespaceOverride: {set: "2024", at: [Deployment/metadata/namespace, PodMonitor/spec/namespaceSelector/matchNames/0]}
 
 - base: {}
   values:

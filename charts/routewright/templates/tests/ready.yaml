@@ -12,7 +12,7 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: {{ $name }}
-  namespace: {{ $namespace }}
+  namespace: {{ $namespace | quote }}
   labels: {{- include "routewright.hookPodLabels" (dict "context" $ "role" "test") | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" "test" "weight" "0" "policy" "before-hook-creation,hook-succeeded" "more" $annotations) | nindent 4 }}
 spec:
@@ -26,7 +26,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
-  namespace: {{ $namespace }}
+  namespace: {{ $namespace | quote }}
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- include "routewright.cleanupHook" (dict "context" $ "when" "test" "weight" "-2" "policy" "before-hook-creation,hook-succeeded,hook-failed") | nindent 4 }}
 spec:

@@ -173,14 +173,24 @@ async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
                 .iter()
                 .map(|name| format!("scale Deployment {name} to 0")),
         );
-        if args.garage {
-            lines.extend(preview::preview_garage(
-                snapshot,
-                kinds::BUCKET,
-                FINALIZER,
-                &args.namespaces.named(),
-            )?);
-            variables.push("ENABLE_GARAGE_BUCKETS");
+        for (name, kind, finalizer, variable) in [
+            ("buckets", kinds::BUCKET, FINALIZER, "ENABLE_GARAGE_BUCKETS"),
+            (
+                "keys",
+                kinds::KEY,
+                routewright_garage::key::FINALIZER,
+                "ENABLE_GARAGE_KEYS",
+            ),
+        ] {
+            if args.releases(name) {
+                lines.extend(preview::preview_garage(
+                    snapshot,
+                    kind,
+                    finalizer,
+                    &args.namespaces.named(),
+                )?);
+                variables.push(variable);
+            }
         }
         if args.tyk {
             lines.extend(preview::preview_tyk(

@@ -108,7 +108,7 @@ pub(super) fn preview_tyk(
         .filter(is_own);
     lines.push(finalizers);
     lines.push(format!(
-        "clear the status of {}, {} and {}, and of their ListenerSets and definitions",
+        "clear the status of {}, {} and {}, and of their ListenerSets, definitions and OperatorContexts",
         count_noun(routes.iter().filter(has_entry).count(), "HTTPRoute"),
         count_noun(gateways.filter(is_reported).count(), "Gateway"),
         count_noun(

@@ -267,7 +267,7 @@ impl Inner {
             })
             .filter(|o| after.as_ref().is_none_or(|a| key(o) > *a))
             .collect();
-        found.sort_by_key(|o| key(o));
+        found.sort_by_cached_key(|o| key(o));
         let mut more = None;
         if limit > 0 && found.len() > limit {
             let left = found.len() - limit;

@@ -15,6 +15,9 @@ use super::{failure::Failure, plugin::program_name, proxy};
 const HEADING: &str = "Cluster";
 const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+const PROXY_LIMIT: Duration = Duration::from_secs(3);
+/// The client reuses a connection that was idle for up to this time. Its read timeout counts that time too.
+const IDLE_LIMIT: Duration = Duration::from_secs(90);
 
 /// The flags that choose a cluster, as in kubectl.
 #[derive(Args, Clone, Debug, Default)]
@@ -66,6 +69,8 @@ pub struct Session {
     pub default_namespace: String,
     /// The time limit of one request.
     pub timeout: Duration,
+    /// The time limit of a request to a Pod, which a NetworkPolicy can drop without an answer.
+    pub proxy_timeout: Duration,
     /// The name under which the user started this program.
     program: &'static str,
     name: String,
@@ -78,11 +83,14 @@ impl Session {
         let (mut config, name) = load(&flags.cluster).await?;
         config.connect_timeout = Some(CONNECT_LIMIT);
         config.default_retry = false;
+        let timeout = flags.request_timeout.unwrap_or(REQUEST_LIMIT);
+        config.read_timeout = Some(IDLE_LIMIT.saturating_add(timeout));
         Ok(Self {
             default_namespace: config.default_namespace.clone(),
             client: Client::try_from(config)
                 .map_err(|error| Failure::usage(format!("context {name}: {}", one_line(&error))))?,
-            timeout: flags.request_timeout.unwrap_or(REQUEST_LIMIT),
+            timeout,
+            proxy_timeout: PROXY_LIMIT,
             program: program_name(),
             name,
             flags: flags.cluster.clone(),
@@ -134,14 +142,22 @@ fn quote(word: &str) -> String {
 
 /// The configuration of the operator's client.
 pub async fn config() -> Result<Config, Failure> {
-    Ok(load(&KubeconfigFlags::default()).await?.0)
+    Ok(find_config(&KubeconfigFlags::default()).await?.0)
+}
+
+/// Returns the configuration of a command's client, and the cluster as `context (address)`. The client gives up a silent
+/// connection, so it does not suit a watch.
+pub async fn load(flags: &KubeconfigFlags) -> Result<(Config, String), Failure> {
+    let (mut config, name) = find_config(flags).await?;
+    config.read_timeout = Some(IDLE_LIMIT + REQUEST_LIMIT);
+    Ok((config, name))
 }
 
 /// Returns the configuration of a client, and the cluster as `context (address)`.
 ///
 /// A source that is given must be valid: falling back to the Pod's account would act on a cluster that the user did not
 /// choose.
-pub async fn load(flags: &KubeconfigFlags) -> Result<(Config, String), Failure> {
+async fn find_config(flags: &KubeconfigFlags) -> Result<(Config, String), Failure> {
     let describe = |config: Config, context: &str| {
         let name = format!(
             "{context} ({})",

@@ -124,7 +124,7 @@ pub fn render_table(head: &str, rows: impl Iterator<Item = Vec<String>>) -> Opti
         row.into_iter()
             .map(|cell| match cell.as_str() {
                 "" => "-".to_owned(),
-                _ => cell.replace(['\n', '\r', '\t'], " "),
+                _ => cell.replace(char::is_control, " "),
             })
             .collect()
     }));
@@ -158,5 +158,11 @@ mod tests {
         let text = "  ✓ fine!\nmessage \u{1b}[2J\n";
         assert_eq!(paint(text, false), "  ✓ fine!\nmessage  [2J\n");
         assert_eq!(paint(text, true), "  \u{1b}[32m✓\u{1b}[0m fine!\nmessage  [2J\n");
+    }
+
+    #[test]
+    fn a_cell_cannot_control_the_terminal() {
+        let rows = std::iter::once(vec!["a\u{1b}[2J\nb".to_owned()]);
+        assert_eq!(render_table("NAME", rows).as_deref(), Some("NAME\na [2J b\n"));
     }
 }

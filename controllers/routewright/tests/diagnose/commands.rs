@@ -17,13 +17,13 @@ use crate::{
     tyk_objects::{route, route_named},
 };
 
-fn condition(type_: &str, status: &str, reason: &str, message: &str) -> Value {
+pub(crate) fn condition(type_: &str, status: &str, reason: &str, message: &str) -> Value {
     json!({"type": type_, "status": status, "reason": reason, "message": message,
            "observedGeneration": 1, "lastTransitionTime": "2026-01-01T00:00:00Z"})
 }
 
 /// Writes the statuses that an operator would write for the class and the Gateway.
-fn accept_platform(terminal: &Terminal) {
+pub(crate) fn accept_platform(terminal: &Terminal) {
     let accepted = json!({"conditions": [condition("Accepted", "True", "Accepted", "")]});
     terminal
         .server
@@ -32,7 +32,7 @@ fn accept_platform(terminal: &Terminal) {
 }
 
 /// Adds a route with an entry in its status, a finalizer and one recorded API.
-fn add_route(terminal: &Terminal, number: usize, condition: Value) {
+pub(crate) fn add_route(terminal: &Terminal, number: usize, condition: Value) {
     let name = format!("r{number}");
     let mut route = route_named(&name, &format!("{name}.example.com"), &["/"]);
     route["metadata"]["finalizers"] = json!([FINALIZER]);
@@ -248,46 +248,6 @@ async fn why_follows_a_bucket_through_its_ingress() {
         .run(why)
         .await
         .has(0, &["class public, address 192.0.2.7", "Every link holds"]);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn check_asks_a_garage_that_no_operator_has_judged() {
-    // Given an Admin API that knows one token and no bucket
-    let terminal = Terminal::new().await;
-    let answer = async |headers: http::HeaderMap| match headers["authorization"] == "Bearer right" {
-        true => (
-            http::StatusCode::NOT_FOUND,
-            axum::Json(json!({"code": "NoSuchBucket", "message": "not found"})),
-        ),
-        false => (
-            http::StatusCode::FORBIDDEN,
-            axum::Json(json!({"code": "AccessDenied", "message": "Forbidden"})),
-        ),
-    };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let garage = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(answer)).await });
-    let data = json!({"right": "cmlnaHQ=", "wrong": "d3Jvbmc="});
-    terminal.server.create(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "web", "name": "admin"}, "data": data}));
-    for (name, key, url) in [
-        ("a", "right", garage.as_str()),
-        ("b", "wrong", &garage),
-        ("c", "right", "http://127.0.0.1:9"),
-    ] {
-        terminal.server.create(json!({
-            "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {"namespace": "web", "name": name},
-            "spec": {"connectTo": {"adminApiEndpoint": url, "adminTokenSecretRef": {"name": "admin", "key": key}}},
-        }));
-    }
-    terminal.server.delete("GatewayClass", "", "tyk");
-    terminal.run("check --pre").await.has(
-        1,
-        &[
-            "✓ GarageCluster web/a: the Admin API accepts the token",
-            "✗ GarageCluster web/b: Unauthorized",
-            "? GarageCluster web/c: not checked: from this machine",
-        ],
-    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,6 +10,7 @@
 
 mod bad_input;
 mod commands;
+mod probes;
 #[path = "../support/process.rs"]
 mod process;
 #[path = "../support/mod.rs"]

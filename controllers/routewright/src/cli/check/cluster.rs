@@ -19,14 +19,20 @@ use crate::cli::{
 
 /// The minor versions of Kubernetes 1 that this release supports.
 const SUPPORTED_MINORS: RangeInclusive<u32> = 33..=36;
-const GARAGE_FEATURES: &[&str] = &["ENABLE_INGRESS", "ENABLE_GATEWAY_API", "ENABLE_GARAGE_BUCKETS"];
+const GARAGE_FEATURES: &[&str] = &[
+    "ENABLE_INGRESS",
+    "ENABLE_GATEWAY_API",
+    "ENABLE_GARAGE_BUCKETS",
+    "ENABLE_GARAGE_KEYS",
+];
 const TYK_FEATURES: &[&str] = &["ENABLE_TYK"];
 
 /// Each CRD of the chart, the features that need it, and a field of its spec that another operator's CRD may lack.
-const OWN_CRDS: [(ObjectKind, &[&str], &str); 5] = [
+const OWN_CRDS: [(ObjectKind, &[&str], &str); 6] = [
     (kinds::BUCKET, GARAGE_FEATURES, "websiteExposure"),
     (kinds::GARAGE_CLUSTER, GARAGE_FEATURES, "connectTo"),
     (kinds::GARAGE_GRANT, GARAGE_FEATURES, "from"),
+    (kinds::KEY, &["ENABLE_GARAGE_KEYS"], "bucketPermissions"),
     (kinds::CONTEXT, TYK_FEATURES, "dataPlane"),
     (kinds::DEFINITION, TYK_FEATURES, "targetRefs"),
 ];

@@ -32,7 +32,14 @@ const TYK_SETTINGS: [(&str, &str, &str); 2] = [
     ),
 ];
 
-pub(super) fn check_garage(snapshot: &Snapshot, namespace: &str, allows_probes: bool) -> Vec<Link> {
+/// Checks the GarageClusters of `namespace`, or of all if it is empty. A tenant chooses the URL and the Secret of a
+/// GarageCluster, so the user's rights read a token only in the `trusted` namespace.
+pub(super) fn check_garage(
+    snapshot: &Snapshot,
+    namespace: &str,
+    trusted: Option<&str>,
+    allows_probes: bool,
+) -> Vec<Link> {
     let clusters = match snapshot.select(kinds::GARAGE_CLUSTER, namespace, ("", ""), Some(MAX_OBJECTS)) {
         Ok(clusters) => clusters,
         Err(Gap::NotServed) => return Vec::new(),
@@ -45,6 +52,14 @@ pub(super) fn check_garage(snapshot: &Snapshot, namespace: &str, allows_probes: 
         }
         [] if !allows_probes || cluster.text("spec.connectTo.adminApiEndpoint").is_empty() => {
             vec![Link::unknown(cluster.title(), "it has no conditions")]
+        }
+        [] if trusted != Some(cluster.text("metadata.namespace")) => {
+            let remedy = format!(
+                "If you trust its spec.connectTo, add --namespace {}. The command then reads the Secret with your permissions and sends the token to that URL.",
+                cluster.text("metadata.namespace")
+            );
+            let why = "it has no conditions, and you did not name its namespace";
+            vec![Link::unknown(cluster.title(), why).with_remedy(remedy)]
         }
         [] => vec![match snapshot.ask(Query::Garage(cluster.to_string())) {
             Ok(message) => Link::ok(cluster.title(), message.as_str().unwrap_or_default()),

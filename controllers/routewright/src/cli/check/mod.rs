@@ -41,6 +41,7 @@ pub struct CheckArgs {
 
 const AFTER_HELP: &str = "\
 With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters.
+The token of a GarageCluster without conditions is tried only in the namespace that you name.
 
 Marks: ✓ passed, ✗ failed, ! warning, ? not checked
 
@@ -156,7 +157,12 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
         ("Permissions", permissions),
         (
             "Garage",
-            connections::check_garage(snapshot, namespace.unwrap_or_default(), scope.allows_probes),
+            connections::check_garage(
+                snapshot,
+                namespace.unwrap_or_default(),
+                scope.namespace,
+                scope.allows_probes,
+            ),
         ),
         ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
     ];
@@ -190,7 +196,7 @@ fn check_installation(snapshot: &Snapshot, one: &Installation<'_>) -> Vec<Link> 
     });
     links.push(match one.features() {
         features if features.is_empty() => Link::warning("Features", "NothingEnabled", "every feature is disabled")
-            .with_remedy("Upgrade the Helm release with ingress.enabled, gatewayAPI.enabled, garageBuckets.enabled or tyk.enabled."),
+            .with_remedy("Upgrade the Helm release with ingress.enabled, gatewayAPI.enabled, garageBuckets.enabled, garageKeys.enabled or tyk.enabled."),
         features => Link::ok("Features", features.join(", ")),
     });
     links

@@ -21,7 +21,7 @@ const BUCKETS: PermissionRule = (
 const BUCKET_STATUS: PermissionRule = (GARAGE, &["garagebuckets/status"], &["patch"]);
 
 /// The permissions that each feature cannot work without. The chart grants these and a few optional ones.
-const FEATURE_RULES: [(&str, &[PermissionRule]); 4] = [
+const FEATURE_RULES: [(&str, &[PermissionRule]); 5] = [
     (
         "ENABLE_INGRESS",
         &[
@@ -44,6 +44,23 @@ const FEATURE_RULES: [(&str, &[PermissionRule]); 4] = [
         ],
     ),
     (
+        "ENABLE_GARAGE_KEYS",
+        &[
+            BUCKETS,
+            (GARAGE, &["garagekeys"], &["list", "watch", "patch"]),
+            (
+                GARAGE,
+                &["garagekeys/status", "garageclusters/status"],
+                &["patch"],
+            ),
+            (
+                "",
+                &["secrets"],
+                &["get", "list", "watch", "create", "patch", "delete"],
+            ),
+        ],
+    ),
+    (
         "ENABLE_TYK",
         &[
             (
@@ -63,6 +80,7 @@ const FEATURE_RULES: [(&str, &[PermissionRule]); 4] = [
                 &["patch"],
             ),
             (TYK_GROUP, &["operatorcontexts"], &["get", "list", "watch"]),
+            (TYK_GROUP, &["operatorcontexts/status"], &["patch"]),
             ("", &["secrets", "configmaps"], &["get", "list", "watch"]),
             ("", &["services"], READ),
             ("discovery.k8s.io", &["endpointslices"], READ),

@@ -15,7 +15,6 @@ use crate::cli::{
 };
 
 const MAX_LOG_LINES: u32 = 5_000;
-const MAX_EVENTS: u32 = 1_000;
 
 /// The files of an archive, before redaction.
 #[derive(Debug, Default)]
@@ -53,7 +52,7 @@ pub(super) fn gather_contents(snapshot: &Snapshot, cluster: &str, namespace: &st
     ));
     lists.push((
         kinds::EVENT,
-        snapshot.select(kinds::EVENT, namespace, ("", "type=Warning"), Some(MAX_EVENTS)),
+        snapshot.select(kinds::EVENT, namespace, ("", "type=Warning"), None),
     ));
     match find_installations(snapshot) {
         Ok(found) => found.iter().for_each(|one| contents.add_operator(snapshot, one)),

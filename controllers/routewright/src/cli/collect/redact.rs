@@ -51,7 +51,9 @@ impl Redactor {
     }
 
     pub(super) fn redact_object(&mut self, object: &mut Value) {
-        self.removed.insert(object.text("spec.env.auth").to_owned());
+        for path in ["spec.env.auth", "spec.importKey.secretAccessKey"] {
+            self.removed.insert(object.text(path).to_owned());
+        }
         for (kind, pointer, kept) in KEPT_FIELDS {
             if object.text("kind") == kind
                 && let Some(Value::Object(fields)) = object.pointer_mut(pointer)
@@ -119,8 +121,8 @@ impl Redactor {
             values: (!values.is_empty())
                 .then(|| build(&values.join("|")))
                 .transpose()?,
-            user_info: build(r#"(://)[^/\s"]+@"#)?,
-            query: build(r#"(://[^\s"?]+\?)[^\s"]+"#)?,
+            user_info: build(r#"://([^/\s"]+)@"#)?,
+            query: build(r#"://[^\s"?]+\?([^\s"]+)"#)?,
         })
     }
 }
@@ -134,22 +136,29 @@ pub(super) struct Scrubber {
 
 impl Scrubber {
     pub(super) fn scrub_text(&self, text: &str) -> String {
-        let mut text = self
-            .values
-            .as_ref()
-            .map_or(text.into(), |values| values.replace_all(text, REDACTED))
-            .into_owned();
-        if text.contains("://") {
-            text = self
-                .user_info
-                .replace_all(&text, format!("${{1}}{REDACTED}@"))
-                .into_owned();
-            text = self
-                .query
-                .replace_all(&text, format!("${{1}}{REDACTED}"))
-                .into_owned();
+        // All patterns see the original text, because one replacement could hide the match of another.
+        let mut spans = Vec::new();
+        let mut from = 0;
+        while let Some(found) = self.values.as_ref().and_then(|values| values.find_at(text, from)) {
+            spans.push((found.start(), found.end()));
+            // Values can overlap.
+            from = found.start() + found.as_str().chars().next().map_or(1, char::len_utf8);
         }
-        text
+        for pattern in [&self.user_info, &self.query] {
+            let parts = pattern.captures_iter(text).filter_map(|groups| groups.get(1));
+            spans.extend(parts.map(|part| (part.start(), part.end())));
+        }
+        spans.sort_unstable();
+        let (mut scrubbed, mut done) = (String::new(), 0);
+        for (start, end) in spans {
+            if start >= done {
+                scrubbed.push_str(text.get(done..start).unwrap_or_default());
+                scrubbed.push_str(REDACTED);
+            }
+            done = end.max(done);
+        }
+        scrubbed.push_str(text.get(done..).unwrap_or_default());
+        scrubbed
     }
 
     pub(super) fn scrub_value(&self, value: &mut Value) {
@@ -158,6 +167,36 @@ impl Scrubber {
             Value::Array(items) => items.iter_mut().for_each(|item| self.scrub_value(item)),
             Value::Object(fields) => fields.values_mut().for_each(|field| self.scrub_value(field)),
             _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_removed_value_hides_no_other_secret_from_the_scrubber() {
+        let mut redactor = Redactor::new();
+        for value in ["http://", "abcdef", "defghi"] {
+            redactor.redact_object(&mut json!({"name": "header", "value": value}));
+        }
+        let mut key =
+            json!({"kind": "GarageKey", "spec": {"importKey": {"secretAccessKey": "inline-secret"}}});
+        redactor.redact_object(&mut key);
+        assert_eq!(key.text("spec.importKey"), REDACTED);
+        let scrubber = redactor.into_scrubber().unwrap();
+        for (text, scrubbed) in [
+            (
+                "http://me:word@tyk/?key=1 ok",
+                "<redacted><redacted>@tyk/?<redacted> ok",
+            ),
+            ("ä abcdefghi ö", "ä <redacted> ö"),
+            ("inline-secret is wrong", "<redacted> is wrong"),
+        ] {
+            assert_eq!(scrubber.scrub_text(text), scrubbed);
         }
     }
 }

@@ -103,9 +103,12 @@ pub(super) fn follow_cluster(chain: &mut Chain<'_>, object: &Value) {
     let is_denied = conditions
         .iter()
         .any(|c| c.text("message").contains("GarageReferenceGrant"));
-    let has_passed = conditions
-        .iter()
-        .any(|c| matches!(c.text("reason"), "BucketReady" | "Exposed" | "NotReady"));
+    let has_passed = conditions.iter().any(|c| {
+        matches!(
+            c.text("reason"),
+            "BucketReady" | "KeyReady" | "Exposed" | "NotReady"
+        )
+    });
     if key.namespace != namespace && has_passed && !is_denied {
         chain.push(Link::ok(
             "Grant",
@@ -130,7 +133,7 @@ pub(super) fn walk_cluster(chain: &mut Chain<'_>, cluster: &Value) {
         }
     }
     if is_handle {
-        chain.explain_waiting(Needed::Buckets(cluster.text("metadata.namespace")));
+        chain.explain_waiting(Needed::Clusters(cluster.text("metadata.namespace")));
     }
 }
 

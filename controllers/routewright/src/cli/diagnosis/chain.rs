@@ -188,6 +188,12 @@ pub(super) fn build_grant_command(
     })
 }
 
+/// Whether a message has a name as a whole word: `b/web-v2` does not name `b/web`.
+fn has_word(message: &str, name: &str) -> bool {
+    let mut words = message.split_whitespace();
+    words.any(|word| word.trim_matches(|c: char| c.is_ascii_punctuation()) == name)
+}
+
 /// Returns a command that creates a ReferenceGrant for the first of `references` that the link's message names, or else
 /// for the first one into another namespace.
 pub(super) fn build_reference_grant<'v>(
@@ -204,7 +210,7 @@ pub(super) fn build_reference_grant<'v>(
         .collect();
     let target = targets
         .iter()
-        .find(|key| link.message.contains(&key.to_string()))
+        .find(|key| has_word(&link.message, &key.to_string()))
         .or(targets.first())?;
     let from = format!("group: {}, kind: {}", kinds::ROUTE.group(), from.text("kind"));
     build_grant_command(
@@ -212,4 +218,20 @@ pub(super) fn build_reference_grant<'v>(
         (&from, namespace),
         (&format!("group: \"\", kind: {to}"), target),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_grant_is_for_the_denied_target_and_not_for_one_with_a_shorter_name() {
+        let link = Link::broken("route", "RefNotPermitted", "may not use Service b/web-v2; more");
+        let route = json!({"kind": "HTTPRoute", "metadata": {"namespace": "a"}});
+        let references = ["web", "web-v2"].map(|name| json!({"namespace": "b", "name": name}));
+        let command = build_reference_grant(&link, &route, "Service", references.iter()).unwrap();
+        assert!(command.contains("a-to-web-v2"), "{command}");
+    }
 }

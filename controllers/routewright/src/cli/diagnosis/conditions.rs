@@ -40,6 +40,23 @@ pub fn find_condition<'a>(conditions: &'a [Value], type_: &str) -> Option<&'a Va
         .find(|condition| condition.text("type") == type_)
 }
 
+/// Returns the newest generation that a condition describes.
+pub fn find_observed_generation(conditions: &[Value]) -> Option<i64> {
+    conditions
+        .iter()
+        .filter_map(|c| c.at("observedGeneration").as_i64())
+        .max()
+}
+
+/// Like [`summarize`], but conditions that describe an older spec of the object count as broken.
+pub fn summarize_current<'a>(object: &Value, conditions: &'a [Value]) -> (Health, &'a str) {
+    let generation = object.at("metadata.generation").as_i64().unwrap_or_default();
+    match find_observed_generation(conditions) {
+        Some(observed) if observed < generation => (Health::Broken, OUTDATED),
+        _ => summarize(conditions),
+    }
+}
+
 /// Returns the health and the reason of the worst condition; of the most telling one if all are healthy.
 pub fn summarize(conditions: &[Value]) -> (Health, &str) {
     if is_unreported(conditions) {
@@ -91,11 +108,7 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
         links.push(Link::ok(subject, fulfilled.join(", ")));
     }
     let generation = object.at("metadata.generation").as_i64().unwrap_or_default();
-    let observed = conditions
-        .iter()
-        .filter_map(|c| c.at("observedGeneration").as_i64())
-        .max();
-    let outdated = observed.filter(|observed| *observed < generation);
+    let outdated = find_observed_generation(conditions).filter(|observed| *observed < generation);
     if let Some(observed) = outdated {
         let message =
             format!("the status describes generation {observed}, and the spec is at generation {generation}");

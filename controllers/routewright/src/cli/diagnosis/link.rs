@@ -102,7 +102,7 @@ impl Link {
     #[must_use]
     pub fn with_remedy(mut self, text: impl Into<String>) -> Self {
         self.remedy = Some(Remedy {
-            text: text.into(),
+            text: text.into().replace(char::is_control, " "),
             command: None,
         });
         self
@@ -160,5 +160,16 @@ impl Link {
         }
         let lines = lines.iter().filter(|line| !line.trim().is_empty());
         lines.map(|line| format!("{indent}{line}\n")).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_remedy_cannot_forge_a_line() {
+        let link = Link::ok("Image", "missing").with_remedy("a\nNext step: b");
+        assert_eq!(link.remedy.unwrap().text, "a Next step: b");
     }
 }

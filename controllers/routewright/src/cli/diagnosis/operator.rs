@@ -370,6 +370,10 @@ pub(super) enum Needed<'a> {
     Tyk(&'a str),
     /// One that manages buckets in this namespace.
     Buckets(&'a str),
+    /// One that manages keys in this namespace.
+    Keys(&'a str),
+    /// One that reports on GarageClusters in this namespace.
+    Clusters(&'a str),
     /// One that reports on the exposure of buckets in this namespace.
     Exposure(&'a str),
 }
@@ -384,6 +388,11 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
     let (variables, value): (&[&str], _) = match needed {
         Needed::Tyk(_) => (&["ENABLE_TYK"], "tyk.enabled"),
         Needed::Buckets(_) => (&["ENABLE_GARAGE_BUCKETS"], "garageBuckets.enabled"),
+        Needed::Keys(_) => (&["ENABLE_GARAGE_KEYS"], "garageKeys.enabled"),
+        Needed::Clusters(_) => (
+            &["ENABLE_GARAGE_BUCKETS", "ENABLE_GARAGE_KEYS"],
+            "garageBuckets.enabled",
+        ),
         Needed::Exposure(_) => (
             &["ENABLE_INGRESS", "ENABLE_GATEWAY_API", "ENABLE_GARAGE_BUCKETS"],
             "ingress.enabled",
@@ -393,7 +402,10 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
     if found.is_empty() {
         let other = match needed {
             Needed::Tyk(_) => "",
-            Needed::Buckets(_) => " If another operator manages your buckets, check that operator instead.",
+            Needed::Keys(_) => " If another operator manages your keys, check that operator instead.",
+            Needed::Buckets(_) | Needed::Clusters(_) => {
+                " If another operator manages your buckets, check that operator instead."
+            }
             Needed::Exposure(_) => " For an HTTPRoute, set gatewayAPI.enabled=true instead.",
         };
         let link = Link::broken(
@@ -405,15 +417,35 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
             "Upgrade the Helm release with --set {value}=true.{other}"
         ))];
     }
+    judge_responsible(snapshot, &found, needed)
+}
+
+/// Judges the one installation that is responsible, among those that have the feature.
+fn judge_responsible(snapshot: &Snapshot, found: &[Installation<'_>], needed: Needed<'_>) -> Vec<Link> {
     let is_responsible = |one: &&Installation<'_>| match needed {
         Needed::Tyk(name) => one.controller_name() == name,
-        Needed::Buckets(namespace) | Needed::Exposure(namespace) => {
-            one.namespaces().is_empty() || one.namespaces().contains(&namespace)
-        }
+        Needed::Buckets(namespace)
+        | Needed::Keys(namespace)
+        | Needed::Clusters(namespace)
+        | Needed::Exposure(namespace) => one.namespaces().is_empty() || one.namespaces().contains(&namespace),
     };
-    match (found.iter().find(is_responsible), needed) {
-        (Some(one), _) => one.judge(snapshot),
-        (None, Needed::Tyk(name)) => {
+    let responsible: Vec<&Installation<'_>> = found.iter().filter(is_responsible).collect();
+    match (responsible.as_slice(), needed) {
+        ([one], _) => one.judge(snapshot),
+        // Anybody who may create a Deployment can give it the operator's labels.
+        ([_, _, ..], _) => {
+            let names: Vec<String> = responsible
+                .iter()
+                .map(|one| one.deployment.key().to_string())
+                .collect();
+            let message = format!(
+                "each of these Deployments could be responsible: {}",
+                names.join(", ")
+            );
+            let link = Link::warning("Operator", "SeveralInstallations", message);
+            vec![link.with_remedy("Find out which one your administrator installed. `routewright status` shows the state of each.")]
+        }
+        ([], Needed::Tyk(name)) => {
             let served: Vec<_> = found.iter().map(Installation::controller_name).collect();
             let message = format!(
                 "the GatewayClass names {name}, and Routewright serves {}",
@@ -425,7 +457,13 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
                 ),
             ]
         }
-        (None, Needed::Buckets(namespace) | Needed::Exposure(namespace)) => {
+        (
+            [],
+            Needed::Buckets(namespace)
+            | Needed::Keys(namespace)
+            | Needed::Clusters(namespace)
+            | Needed::Exposure(namespace),
+        ) => {
             let link = Link::broken(
                 "Operator",
                 "NamespaceNotWatched",
@@ -433,5 +471,26 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
             );
             vec![link.with_remedy(format!("Add {namespace} to the chart value watchNamespaces."))]
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn no_installation_is_chosen_among_several() {
+        let deployments = ["routewright", "tenant"].map(|namespace| {
+        json!({"metadata": {"namespace": namespace, "name": "rw"}, "spec": {"template": {"spec": {"containers": [{"name": CONTAINER}]}}}})
+    });
+        let found: Vec<_> = deployments.iter().filter_map(Installation::of).collect();
+        let links = judge_responsible(&Snapshot::default(), &found, Needed::Keys("shop"));
+        assert_eq!(links.len(), 1);
+        assert!(
+            links[0].message.ends_with("routewright/rw, tenant/rw"),
+            "{links:?}"
+        );
     }
 }

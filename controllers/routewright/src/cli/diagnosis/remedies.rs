@@ -74,6 +74,27 @@ const BUCKET_STEPS: &[StepRow] = &[
 ];
 
 #[rustfmt::skip]
+const KEY_STEPS: &[StepRow] = &[
+    ("InvalidSpec", "", Edit, FIELD),
+    ("Unsupported", "", Edit, "Change the field that the message names: list the buckets, and import credentials with importKey.secretRef."),
+    ("NotPermitted", "", Edit, "Name each bucket with bucketRef, and remove the field that the message names."),
+    ("GrantDenied", "", Plain, "Create the GarageReferenceGrant that the message describes, or ask the owner of that namespace to."),
+    ("ClusterNotReady", "", Symptom, CLUSTER),
+    ("ClusterNotVisible", "", Plain, "Let the operator see the GarageCluster, as the message says."),
+    ("BucketNotFound", "", Edit, "Create the bucket, or correct its entry in spec.bucketPermissions."),
+    ("BucketNotReady", "", Symptom, "Make the GarageBucket that the message names ready."),
+    ("BucketClaimed", "", Plain, "Delete the wrong one of the two GarageBuckets that record this bucket."),
+    ("ImportFailed", "", Plain, "Correct the Secret of spec.importKey.secretRef. Routewright retries."),
+    ("KeyClaimed", "", Plain, "Import another key, or delete the other GarageKey with spec.deletionPolicy: Retain."),
+    ("KeyNotOwned", "", Plain, "Restore the name of the key in Garage, or import the key with a new GarageKey."),
+    ("KeyExpired", "", Edit, "Change or remove spec.expiresAt."),
+    ("SecretNotWritten", "", Edit, "Remove the obstacle that the message names, or choose another spec.secretTemplate.name."),
+    ("CreationUnanswered", "", Plain, "Wait three minutes: Routewright then finishes the deletion."),
+    ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
+    ("ReconcileFailed", "", Plain, "Remove the cause of the refusal that the message quotes. Routewright retries."),
+];
+
+#[rustfmt::skip]
 const GARAGE_CLUSTER_STEPS: &[StepRow] = &[
     ("InvalidSpec", "", Edit, FIELD),
     ("ClusterNotFound", "", Edit, "Correct spec.connectTo.clusterRef, or create that GarageCluster."),
@@ -122,7 +143,7 @@ const LISTENER_STEPS: &[StepRow] = &[
     ("ProtocolConflict", "", Edit, "Move one of the two listeners to another port."),
     ("HostnameConflict", "", Edit, "Remove one of the two listeners, or give it another hostname."),
     ("InvalidCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls whose key fits its certificate, or correct tls.certificateRefs."),
-    ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to."),
+    ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to. The grant hands the private key to all Gateways of this namespace."),
     ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds."),
     ("Invalid", "", Symptom, "Correct the listener or its Gateway, as their other conditions say."),
     ("Pending", "", Symptom, CLASS),
@@ -198,6 +219,7 @@ const EVENT_STEPS: &[StepRow] = &[
 fn find_table(name: &str) -> Vec<&'static [StepRow]> {
     match name {
         "GarageBucket" => vec![BUCKET_STEPS],
+        "GarageKey" => vec![KEY_STEPS],
         "GarageCluster" => vec![GARAGE_CLUSTER_STEPS],
         "GatewayClass" => vec![CLASS_STEPS, CONNECTION_STEPS],
         "Gateway" => vec![GATEWAY_STEPS],
@@ -255,6 +277,7 @@ mod tests {
 
     const TYK: &str = include_str!("../../../../../docs/src/tyk/conditions.md");
     const GARAGE: &str = include_str!("../../../../../docs/src/reference/garage-conditions.md");
+    const KEYS: &str = include_str!("../../../../../docs/src/how-to/keys.md");
     const EXPOSURE: &str = include_str!("../../../../../docs/src/exposure.md");
 
     /// Returns the cells of the table rows between two marks.
@@ -289,13 +312,14 @@ mod tests {
             let failures = rows.iter().filter(|row| row[1] != "True" || is_negative(&row[0]));
             reasons.extend(failures.map(|row| (table, row[2])));
         }
-        // The first row of these two tables is the healthy one.
-        for (mark, table) in [
-            ("bucket-reasons:begin", "GarageBucket"),
-            ("handle-reasons:begin", "GarageCluster"),
+        // The first row of these tables is the healthy one.
+        for (page, mark, table) in [
+            (GARAGE, "bucket-reasons:begin", "GarageBucket"),
+            (KEYS, "key-reasons:begin", "GarageKey"),
+            (GARAGE, "handle-reasons:begin", "GarageCluster"),
         ] {
             reasons.extend(
-                read_rows(GARAGE, mark, ":end")
+                read_rows(page, mark, ":end")
                     .iter()
                     .skip(1)
                     .map(|row| (table, row[0])),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{
     chain::{Chain, build_reference_grant},
-    conditions::{explain_conditions, find_condition},
+    conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
     gateway::{Attachment, Entrance, find_class_context, walk_gateway, walk_listener_set},
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl},
@@ -21,16 +21,21 @@ use crate::cli::{
 /// Bounds the requests for one route.
 const MAX_BACKENDS: usize = 16;
 
-/// Finds the entry of `status.parents` for a parentRef.
+/// Finds the entry of `status.parents` for a parentRef. Of the entries of several controllers, the newest counts, and
+/// then the worst.
 pub fn find_parent_entry<'a>(route: &'a Value, reference: &Value) -> Option<&'a Value> {
     let namespace = route.text("metadata.namespace");
-    route.items("status.parents").iter().find(|entry| {
+    let entries = route.items("status.parents").iter().filter(|entry| {
         let known = entry.at("parentRef");
         known.text_or("namespace", namespace) == reference.text_or("namespace", namespace)
             && known.text_or("kind", "Gateway") == reference.text_or("kind", "Gateway")
             && ["name", "sectionName", "port"]
                 .iter()
                 .all(|field| known.get(field) == reference.get(field))
+    });
+    entries.max_by_key(|entry| {
+        let conditions = entry.items("conditions");
+        (find_observed_generation(conditions), summarize(conditions).0)
     })
 }
 
@@ -58,14 +63,21 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_fou
         .filter(is_used)
         .map(|backend| backend.target(namespace))
         .collect();
+    // No condition reports a Service that was deleted while the controller was down.
+    let is_reported = chain.links.iter().any(|link| link.reason == "BackendNotFound");
+    let if_missing = (!is_reported).then_some("Create the Service, or correct its name in backendRefs.");
     for key in backends.iter().take(MAX_BACKENDS) {
-        add_backend(chain, key, None);
+        add_backend(chain, key, if_missing);
     }
     let mut requests = entrances
         .iter()
         .filter_map(|entrance| Some((choose_url(route, entrance)?, entrance.address)));
     if let Some((url, address)) = requests.next() {
         add_probe(chain, &url, address, if_not_found);
+    } else if chain.may_probe() {
+        let why = "no plain GET matches the route at a known address";
+        let link = Link::unknown(format!("Request to {}", route.title()), why);
+        chain.push(link.with_remedy("Send a request that the route matches to the Gateway."));
     }
 }
 
@@ -261,5 +273,21 @@ mod tests {
         }
         let only_post = json!({"spec": {"rules": [{"matches": [matches[0]]}]}});
         assert_eq!(choose_url(&only_post, &entrance), None);
+    }
+
+    #[test]
+    fn the_newest_and_then_the_worst_entry_of_a_parent_counts() {
+        let parent = json!({"name": "edge"});
+        let entry = |(generation, status): (i64, &str)| json!({"parentRef": parent, "conditions": [{"type": "Accepted", "status": status, "observedGeneration": generation}]});
+        for (entries, chosen) in [
+            ([(1, "True"), (2, "False")], 1),
+            ([(2, "True"), (1, "False")], 0),
+            ([(2, "True"), (2, "False")], 1),
+            ([(2, "False"), (2, "True")], 0),
+        ] {
+            let entries = entries.map(entry);
+            let route = json!({"status": {"parents": entries}});
+            assert_eq!(find_parent_entry(&route, &parent), Some(&entries[chosen]));
+        }
     }
 }

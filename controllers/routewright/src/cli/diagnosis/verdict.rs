@@ -9,6 +9,7 @@ use super::{
     conditions::OUTDATED,
     gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
     link::{Health, Link},
+    operator::Needed,
     route::walk_route,
 };
 use crate::cli::snapshot::{Fields, Snapshot};
@@ -75,6 +76,9 @@ fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
     match object.items("status.conditions") {
         [] => chain.add_status(object),
         conditions => add_conditions(chain, &object.title(), object, conditions),
+    }
+    if object.text("kind") == "GarageKey" {
+        chain.explain_waiting(Needed::Keys(object.text("metadata.namespace")));
     }
     if !object.at("spec.clusterRef").is_null() {
         follow_cluster(chain, object);

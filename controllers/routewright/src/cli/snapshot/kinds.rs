@@ -58,6 +58,8 @@ const NETWORKING: &str = "networking.k8s.io/v1";
 
 /// GarageBucket
 pub const BUCKET: ObjectKind = ObjectKind::new(GARAGE, "GarageBucket", "garagebuckets");
+/// GarageKey
+pub const KEY: ObjectKind = ObjectKind::new(GARAGE, "GarageKey", "garagekeys");
 /// GarageCluster
 pub const GARAGE_CLUSTER: ObjectKind =
     ObjectKind::new("garage.rajsingh.info/v1beta2", "GarageCluster", "garageclusters");
@@ -119,6 +121,7 @@ pub const CRD: ObjectKind = ObjectKind::new(
 pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (GARAGE_CLUSTER, &["gc"]),
     (BUCKET, &["bucket", "gb"]),
+    (KEY, &["key", "gk"]),
     (GATEWAY_CLASS, &["class"]),
     (CONTEXT, &["context"]),
     (GATEWAY, &["gtw"]),

@@ -1,7 +1,5 @@
 //! Sends the queries of a snapshot. Every request is a GET, except access reviews, which store nothing.
 
-use std::time::Duration;
-
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::{api::ListParams, core::Request};
 use routewright_tyk::objects::Key;
@@ -19,8 +17,6 @@ use crate::cli::{connect::Session, failure::Failure};
 
 const CONCURRENT_QUERIES: usize = 16;
 const PAGE_SIZE: u32 = 1_000;
-/// A NetworkPolicy drops the API server's request to a Pod without an answer.
-const PROXY_LIMIT: Duration = Duration::from_secs(3);
 
 /// Runs a pure function of the cluster, and reads what the function asks for.
 ///
@@ -88,10 +84,21 @@ async fn send_query(session: &Session, query: &Query) -> Result<Value, ReadError
             let attributes = json!({"verb": verb, "group": group, "resource": resource, "subresource": subresource, "namespace": namespace});
             review_access(session, account.as_ref(), attributes).await
         }
-        Query::Tyk { context, recorded } => Ok(ask_tyk(&session.client, context, recorded).await?),
-        Query::Garage(cluster) => Ok(ask_garage(&session.client, cluster).await?),
+        Query::Tyk { context, recorded } => {
+            Ok(limit_probe(session, ask_tyk(&session.client, context, recorded)).await?)
+        }
+        Query::Garage(cluster) => Ok(limit_probe(session, ask_garage(&session.client, cluster)).await?),
         Query::Website { url, address } => Ok(probe_website(url, address).await?),
     }
+}
+
+/// Limits a probe, which reads its context and its Secret with the operator's code and so bypasses `exchange`.
+async fn limit_probe(
+    session: &Session,
+    probe: impl Future<Output = Result<Value, Gap>>,
+) -> Result<Value, Gap> {
+    let reply = tokio::time::timeout(session.timeout, probe).await;
+    reply.unwrap_or_else(|_| Err(Gap::Failed("no answer in time".to_owned())))
 }
 
 async fn get_object(session: &Session, kind: ObjectKind, key: &Key) -> Result<Value, ReadError> {
@@ -146,7 +153,7 @@ async fn get_text(session: &Session, path: &str) -> Result<Value, ReadError> {
     let request = build_get(path)?;
     let is_proxied = path.contains("/proxy/");
     let (status, body) = match is_proxied {
-        true => exchange(&session.client, request, PROXY_LIMIT)
+        true => exchange(&session.client, request, session.proxy_timeout)
             .await
             .map_err(Gap::Failed)?,
         false => send(session, request).await?,

@@ -1,6 +1,9 @@
 //! Requests a URL from this machine, as a visitor would. Sends no credential and follows no redirect.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use reconcile_kit::http::build_client;
 use reqwest::Url;
@@ -15,6 +18,11 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 /// Returns the status code of a GET for `url`, sent to `address` whatever DNS says about the URL's host.
 pub(super) async fn probe_website(url: &str, address: &str) -> Result<Value, Gap> {
     let url = Url::parse(url).map_err(|error| Gap::Failed(error.to_string()))?;
+    if leaves_address(&url, address) {
+        return Err(Gap::Failed(format!(
+            "the hostname stands for an IP address other than {address}"
+        )));
+    }
     let port = url.port_or_known_default().unwrap_or(80);
     let addresses: Vec<SocketAddr> =
         match tokio::time::timeout(CONNECT_LIMIT, tokio::net::lookup_host((address, port))).await {
@@ -35,6 +43,14 @@ pub(super) async fn probe_website(url: &str, address: &str) -> Result<Value, Gap
     }
 }
 
+/// Whether a request would bypass `address`. A hostname such as `127.1` parses as an IP address, which is never resolved.
+fn leaves_address(url: &Url, address: &str) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    let is_same =
+        matches!((host.parse::<IpAddr>(), address.parse::<IpAddr>()), (Ok(one), Ok(other)) if one == other);
+    url.domain().is_none() && !is_same
+}
+
 fn to_gap(error: reqwest::Error) -> Gap {
     match describe_root_cause(&error) {
         _ if error.is_timeout() => Gap::Failed("no answer in time".to_owned()),
@@ -43,5 +59,27 @@ fn to_gap(error: reqwest::Error) -> Gap {
             message,
         },
         message => Gap::Failed(message),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hostname_cannot_send_the_request_to_another_address() {
+        for (url, address, leaves) in [
+            ("http://127.1/", "10.0.0.1", true),
+            ("http://2130706433/", "lb.test", true),
+            ("http://10.0.0.1:8080/", "10.0.0.1", false),
+            ("http://[fd00::1]/", "fd00:0::1", false),
+            ("http://shop.test/", "10.0.0.1", false),
+        ] {
+            assert_eq!(
+                leaves_address(&Url::parse(url).unwrap(), address),
+                leaves,
+                "{url}"
+            );
+        }
     }
 }

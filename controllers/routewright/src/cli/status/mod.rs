@@ -52,7 +52,9 @@ const CLEAR_SCREEN: &str = "\u{1b}[H\u{1b}[2J";
 
 /// Runs the command and returns its exit code.
 pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
-    let session = Session::open(&args.kube).await?;
+    let mut session = Session::open(&args.kube).await?;
+    // The summary is useful without the answer of the operator's Pod, so it waits only briefly.
+    session.proxy_timeout = args.kube.request_timeout.unwrap_or(Duration::from_secs(1));
     let mut shown = read_status(args, &session).await?;
     let mut is_open = print(&shown);
     let separator = match args.output.output {

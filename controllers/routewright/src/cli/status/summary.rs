@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::cli::{
     diagnosis::{
-        conditions::summarize,
+        conditions::{summarize, summarize_current},
         find_class_context, find_parent_entry, is_tyk_class,
         link::{Health, Link},
         operator::{Installation, ProcessState, find_installations, report_not_installed},
@@ -204,20 +204,20 @@ pub fn judge_object(object: &Value) -> (Health, &str) {
                 .iter()
                 .map(|parent| find_parent_entry(object, parent));
             entries
-                .map(|entry| summarize(entry.map_or(&[], |entry| entry.items("conditions"))))
+                .map(|entry| summarize_current(object, entry.map_or(&[], |entry| entry.items("conditions"))))
                 .collect()
         }
         // Another operator may report only a phase.
         (_, []) if matches!(object.text("status.phase"), "Running" | "Ready") => {
             vec![(Health::Ok, object.text("status.phase"))]
         }
-        (_, conditions) => vec![summarize(conditions)],
+        (_, conditions) => vec![summarize_current(object, conditions)],
     };
     verdicts.extend(
         object
             .items("status.listeners")
             .iter()
-            .map(|listener| summarize(listener.items("conditions"))),
+            .map(|listener| summarize_current(object, listener.items("conditions"))),
     );
     // The listener's own reason says more.
     verdicts.sort_by_key(|(_, reason)| *reason == "ListenersNotValid");
@@ -248,4 +248,23 @@ fn count_by_reason(kind: ObjectKind, objects: &[Value], relevance: &Relevance) -
             .collect(),
     };
     groups.into_iter().map(to_count).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_status_of_an_older_spec_is_not_healthy() {
+        let ready = json!({"type": "Ready", "status": "True", "reason": "KeyReady", "observedGeneration": 1});
+        for (generation, verdict) in [
+            (1, (Health::Ok, "KeyReady")),
+            (2, (Health::Broken, "StatusOutdated")),
+        ] {
+            let key = json!({"metadata": {"generation": generation}, "status": {"conditions": [ready]}});
+            assert_eq!(judge_object(&key), verdict);
+        }
+    }
 }

@@ -58,7 +58,10 @@ pub(super) fn render_summary(summary: &ClusterSummary, is_verbose: bool, why: &s
 fn render_fields(indent: &str, fields: &[(&str, String)]) -> String {
     let given = fields.iter().filter(|(_, value)| !value.is_empty());
     given
-        .map(|(name, value)| format!("{indent}{:<14}{value}\n", format!("{name}:")))
+        .map(|(name, value)| {
+            let value = value.replace(char::is_control, " ");
+            format!("{indent}{:<14}{value}\n", format!("{name}:"))
+        })
         .collect()
 }
 

@@ -125,7 +125,7 @@ pub async fn run(args: &TranslateArgs) -> Result<u8, Failure> {
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
     let mut errors = std::io::stderr().lock();
     for line in answer.notes.iter().chain(&answer.missing) {
-        let _ = writeln!(errors, "{line}");
+        let _ = writeln!(errors, "{}", line.replace(char::is_control, " "));
     }
     Ok(u8::from(answer.rejected))
 }
@@ -217,5 +217,9 @@ pub fn render(answer: &Answer, output: Output) -> Result<String, Failure> {
 }
 
 fn build_input_failure(errors: Vec<String>) -> Failure {
-    Failure::usage(errors.join("\n"))
+    let lines: Vec<String> = errors
+        .iter()
+        .map(|error| error.replace(char::is_control, " "))
+        .collect();
+    Failure::usage(lines.join("\n"))
 }

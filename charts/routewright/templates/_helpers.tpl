@@ -422,7 +422,7 @@ spec:
   verbs: [list, watch]
 - apiGroups: [tyk.tyk.io]
   resources: [operatorcontexts]
-  # Read again for the credential, which is kept nowhere.
+  # Read again for the credential, which no cache holds.
   verbs: [get, list, watch]
 - apiGroups: [tyk.tyk.io]
   resources: [operatorcontexts/status]

@@ -17,7 +17,12 @@ fn host(n: usize) -> String {
 
 /// What is neither the lease nor the beginning of a watch.
 fn asked(world: &World, mark: Mark) -> Result<Vec<Request>> {
-    world.stage.asked(&world.operator, mark)
+    let mut all = world.stage.asked(&world.operator, mark)?;
+    // Every installation removes Connected from a context whose class is gone, also in the namespace of another scenario.
+    let withdrawals = all.iter().filter(|r| r.resource == "operatorcontexts/status");
+    let others: Vec<String> = withdrawals.map(|r| r.namespace.clone()).collect();
+    all.retain(|r| r.namespace == world.stage.ns() || !others.contains(&r.namespace));
+    Ok(all)
 }
 
 fn writes(world: &World, mark: Mark) -> Result<Vec<Request>> {

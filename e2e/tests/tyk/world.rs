@@ -132,7 +132,12 @@ impl World {
     pub(crate) async fn looked(&self) -> Result<()> {
         looked_by(
             &self.operator,
-            &["tyk-gatewayclass", "tyk-gateway", "tyk-httproute"],
+            &[
+                "tyk-gatewayclass",
+                "tyk-gateway",
+                "tyk-httproute",
+                "tyk-operatorcontext",
+            ],
         )
         .await
     }

@@ -59,7 +59,8 @@ fn certifies(name: &str, host: &str) -> bool {
 /// The most bytes of a chain or a key: it is read whole, and uploaded for each organisation.
 const MOST_BYTES: usize = 64 * 1024;
 
-const NO_CERTIFICATE: &str = "tls.crt does not begin with a valid certificate";
+const UNREADABLE_NAMES: &str =
+    "the first certificate of tls.crt has names that cannot be read; issue it again";
 
 /// Parses a chain and checks that the key belongs to it. Messages never quote content.
 pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Result<Certificate, String> {
@@ -104,13 +105,13 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
             rustls::Error::InconsistentKeys(_) => {
                 "tls.key does not belong to the first certificate of tls.crt"
             }
-            _ => NO_CERTIFICATE,
+            _ => "tls.crt does not begin with a valid certificate",
         })?;
     Ok(Certificate {
         leaf: Fingerprint::of(leaf.as_ref()),
         bundle,
         // A certificate without names fits every listener, so unreadable names must not count as none.
-        names: read_names(&leaf).ok_or(NO_CERTIFICATE)?,
+        names: read_names(&leaf).ok_or(UNREADABLE_NAMES)?,
     })
 }
 
@@ -247,7 +248,7 @@ mod tests {
         let key = rcgen::KeyPair::generate().unwrap();
         let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
         let parsed = parse_certificate(Some(chain.as_bytes()), Some(key.as_bytes()));
-        assert_eq!(parsed, Err(NO_CERTIFICATE.to_owned()));
+        assert_eq!(parsed, Err(UNREADABLE_NAMES.to_owned()));
     }
 
     #[test]

@@ -93,7 +93,12 @@ pub(super) async fn running(operator: &Operator) -> Result<()> {
             .probe("/readyz?verbose")
             .await
             .map_err(|e| e.to_string())?;
-        let all = ["tyk-gatewayclass", "tyk-gateway", "tyk-httproute"];
+        let all = [
+            "tyk-gatewayclass",
+            "tyk-gateway",
+            "tyk-httproute",
+            "tyk-operatorcontext",
+        ];
         let good = all
             .iter()
             .all(|c| text.contains(&format!("controller {c}: Running")));

@@ -13,8 +13,8 @@ use crate::{
     verdict::Connection,
 };
 
-/// The shortest time between two probes that the actors ask for.
-const PAUSE: Duration = Duration::from_secs(1);
+/// The shortest time between two probes that the actors ask for. It limits the status writes while a Tyk flaps.
+const PAUSE: Duration = Duration::from_secs(10);
 
 /// The end of one probe.
 pub(super) enum Probed {

@@ -392,16 +392,15 @@ async fn the_archive_holds_no_planted_secret() {
         json!({"metadata": {"annotations": applied}, "spec": {"env": env}}),
     );
     terminal.add_deployment(json!([{"name": "OTEL_EXPORTER_OTLP_HEADERS", "value": "PLANTED-env"}, {"name": "LOG_LEVEL", "value": "kept-level"}]));
-    add_route(
-        &terminal,
-        1,
-        condition(
-            "Accepted",
-            "False",
-            "UnsupportedValue",
-            "the values \"PLANTED-header\" and PLANTED-auth are refused",
-        ),
-    );
+    // The edit below outdates the status of the first route.
+    for number in [1, 2] {
+        let message = "the values \"PLANTED-header\" and PLANTED-auth are refused";
+        add_route(
+            &terminal,
+            number,
+            condition("Accepted", "False", "UnsupportedValue", message),
+        );
+    }
     let rule = json!({
         "matches": [{"headers": [{"name": "x-key", "value": "PLANTED-match"}], "queryParams": [{"name": "k", "value": "PLANTED-parameter"}]}],
         "filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "authorization", "value": "PLANTED-header"}]}}],

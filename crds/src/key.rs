@@ -109,7 +109,9 @@ pub struct GarageKeySpec {
     pub permissions: Option<GlobalPermissions>,
     /// Time from which Garage refuses the key. Left out: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_at: Option<Time>,
+    // Text, because the schema admits times that `Time` cannot decode.
+    #[schemars(with = "Option<Time>")]
+    pub expires_at: Option<String>,
     /// Accepted for compatibility: a key without expiresAt never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub never_expires: Option<bool>,
@@ -324,7 +326,8 @@ pub struct GarageKeyStatus {
     pub created_at: Option<Time>,
     /// Time from which Garage refuses the key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_at: Option<Time>,
+    #[schemars(with = "Option<Time>")]
+    pub expires_at: Option<String>,
     /// The Secret that holds the key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<NamedReference>,
@@ -334,6 +337,12 @@ pub struct GarageKeyStatus {
     /// When the Secret got the current key in place of the previous one. The overlap starts then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_at: Option<Time>,
+    /// When the overlap ends. Routewright then deletes the previous key, even if the spec is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap_ends_at: Option<Time>,
+    /// Salted digest of an imported key that Garage had before. Lets Routewright revoke the permissions that it added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub import_proof: Option<String>,
     /// The last value of the annotation `routewright.dev/rotate` that Routewright acted on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation_request: Option<String>,

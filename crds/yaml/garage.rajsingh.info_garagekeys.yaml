@@ -357,6 +357,11 @@ spec:
                 description: Time from which Garage refuses the key.
                 format: date-time
                 type: string
+              importProof:
+                description: >-
+                  Salted digest of an imported key that Garage had before. Lets Routewright
+                  revoke the permissions that it added.
+                type: string
               managedPermissions:
                 description: >-
                   The permissions that this object gave. Routewright revokes permissions only on
@@ -388,6 +393,12 @@ spec:
                   type: object
                 type: array
                 x-kubernetes-list-type: atomic
+              overlapEndsAt:
+                description: >-
+                  When the overlap ends. Routewright then deletes the previous key, even if the
+                  spec is invalid.
+                format: date-time
+                type: string
               phase:
                 description: Pending, Creating, Ready, Expired, Deleting or Failed.
                 maxLength: 64

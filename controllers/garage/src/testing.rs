@@ -40,6 +40,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub enum Fault {
     /// Fails and changes nothing.
     Before(AdminErrorClass),
+    /// Fails after two seconds and changes nothing.
+    Late(AdminErrorClass),
     /// Takes effect, and the answer is lost.
     AfterEffect(AdminErrorClass),
     /// Changes nothing and never answers.
@@ -162,6 +164,10 @@ impl FakeGarage {
         match fault {
             None => run(),
             Some(Fault::Before(class)) => Err(AdminError::new(class, call, FAKE_ENDPOINT, "injected")),
+            Some(Fault::Late(class)) => {
+                tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+                Err(AdminError::new(class, call, FAKE_ENDPOINT, "injected late"))
+            }
             Some(Fault::AfterEffect(class)) => {
                 drop(run());
                 Err(AdminError::new(

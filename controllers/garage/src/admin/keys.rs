@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -178,12 +178,18 @@ pub struct KeyInfo {
     /// Its name. Names need not be unique.
     pub name: String,
     /// The time from which Garage refuses the key.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "read_expiration")]
     pub expiration: Option<Timestamp>,
     /// Its permissions apart from buckets.
     pub permissions: KeyRights,
     /// Its permissions on buckets.
     pub buckets: Vec<KeyBucket>,
+}
+
+fn read_expiration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+    let text = Option::<String>::deserialize(deserializer)?;
+    text.map(|text| KeySettings::parse_expiration(&text).ok_or_else(|| D::Error::custom("not a time")))
+        .transpose()
 }
 
 impl KeyInfo {
@@ -243,6 +249,16 @@ pub struct KeySettings {
     pub expiration: Option<Timestamp>,
     /// Whether the key may create buckets.
     pub create_bucket: bool,
+}
+
+impl KeySettings {
+    /// Reads a time of RFC 3339. The last hours of the year 9999 are beyond [`Timestamp`] and give its maximum.
+    pub(crate) fn parse_expiration(text: &str) -> Option<Timestamp> {
+        text.parse().ok().or_else(|| {
+            let year_before = format!("9998{}", text.strip_prefix("9999")?);
+            year_before.parse::<Timestamp>().is_ok().then_some(Timestamp::MAX)
+        })
+    }
 }
 
 /// One call about keys.
@@ -332,5 +348,26 @@ impl KeyRequest {
                 json!({"accessKeyId": id.as_str(), "bucketId": bucket.as_str(), "permissions": permissions})
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_expires_at_the_end_of_the_year_9999_is_read() {
+        let read = |expiration: Value| {
+            let key = json!({
+                "accessKeyId": "GK12345678", "secretAccessKey": "0123456789abcdef", "name": "by hand",
+                "expiration": expiration, "permissions": {}, "buckets": [],
+            });
+            serde_json::from_value::<KeyInfo>(key)
+                .map(|key| key.expiration)
+                .ok()
+        };
+        assert_eq!(read(json!("9999-12-31T23:59:59Z")), Some(Some(Timestamp::MAX)));
+        assert_eq!(read(Value::Null), Some(None));
+        assert_eq!(read(json!("9999-13-31T23:59:59Z")), None);
     }
 }

@@ -5,7 +5,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    inputs::{BucketLocator, Goal, WantedKey},
+    inputs::{BucketLocator, Goal, WantedKey, truncate_to_seconds},
     permissions::{align_permissions, keep_recorded, persist_managed, revoke_surplus},
     problem::{KeyProblem, KeyReason},
     record::{AccessMap, KeyRecord},
@@ -51,17 +51,7 @@ impl KeySituation<'_> {
             Some(credentials) => self.import_key(credentials)?,
             None => self.generate_key()?,
         };
-        let mut keys = vec![current];
-        keys.extend(self.find_previous()?);
-        for key in keys.iter().filter(|key| wanted.owns(&key.name)) {
-            if key.settings() != wanted.settings {
-                return Err(KeyStep::Send(KeyRequest::Update(
-                    key.access_key_id.clone(),
-                    wanted.settings.clone(),
-                )));
-            }
-        }
-        let missing = align_permissions(wanted, record, self.observed, &keys)?;
+        let missing = self.align_keys(Some(current))?;
         self.retire_previous()?;
         if record.sweep_after.is_some_and(|time| time <= self.now) {
             self.delete_strays()?;
@@ -72,7 +62,7 @@ impl KeySituation<'_> {
         }
         let times = [
             self.find_rotation_time(),
-            self.find_overlap_end(),
+            record.overlap_ends_at,
             record.sweep_after,
             current.expiration,
         ];
@@ -83,6 +73,21 @@ impl KeySituation<'_> {
             problem: self.find_settings_problem(current).or(missing),
             due_in: next.map(|time| time.duration_since(self.now).unsigned_abs()),
         })
+    }
+
+    /// Gives the current and the previous key their settings and permissions. Returns the first bucket that Garage lacks.
+    fn align_keys(&self, current: Option<&KeyInfo>) -> Decided<Option<KeyProblem>> {
+        let wanted = self.wanted;
+        let keys: Vec<_> = current.into_iter().chain(self.find_previous()?).collect();
+        for key in keys.iter().filter(|key| wanted.owns(&key.name)) {
+            if key.settings() != wanted.settings {
+                return Err(KeyStep::Send(KeyRequest::Update(
+                    key.access_key_id.clone(),
+                    wanted.settings.clone(),
+                )));
+            }
+        }
+        align_permissions(wanted, self.record, self.observed, &keys)
     }
 
     fn find_settings_problem(&self, key: &KeyInfo) -> Option<KeyProblem> {
@@ -120,8 +125,16 @@ impl KeySituation<'_> {
             let why = "Garage has this id with another secret access key; correct the Secret";
             return refuse(KeyReason::ImportFailed, why);
         }
+        // The marker is proof enough, and reveals nothing about the secret.
+        let import_proof = (!self.wanted.owns(&key.name)).then(|| self.wanted.prove_import(credentials));
         if self.record.current.as_ref() == Some(&credentials.id) {
-            return Ok(key);
+            return match self.record.import_proof == import_proof {
+                true => Ok(key),
+                false => Err(KeyStep::persist(KeyRecord {
+                    import_proof,
+                    ..self.record.clone()
+                })),
+            };
         }
         if self.wanted.is_claimed {
             let why = "another GarageKey has this key; delete that object with deletionPolicy: Retain, or use another key";
@@ -130,6 +143,7 @@ impl KeySituation<'_> {
         let record = KeyRecord {
             current: Some(credentials.id.clone()),
             created_at: Some(self.now),
+            import_proof,
             ..KeyRecord::default()
         };
         Err(KeyStep::Persist(Box::new(record), Some(KeyChange::Imported)))
@@ -160,10 +174,33 @@ impl KeySituation<'_> {
         if observed.announced.is_some() {
             return Err(KeyStep::Send(KeyRequest::Create(self.wanted.settings.clone())));
         }
-        if record.sweep_after.is_some() {
+        self.recall_published()?;
+        if record.keys().next().is_some() {
+            // The creation may fail for a long time, and a revocation must not wait for it.
+            self.align_keys(current)?;
+            self.end_overlap()?;
+        }
+        // A first creation does not list all keys.
+        if record.keys().next().is_some() || record.sweep_after.is_some() || self.wanted.published.is_some() {
             self.delete_strays()?;
         }
         Err(KeyStep::Announce(add_duration(self.now, GRACE)))
+    }
+
+    /// Records a key that the Secret holds and the status forgot as the previous key, so that its clients get an overlap.
+    fn recall_published(&self) -> Decided {
+        let record = self.record;
+        if let Some(Credentials { id, .. }) = &self.wanted.published
+            && record.previous.is_none()
+            && record.current.as_ref() != Some(id)
+            && self
+                .observed
+                .find_key(id)?
+                .is_some_and(|key| self.wanted.owns(&key.name))
+        {
+            return Err(KeyStep::persist(record.with_previous(Some(id.clone()))));
+        }
+        Ok(())
     }
 
     fn record_creation(&self, created: &KeyId, is_rotation: bool) -> KeyStep {
@@ -175,7 +212,7 @@ impl KeySituation<'_> {
         let change = match replaced {
             None => KeyChange::Created,
             Some(_) if is_rotation => {
-                (record.previous, record.replaced_at) = (replaced, None);
+                record = record.with_previous(replaced);
                 KeyChange::Rotated
             }
             Some(_) => KeyChange::Replaced,
@@ -185,13 +222,6 @@ impl KeySituation<'_> {
 
     fn find_rotation_time(&self) -> Option<Timestamp> {
         Some(add_duration(self.record.created_at?, self.wanted.rotation.every?))
-    }
-
-    fn find_overlap_end(&self) -> Option<Timestamp> {
-        Some(add_duration(
-            self.record.replaced_at?,
-            self.wanted.rotation.overlap,
-        ))
     }
 
     fn is_rotation_due(&self) -> bool {
@@ -220,39 +250,43 @@ impl KeySituation<'_> {
             .filter(|key| self.wanted.owns(&key.name)))
     }
 
-    /// Starts the overlap once the Secret holds the current key, and deletes the previous key at its end.
+    /// Starts the overlap once the Secret holds the current key, and lets its end follow the spec.
     fn retire_previous(&self) -> Decided {
-        let record = self.record;
-        let Some(previous) = self.find_previous()? else {
-            return match record.previous {
-                None => Ok(()),
-                Some(_) => Err(KeyStep::persist(KeyRecord {
-                    previous: None,
-                    replaced_at: None,
-                    ..record.clone()
-                })),
-            };
-        };
-        if self.wanted.published.as_ref().map(|published| &published.id) != record.current.as_ref() {
-            return Ok(());
-        }
-        match self.find_overlap_end() {
+        let (wanted, record) = (self.wanted, self.record);
+        if self.find_previous()?.is_some() {
+            if wanted.published.as_ref().map(|published| &published.id) != record.current.as_ref() {
+                return Ok(());
+            }
             // Rounded up, so that the overlap is never shorter than promised.
-            None => {
-                let replaced_at = Some(add_duration(self.now, SignedDuration::from_secs(1)));
-                Err(KeyStep::persist(KeyRecord {
-                    replaced_at,
-                    ..record.clone()
-                }))
+            let start = record
+                .replaced_at
+                .unwrap_or_else(|| add_duration(self.now, SignedDuration::from_secs(1)));
+            let timed = KeyRecord {
+                replaced_at: Some(start),
+                overlap_ends_at: Some(truncate_to_seconds(add_duration(start, wanted.rotation.overlap))),
+                ..record.clone()
+            };
+            if timed != *record {
+                return Err(KeyStep::persist(timed));
             }
-            Some(end) if end <= self.now => {
-                Err(KeyStep::Send(KeyRequest::Delete(previous.access_key_id.clone())))
-            }
-            Some(_) => Ok(()),
+        } else if record.previous.is_some() {
+            return Err(KeyStep::persist(record.with_previous(None)));
         }
+        self.end_overlap()
     }
 
-    /// Deletes the keys that have the marker and no record. No Secret ever held them.
+    /// Deletes the previous key at the recorded end of its overlap. Needs no valid spec.
+    fn end_overlap(&self) -> Decided {
+        if self.record.overlap_ends_at.is_none_or(|end| self.now < end) {
+            return Ok(());
+        }
+        Err(match self.find_previous()? {
+            Some(previous) => KeyStep::Send(KeyRequest::Delete(previous.access_key_id.clone())),
+            None => KeyStep::persist(self.record.with_previous(None)),
+        })
+    }
+
+    /// Deletes the keys that have the marker and no record: their creation got no answer, or the status forgot them.
     fn delete_strays(&self) -> Decided {
         let listed = self
             .observed
@@ -269,11 +303,13 @@ impl KeySituation<'_> {
         }
     }
 
-    /// Whether the object may revoke permissions of this key: the key has the marker, or the user knows its secret.
+    /// Whether the object may revoke permissions of this key: the key has the marker, or the user has shown its secret.
     fn is_verified(&self, key: &KeyInfo) -> bool {
         let wanted = self.wanted;
         let mut known = wanted.import.iter().chain(&wanted.published);
-        wanted.owns(&key.name) || (wanted.is_imported && known.any(|known| *known == key.credentials()))
+        wanted.owns(&key.name)
+            || self.record.import_proof == Some(wanted.prove_import(&key.credentials()))
+            || (wanted.is_imported && known.any(|known| *known == key.credentials()))
     }
 
     /// Revokes the recorded permissions beyond `kept`. Returns a key that could not be verified.
@@ -292,10 +328,10 @@ impl KeySituation<'_> {
     /// Runs for refused objects too, so that a tenant cannot keep a permission by making the spec invalid.
     fn restrict(&self) -> Decided {
         let kept = keep_recorded(self.record, self.wanted.access.iter());
-        match self.revoke(&kept)? {
-            None => persist_managed(self.record, kept),
-            Some(_) => Ok(()),
+        if self.revoke(&kept)?.is_none() {
+            persist_managed(self.record, kept)?;
         }
+        self.end_overlap()
     }
 
     fn delete(&self) -> Decided<KeyEnd> {
@@ -311,14 +347,12 @@ impl KeySituation<'_> {
             }
         }
         let unverified = self.revoke(&AccessMap::new())?;
-        if let Some(time) = self.record.sweep_after {
-            self.delete_strays()?;
-            if self.now < time {
-                return Ok(KeyEnd::Refused(KeyReason::CreationUnanswered.because(
-                    "status.sweepAfter: the creation of a key got no answer, so the key may still appear in Garage; \
-                     Routewright looks once more at that time and then releases this object",
-                )));
-            }
+        self.delete_strays()?;
+        if self.record.sweep_after.is_some_and(|time| self.now < time) {
+            return Ok(KeyEnd::Refused(KeyReason::CreationUnanswered.because(
+                "status.sweepAfter: the creation of a key got no answer, so the key may still appear in Garage; \
+                 Routewright looks once more at that time and then releases this object",
+            )));
         }
         Ok(KeyEnd::Gone { unverified })
     }

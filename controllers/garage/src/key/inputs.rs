@@ -1,8 +1,10 @@
 //! The desired state of a key, as the state machine reads it. `validate` and `buckets` check the spec.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
+use reconcile_kit::hex::hex;
 use routewright_crds::{DeletionPolicy, GarageKey};
+use sha2::{Digest, Sha256};
 
 use super::problem::KeyProblem;
 use crate::{
@@ -18,7 +20,7 @@ pub const ROTATE_ANNOTATION: &str = "routewright.dev/rotate";
 pub(super) enum Goal {
     /// Bring key and permissions in line with the spec.
     Serve,
-    /// The object is refused. Only revoke the permissions that it no longer wants or may have.
+    /// The object is refused. Only revoke the permissions that it no longer wants or may have, and end an overlap.
     Restrict(KeyProblem),
     /// The object is deleted. Revoke its permissions and keep the key.
     Release,
@@ -87,8 +89,7 @@ impl WantedKey {
             },
             settings: KeySettings {
                 name: format!("{}{marker}", non_empty(&spec.name).unwrap_or(&name)),
-                // Whole seconds, because Garage stores less than a Timestamp holds.
-                expiration: spec.expires_at.as_ref().map(|time| truncate_to_seconds(time.0)),
+                expiration: spec.expires_at.as_deref().map(read_expiry),
                 create_bucket: spec
                     .permissions
                     .as_ref()
@@ -108,9 +109,24 @@ impl WantedKey {
     pub(super) fn owns(&self, name: &str) -> bool {
         name.ends_with(&self.marker)
     }
+
+    /// Returns a value that needs the secret to compute, and that fits no other object.
+    pub(super) fn prove_import(&self, Credentials { id, secret }: &Credentials) -> String {
+        hex(&Sha256::digest(format!(
+            "{}\n{id}\n{}",
+            self.marker,
+            secret.expose()
+        )))
+    }
+}
+
+/// Returns a time that Garage can store: whole seconds, and not before 1970. Unreadable text never means "no expiry".
+fn read_expiry(text: &str) -> Timestamp {
+    let time = KeySettings::parse_expiration(text).unwrap_or(Timestamp::UNIX_EPOCH);
+    truncate_to_seconds(time.max(Timestamp::UNIX_EPOCH))
 }
 
 /// Drops the fraction of a second, as Kubernetes does.
-pub(super) fn truncate_to_seconds(time: jiff::Timestamp) -> jiff::Timestamp {
-    jiff::Timestamp::from_second(time.as_second()).unwrap_or(time)
+pub(super) fn truncate_to_seconds(time: Timestamp) -> Timestamp {
+    Timestamp::from_second(time.as_second()).unwrap_or(time)
 }

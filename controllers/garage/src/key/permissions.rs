@@ -107,7 +107,7 @@ fn locate_buckets(
     Ok((located, missing))
 }
 
-/// Gives the keys the wanted permissions. Returns the first bucket that Garage lacks.
+/// Gives the keys, the current one first, the wanted permissions. Returns the first bucket that Garage lacks.
 pub(super) fn align_permissions(
     wanted: &WantedKey,
     record: &KeyRecord,
@@ -119,8 +119,8 @@ pub(super) fn align_permissions(
         .access
         .iter()
         .filter(|entry| entry.locator == BucketLocator::Held);
-    let mut kept = keep_recorded(record, held);
-    let mut managed = kept.clone();
+    let held = keep_recorded(record, held);
+    let (mut kept, mut managed) = (held.clone(), held.clone());
     for (id, BucketAccess { bucket, permissions }) in &located {
         add_access(&mut kept, id, bucket, *permissions);
         // The earlier permissions of a key without our marker belong to its creator.
@@ -133,8 +133,22 @@ pub(super) fn align_permissions(
         revoke_surplus(wanted, record, key, &kept)?;
     }
     persist_managed(record, managed)?;
+    let mut given = located;
+    // A rotation may have stopped halfway. The record proves nothing, so only what the previous key has moves over.
+    if let [current, previous] = keys
+        && wanted.owns(&current.name)
+    {
+        for (id, access) in &held {
+            add_access(
+                &mut given,
+                id,
+                &access.bucket,
+                access.permissions & previous.permissions_on(id),
+            );
+        }
+    }
     for key in keys {
-        for (id, access) in &located {
+        for (id, access) in &given {
             let lacking = access.permissions - key.permissions_on(id);
             if lacking != Permissions::NONE && !observed.missing_buckets.contains(id) {
                 return Err(KeyStep::Send(KeyRequest::Allow(

@@ -60,6 +60,13 @@ pub(super) fn is_foreign(key: &GarageKey) -> bool {
         .any(|finalizer| finalizer == FOREIGN_FINALIZER)
 }
 
+fn is_retained(key: &GarageKey) -> bool {
+    matches!(
+        key.spec.deletion_policy,
+        Some(DeletionPolicy::Retain | DeletionPolicy::Unknown)
+    )
+}
+
 pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<KeyPlan, NotReady> {
     let (key, facts) = (judge.key, judge.caches);
     if is_foreign(key) {
@@ -68,12 +75,7 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     let (mut wanted, record) = (WantedKey::of(key), KeyRecord::of(key.status.as_ref()));
     let (mut problem, mut alias) = (None, None);
     let is_deleted = wanted.goal != Goal::Serve;
-    if is_deleted
-        && matches!(
-            key.spec.deletion_policy,
-            Some(DeletionPolicy::Retain | DeletionPolicy::Unknown)
-        )
-    {
+    if is_deleted && is_retained(key) {
         return Ok(KeyPlan::Release);
     }
     // A revoked grant must not block a deletion.
@@ -93,17 +95,23 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
             }
         }
     }
-    if let Some(plan) = plan_without_garage(&wanted, &record) {
+    let (namespace, name) = cluster_of_key(key);
+    let found = facts.cluster(namespace, name)?;
+    let name_cluster =
+        |reason: KeyReason, why: &str| reason.because(format!("GarageCluster {namespace}/{name}: {why}"));
+    if let (Goal::Serve, FoundCluster::Found(_), Err(why)) = (&wanted.goal, &found, found.require_available())
+    {
+        wanted.goal = Goal::Restrict(name_cluster(KeyReason::ClusterNotReady, &why));
+    }
+    if let Some(plan) = plan_without_garage(&wanted, &record, found.require_available().is_ok()) {
         return Ok(plan);
     }
-    let (namespace, name) = cluster_of_key(key);
     let block = |reason: KeyReason, why: &str| {
         Ok(KeyPlan::Blocked(match &wanted.goal {
             Goal::Restrict(problem) => problem.clone(),
-            _ => reason.because(format!("GarageCluster {namespace}/{name}: {why}")),
+            _ => name_cluster(reason, why),
         }))
     };
-    let found = facts.cluster(namespace, name)?;
     let cluster = match (&found, found.require_available()) {
         (FoundCluster::Unseen(why), _) => return block(KeyReason::ClusterNotVisible, &why.to_string()),
         (FoundCluster::Missing, _) if is_deleted => return Ok(KeyPlan::Abandon),
@@ -111,9 +119,7 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
             return Ok(KeyPlan::Abandon);
         }
         // Deleting and revoking do not wait for the phase.
-        (FoundCluster::Found(cluster), available) if available.is_ok() || wanted.goal != Goal::Serve => {
-            cluster
-        }
+        (FoundCluster::Found(cluster), _) => cluster,
         (_, available) => return block(KeyReason::ClusterNotReady, &available.err().unwrap_or_default()),
     };
     let target = match follow(cluster, &|namespace, name| facts.cluster(namespace, name))? {
@@ -141,10 +147,18 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
 }
 
 /// An object with nothing to delete or revoke does not wait for a cluster or a token.
-fn plan_without_garage(wanted: &WantedKey, record: &KeyRecord) -> Option<KeyPlan> {
-    // Only the effects know the id of an import that is not recorded.
-    if wanted.goal == Goal::Serve || (wanted.goal == Goal::Delete && wanted.is_imported) {
-        return None;
+fn plan_without_garage(wanted: &WantedKey, record: &KeyRecord, is_running: bool) -> Option<KeyPlan> {
+    match wanted.goal {
+        Goal::Serve => return None,
+        // Only the effects know the id of an import that is not recorded, and the keys that the status forgot.
+        Goal::Delete => {
+            let has_trace =
+                wanted.is_imported || record.keys().next().is_some() || record.sweep_after.is_some();
+            return (!has_trace && !is_running).then_some(KeyPlan::Release);
+        }
+        // Only the effects know the time.
+        Goal::Restrict(_) if record.overlap_ends_at.is_some() => return None,
+        Goal::Restrict(_) | Goal::Release => {}
     }
     let observed = &KeyObservations::default();
     let KeyStep::End(end) = (KeySituation {

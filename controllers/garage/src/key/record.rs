@@ -25,6 +25,8 @@ pub(super) struct KeyRecord {
     pub created_at: Option<Timestamp>,
     pub previous: Option<KeyId>,
     pub replaced_at: Option<Timestamp>,
+    pub overlap_ends_at: Option<Timestamp>,
+    pub import_proof: Option<String>,
     pub rotation_request: Option<String>,
     pub sweep_after: Option<Timestamp>,
     pub managed: AccessMap,
@@ -51,6 +53,8 @@ impl KeyRecord {
             created_at: time(&status.created_at),
             previous: id(&status.previous_access_key_id),
             replaced_at: time(&status.replaced_at),
+            overlap_ends_at: time(&status.overlap_ends_at),
+            import_proof: status.import_proof.clone(),
             rotation_request: status.rotation_request.clone(),
             sweep_after: time(&status.sweep_after),
             managed: managed.collect(),
@@ -60,6 +64,16 @@ impl KeyRecord {
     /// Returns the current and the previous key.
     pub(super) fn keys(&self) -> impl Iterator<Item = &KeyId> {
         self.current.iter().chain(&self.previous)
+    }
+
+    /// Returns the record with another previous key, whose overlap has not started.
+    pub(super) fn with_previous(&self, previous: Option<KeyId>) -> Self {
+        Self {
+            previous,
+            replaced_at: None,
+            overlap_ends_at: None,
+            ..self.clone()
+        }
     }
 
     /// Builds a merge patch of the status.
@@ -76,6 +90,8 @@ impl KeyRecord {
             "createdAt": self.created_at.map(Time),
             "previousAccessKeyId": self.previous.as_ref().map(KeyId::as_str),
             "replacedAt": self.replaced_at.map(Time),
+            "overlapEndsAt": self.overlap_ends_at.map(Time),
+            "importProof": self.import_proof,
             "rotationRequest": self.rotation_request,
             "sweepAfter": self.sweep_after.map(Time),
             "managedPermissions": (!self.managed.is_empty()).then(|| managed.collect::<Vec<_>>()),

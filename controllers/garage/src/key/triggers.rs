@@ -39,11 +39,19 @@ pub(crate) fn watch_inputs(
     builder
         .owns::<Secret>()
         // A reconcile on a stale cache may have missed a recorded permission.
-        .predicate(|old, new| KeyRecord::of(old.status.as_ref()) != KeyRecord::of(new.status.as_ref()))
+        .predicate(|old, new| read_trigger(old) != read_trigger(new))
         .watches_cache(&caches.clusters, on_cluster)
         .watches_cache(&caches.buckets, on_bucket)
         .watches_cache(&caches.grants, on_grant)
         .listens(&caches.namespaces, Box::new(on_namespace))
+}
+
+/// Leaves out `sweep_after`: each attempt at a creation writes it, and a failed attempt must wait for its back-off.
+fn read_trigger(key: &GarageKey) -> KeyRecord {
+    KeyRecord {
+        sweep_after: None,
+        ..KeyRecord::of(key.status.as_ref())
+    }
 }
 
 fn list_buckets(key: &GarageKey) -> impl Iterator<Item = (&str, &str)> {

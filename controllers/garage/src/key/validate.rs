@@ -11,6 +11,7 @@ use super::{
     secret::SecretLayout,
 };
 use crate::{
+    admin::KeySettings,
     exposure::names::is_subdomain,
     facts::reference::{cluster_of_key, namespace_of, non_empty},
 };
@@ -60,6 +61,13 @@ pub(super) fn validate_spec(key: &GarageKey) -> Result<RotationSchedule, KeyProb
             "spec.permissions.createBucket",
             "create a GarageBucket instead",
         )?;
+    }
+    if spec
+        .expires_at
+        .as_deref()
+        .is_some_and(|text| KeySettings::parse_expiration(text).is_none())
+    {
+        return invalid("spec.expiresAt: is not a time; write e.g. 2027-06-30T00:00:00Z");
     }
     if spec.expires_at.is_some() && spec.never_expires == Some(true) {
         return invalid("spec.expiresAt and spec.neverExpires exclude each other: remove one");

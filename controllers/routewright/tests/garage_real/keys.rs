@@ -69,6 +69,8 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
         Import(credentials(1), "imported".into()), Import(credentials(1), "again".into()), Get(id()), List,
         Get(KeyId::parse("GK000000000000").unwrap()),
         Update(id(), settings("y", Some("2100-01-01T00:00:00Z"), true)), Get(id()),
+        Update(id(), settings("y", Some("9999-12-30T22:00:00Z"), true)), Get(id()),
+        Update(id(), settings("y", Some("1970-01-01T00:00:00Z"), true)), Get(id()),
         Update(id(), settings("z", None, false)), Get(id()),
         Allow(id(), nowhere.clone(), READ), Deny(id(), nowhere, READ),
         Allow(id(), bucket.clone(), READ_WRITE), Allow(id(), bucket.clone(), READ), Get(id()),

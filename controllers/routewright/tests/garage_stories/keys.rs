@@ -122,6 +122,11 @@ fn grant(from: &str, to: &str) -> Value {
     })
 }
 
+/// Lets keys in `team` use the cluster and the buckets of `web`.
+fn key_grants() -> [Value; 2] {
+    ["GarageCluster", "GarageBucket"].map(|to| grant("GarageKey", to))
+}
+
 fn entries(entry: Value) -> Value {
     json!({"bucketPermissions": [entry]})
 }
@@ -541,6 +546,184 @@ async fn a_removed_grant_revokes_the_permission_even_if_the_spec_is_invalid() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_expiry_at_either_end_of_time_reaches_garage_and_does_not_block_the_deletion() {
+    let mut keys = Keys::with([key(json!({}))]).await;
+    for (text, stored, reason) in [
+        ("1969-01-01T00:00:00Z", "1970-01-01T00:00:00Z", "KeyExpired"),
+        ("9999-12-31T23:59:59Z", "9999-12-30T22:00:00Z", "KeyReady"),
+    ] {
+        keys.edit("web", json!({"spec": {"expiresAt": text}})).await;
+        keys.assert_reason("web", reason);
+        assert_eq!(
+            keys.info(&keys.published("web")).unwrap().expiration,
+            Some(stored.parse().unwrap())
+        );
+    }
+    assert_eq!(after(&mut keys.story, 400).await, NOTHING);
+    let mut status = keys.object("web").unwrap()["status"].clone();
+    status["expiresAt"] = json!("9999-12-31T23:59:59Z");
+    keys.story.server.set_status("GarageKey", "web", "app", status);
+    keys.delete("GarageKey", "web", "app").await;
+    assert_eq!((keys.object("web"), keys.world.garage.all_keys()), (None, vec![]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_imported_key_loses_its_permissions_even_if_the_tenant_hides_the_secret() {
+    for is_deleted in [false, true] {
+        let mut keys = Keys::with(key_grants()).await;
+        let before = keys.add_foreign_key().await;
+        keys.add([source_in("team", &credentials(1)), key_in("team", importing())])
+            .await;
+        assert_eq!(keys.access("team"), READ_WRITE);
+        let wrong = Credentials {
+            id: credentials(1).id,
+            ..credentials(3)
+        };
+        let data = json!({"data": source_in("team", &wrong)["data"]});
+        keys.story.server.edit("Secret", "team", "source", data);
+        keys.edit("team", json!({"spec": {"secretTemplate": {"name": "../x"}}}))
+            .await;
+        keys.story.restart(&key_flags()).await;
+        assert!(
+            !keys
+                .object("team")
+                .unwrap()
+                .to_string()
+                .contains(credentials(1).secret.expose())
+        );
+        match is_deleted {
+            true => keys.delete("GarageKey", "team", "app").await,
+            false => {
+                keys.delete("GarageReferenceGrant", "web", "garagekey-garagebucket")
+                    .await
+            }
+        }
+        assert_eq!(keys.world.garage.all_keys(), [before], "{is_deleted}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copied_import_proof_revokes_nothing() {
+    let mut keys = Keys::with(key_grants()).await;
+    keys.add_foreign_key().await;
+    keys.add([
+        source_in("web", &credentials(1)),
+        key(importing()),
+        key_in("team", importing()),
+    ])
+    .await;
+    let status = keys.object("web").unwrap()["status"].clone();
+    assert!(status["importProof"].is_string());
+    keys.story.server.set_status("GarageKey", "team", "app", status);
+    keys.delete("GarageKey", "team", "app").await;
+    assert_eq!((keys.object("team"), keys.access("web")), (None, READ_WRITE));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_the_status_forgot_goes_at_the_next_creation_or_with_the_object() {
+    let mut keys = Keys::with([key(json!({"rotation": {"overlap": "10m"}}))]).await;
+    let first = keys.published("web");
+    let forgotten = KeyRequest::Create(keys.info(&first).unwrap().settings());
+    let count = |keys: &Keys| keys.world.garage.all_keys().len();
+
+    keys.story.server.set_status("GarageKey", "web", "app", json!({}));
+    after(&mut keys.story, 500).await;
+    assert!(keys.published("web") != first && keys.info(&first).is_some());
+    after(&mut keys.story, 200).await;
+    assert_eq!((count(&keys), keys.access("web")), (1, READ_WRITE));
+
+    keys.send(forgotten.clone()).await;
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 700).await;
+    assert_eq!((count(&keys), keys.access("web")), (1, READ_WRITE));
+
+    keys.send(forgotten).await;
+    keys.send(KeyRequest::Delete(keys.published("web").id)).await;
+    after(&mut keys.story, 340).await;
+    assert_eq!((count(&keys), keys.access("web")), (1, READ_WRITE));
+
+    keys.story.stop().await;
+    keys.story.server.set_status("GarageKey", "web", "app", json!({}));
+    assert!(keys.story.server.delete("GarageKey", "web", "app"));
+    keys.story.restart(&key_flags()).await;
+    assert_eq!((keys.object("web"), count(&keys)), (None, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_creation_that_fails_slowly_backs_off() {
+    let mut keys = Keys::begin().await;
+    for _ in 0..100 {
+        keys.world
+            .garage
+            .fail(Call::CreateKey, Fault::Late(AdminErrorClass::Timeout));
+    }
+    keys.add([key(json!({}))]).await;
+    after(&mut keys.story, 600).await;
+    let attempts = keys.world.garage.writes().len();
+    assert!((3..=20).contains(&attempts), "{attempts}");
+    keys.assert_reason("web", "GarageUnavailable");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_grant_waits_neither_for_the_phase_of_the_cluster_nor_for_a_rotation() {
+    for (call, reason) in [
+        (Call::GetClusterHealth, "ClusterNotReady"),
+        (Call::CreateKey, "GarageUnavailable"),
+    ] {
+        let mut keys = Keys::with(key_grants().into_iter().chain([key_in("team", json!({}))])).await;
+        for _ in 0..1000 {
+            keys.world
+                .garage
+                .fail(call, Fault::Before(AdminErrorClass::Connect));
+        }
+        after(&mut keys.story, 400).await;
+        keys.edit("team", rotation_request("1")).await;
+        keys.assert_reason("team", reason);
+        assert_eq!(keys.access("team"), READ_WRITE, "{call}");
+        keys.delete("GarageReferenceGrant", "web", "garagekey-garagebucket")
+            .await;
+        assert_eq!(keys.access("team"), Permissions::NONE, "{call}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_rotation_carries_over_the_permissions_on_a_held_bucket() {
+    let rotating = key(json!({"rotation": {"overlap": "0s"}}));
+    let mut keys = Keys::with([grant("GarageBucket", "GarageCluster"), rotating]).await;
+    let first = keys.published("web");
+    keys.world.lacks(&[Call::AllowBucketKey]);
+    keys.edit("web", rotation_request("1")).await;
+    assert_eq!(
+        (keys.world.garage.all_keys().len(), keys.published("web")),
+        (2, first.clone())
+    );
+    let mut rival = blog_with(json!({"clusterRef": {"name": "garage", "namespace": "web"}}));
+    rival["metadata"]["namespace"] = json!("team");
+    rival["status"] = json!({"bucketId": keys.blog.as_str(), "globalAlias": "blog"});
+    keys.add([rival]).await;
+    keys.world.lacks(&[]);
+    after(&mut keys.story, 700).await;
+    keys.assert_reason("web", "BucketClaimed");
+    assert_eq!((keys.info(&first), keys.access("web")), (None, READ_WRITE));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_overlap_follows_the_spec_and_ends_even_if_the_spec_is_invalid() {
+    let mut keys = Keys::with([key(json!({}))]).await;
+    let first = keys.published("web");
+    keys.edit("web", rotation_request("1")).await;
+    keys.edit("web", json!({"spec": {"rotation": {"overlap": "10m"}}}))
+        .await;
+    keys.edit("web", json!({"spec": {"rotation": {"overlap": "soon"}}}))
+        .await;
+    after(&mut keys.story, 500).await;
+    assert!(keys.info(&first).is_some());
+    after(&mut keys.story, 500).await;
+    keys.assert_reason("web", "InvalidSpec");
+    assert_eq!((keys.info(&first), keys.access("web")), (None, READ_WRITE));
+}
+
+#[tokio::test(start_paused = true)]
 async fn bad_input_names_its_field_gives_no_secret_and_causes_no_further_write() {
     let template = |template: Value| json!({"secretTemplate": template});
     let import = |import: Value| json!({"importKey": import});
@@ -558,6 +741,7 @@ async fn bad_input_names_its_field_gives_no_secret_and_causes_no_further_write()
         ("web", json!({"name": "a\nb"}), "InvalidSpec", "spec.name"),
         ("web", json!({"expiresAt": "2100-01-01T00:00:00Z", "neverExpires": true}), "InvalidSpec", "spec.neverExpires"),
         ("web", json!({"expiresAt": "2020-01-01T00:00:00Z", "bucketPermissions": []}), "KeyExpired", "spec.expiresAt"),
+        ("web", json!({"expiresAt": "2100-01-01T00:00:00+99:00"}), "InvalidSpec", "spec.expiresAt: is not a time"),
         ("web", json!({"rotation": {"every": "soon"}}), "InvalidSpec", "spec.rotation.every"),
         ("web", json!({"rotation": {"every": "59s"}}), "InvalidSpec", "at least 1m"),
         ("web", json!({"rotation": {"overlap": "-1h"}}), "InvalidSpec", "spec.rotation.overlap"),

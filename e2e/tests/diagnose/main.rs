@@ -9,6 +9,7 @@
 )]
 
 mod causes;
+mod reasons;
 
 use std::{
     path::{Path, PathBuf},
@@ -21,7 +22,7 @@ use routewright_e2e::{
     garage::{Garage, GarageOptions},
     operator::{self, Operator},
     scenario, sh,
-    stage::SOON,
+    stage::{SOON, Stage},
     tyk::{Tyk, Which},
     wait,
 };
@@ -159,6 +160,10 @@ async fn every_command_explains_a_good_and_a_broken_cluster() {
         show_causes(&admin, &site).await?;
         show_archive(&admin, &garage, ns)?;
         show_broken_operator(&admin, &operator, ns).await?;
+        let no_pods = || async { operator.pods().await.ok().filter(|pods| pods.is_empty()).ok_or_else(|| "a Pod runs".to_owned()) };
+        wait::eventually("the operator has stopped", SOON, no_pods).await?;
+        reasons::show_every_reason(&admin, &site)?;
+        reasons::time_commands(&admin, &Stage::in_namespace(&s, ns).await?, &site).await?;
 
         // No command has written: an access review stores nothing
         for name in ["admin", "tenant"] {

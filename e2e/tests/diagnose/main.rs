@@ -160,7 +160,7 @@ async fn every_command_explains_a_good_and_a_broken_cluster() {
         show_causes(&admin, &site).await?;
         show_archive(&admin, &garage, ns)?;
         show_broken_operator(&admin, &operator, ns).await?;
-        let no_pods = || async { operator.pods().await.ok().filter(|pods| pods.is_empty()).ok_or_else(|| "a Pod runs".to_owned()) };
+        let no_pods = || async { cluster.kubectl(["-n", operator.ns(), "get", "pods", "-o", "name"]).ok().filter(String::is_empty).ok_or_else(|| "a Pod runs".to_owned()) };
         wait::eventually("the operator has stopped", SOON, no_pods).await?;
         reasons::show_every_reason(&admin, &site)?;
         reasons::time_commands(&admin, &Stage::in_namespace(&s, ns).await?, &site).await?;

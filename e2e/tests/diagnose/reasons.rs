@@ -103,7 +103,7 @@ pub(crate) fn show_every_reason(admin: &User, site: &Site<'_>) -> Result<()> {
                 .as_array()
                 .into_iter()
                 .flatten()
-                .filter(|one| one["type"] != type_)
+                .filter(|one| one["type"] != type_ && one["reason"] != "Pending")
                 .cloned();
             *conditions = others.chain([json!({
                 "type": type_, "status": status, "reason": reason, "message": message,

@@ -513,6 +513,8 @@ impl Spans {
             counted: Arc::default(),
             metrics: world.metrics.clone(),
         };
+        // With a single subscriber, tracing asks only the thread that first reaches a log call, which may be another test's.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
         let result = tracing::subscriber::with_default(registry().with(spans.clone()), run);
         (result, spans)
     }

@@ -143,6 +143,8 @@ mod tests {
                 }));
         let mut object = ConfigMap::default();
         object.metadata.name = Some("n".into());
+        // With a single subscriber, tracing asks only the thread that first reaches a log call, which may be another test's.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
         tracing::subscriber::with_default(kept.clone(), || {
             futures::executor::block_on(stack.oneshot(Request::new(Arc::new(object)))).unwrap()
         });

@@ -243,8 +243,9 @@ mod tests {
     #[test]
     fn a_certificate_with_unreadable_names_is_refused() {
         let mut params = rcgen::CertificateParams::default();
-        let no_list = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 17], vec![0x05, 0x00]);
-        params.custom_extensions.push(no_list);
+        // A list whose entry is no name. rustls accepts the certificate.
+        let names = rcgen::CustomExtension::from_oid_content(&[2, 5, 29, 17], vec![0x30, 0x02, 0x05, 0x00]);
+        params.custom_extensions.push(names);
         let key = rcgen::KeyPair::generate().unwrap();
         let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
         let parsed = parse_certificate(Some(chain.as_bytes()), Some(key.as_bytes()));

@@ -28,6 +28,8 @@ impl std::io::Write for Log {
 impl Log {
     /// Logs until the guard goes.
     pub(super) fn start(&self) -> tracing::subscriber::DefaultGuard {
+        // With a single subscriber, tracing asks only the thread that first reaches a log call, which may be another test's.
+        std::mem::forget(tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new()));
         let writer = self.clone();
         let subscriber = tracing_subscriber::fmt()
             .with_ansi(false)

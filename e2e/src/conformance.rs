@@ -359,8 +359,25 @@ fn suite(cluster: &Cluster, options: &RunOptions, usable: IpAddr) -> Result<Outc
         format!("-supported-features={BESIDES_FEATURES}"),
         format!("-test.run=^TestConformance$/^({})$", BESIDES.join("|")),
     ];
+    wait_for_settled_gateways(cluster)?;
     go(cluster, &program, &log, &args, &mut outcome)?;
     Ok(outcome)
+}
+
+/// Waits until no Gateway has changed for five seconds. A run ends by deleting its Secrets, which changes statuses, and the
+/// next run updates the Gateways without a retry on a conflict.
+fn wait_for_settled_gateways(cluster: &Cluster) -> Result<()> {
+    let mut previous = None;
+    for _ in 0..24 {
+        let versions = cluster.kubectl(["get", "gateways", "-A", "-o", "jsonpath={..resourceVersion}"])?;
+        if previous.replace(versions.clone()) == Some(versions) {
+            return Ok(());
+        }
+        std::thread::sleep(std::time::Duration::from_secs(5));
+    }
+    Err(Error::other(
+        "the Gateways still change two minutes after a run of the suite",
+    ))
 }
 
 /// Returns the mode that a report names: Gateway API takes one report for each mode of an implementation.

@@ -15,7 +15,7 @@ use http::header::CONTENT_TYPE;
 use kube::{
     Client,
     Error::BuildRequest,
-    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions, ValidationDirective},
     core::{ObjectMeta, Request, Status},
 };
 use serde::Deserialize;
@@ -106,6 +106,9 @@ pub async fn patch(
 ) -> Result<Value, kube::Error> {
     let (mut params, is_json) = (PatchParams::apply(manager), matches!(body, PatchBody::Json(..)));
     params.force = matches!(body, PatchBody::Force(_));
+    // By default the API server parses the body a second time, only for warnings that no code here reads. An apply
+    // with an unknown field fails either way.
+    params.field_validation = Some(ValidationDirective::Ignore);
     let guarded;
     let patch = match body {
         PatchBody::Apply(body) | PatchBody::Force(body) => Patch::Apply(body),

@@ -161,8 +161,11 @@ pub(crate) async fn time_commands(admin: &User, stage: &Stage, site: &Site<'_>) 
         .try_for_each_concurrent(16, add_route)
         .await?;
     let why = format!("why route/shop -n {}", site.ns);
+    let archive = std::env::temp_dir().join(format!("{}.tar.gz", site.ns));
+    let collect = format!("collect -f {}", archive.display());
     for line in [
         &why,
+        &collect,
         "status",
         "check",
         "graph",
@@ -172,7 +175,10 @@ pub(crate) async fn time_commands(admin: &User, stage: &Stage, site: &Site<'_>) 
         let times = [(); 3].map(|()| {
             let start = Instant::now();
             assert!(admin.run(line).0 < 2, "{line}");
-            start.elapsed()
+            let elapsed = start.elapsed();
+            // `collect` refuses to overwrite its archive.
+            assert_eq!(std::fs::remove_file(&archive).is_ok(), line == collect);
+            elapsed
         });
         println!("{count} routes: {line}: {times:.2?}");
     }

@@ -13,6 +13,9 @@ pub const FINALIZER: &str = "routewright.dev/tyk-httproute";
 /// The annotation of the default controllerName, with the ids that a route remembers.
 pub const ANNOTATION: &str = "routewright.dev/tyk-apis";
 
+/// The annotation with which a user pauses a route, and its value. Every installation obeys it.
+pub const PAUSE: (&str, &str) = ("routewright.dev/reconcile", "paused");
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

@@ -173,3 +173,27 @@ fn a_broken_definition_keeps_its_route_closed_and_does_not_freeze_a_neighbour() 
         );
     });
 }
+
+#[test]
+fn a_paused_route_keeps_its_backends_and_does_not_block_a_neighbour() {
+    on_each_gateway("header-match", |site| {
+        apply_shop_and_neighbour(site, "x-other");
+        // when the older route, which owns the shared API, is paused with other backends
+        let rules = [("b", "{path: {value: /orders}}"), ("a", BETA)];
+        let mut paused = route("red/shop", 1, spec(&["shop.test"], &rules));
+        paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
+        site.apply([paused]);
+        // and the neighbour changes its header
+        let neighbour = "{path: {value: /orders/beta}, headers: [{name: x-new, value: '1'}]}";
+        site.apply([route(
+            "blue/neighbour",
+            2,
+            spec(&["shop.test"], &[("c", neighbour)]),
+        )]);
+        // then only the neighbour's change reaches the gateway
+        site.expect(&[], &[("GET shop.test/orders", "a")]);
+        site.expect(&[("X-Beta", "1")], &[("GET shop.test/orders/beta", "b")]);
+        site.expect(&[("X-New", "1")], &[("GET shop.test/orders/beta", "c")]);
+        site.expect(&[("X-Other", "1")], &[("GET shop.test/orders/beta", "a")]);
+    });
+}

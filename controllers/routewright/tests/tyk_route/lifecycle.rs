@@ -152,3 +152,43 @@ async fn a_route_whose_parents_are_not_ours_any_more_is_let_go_without_a_trace()
     );
     assert_eq!((bench.has_finalizer(), bench.annotation()), (false, None));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_outlasts_neither_a_grant_nor_the_right_to_a_listener() {
+    // given a paused route with a backend of another namespace
+    let mut bench = Bench::new().await;
+    bench.server.create(service("infra", "billing"));
+    bench.server.create(json!({
+        "apiVersion": "gateway.networking.k8s.io/v1beta1", "kind": "ReferenceGrant",
+        "metadata": {"namespace": "infra", "name": "shop"},
+        "spec": {"from": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "shop"}],
+                 "to": [{"group": "", "kind": "Service"}]},
+    }));
+    let mut object = route(&["/a"]);
+    object["spec"]["rules"][0]["backendRefs"] =
+        json!([{"namespace": "infra", "name": "billing", "port": 80}]);
+    bench.server.create(object);
+    bench.settle().await;
+    let reaches_backend = |bench: &Bench| bench.tyk.at(URL)[&id("/a")].to_string().contains("billing.infra");
+    bench.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));
+    assert_eq!(bench.settle().await, [STATUS]);
+    assert!(bench.accepted().starts_with("True/Paused") && reaches_backend(&bench));
+    assert_eq!(bench.attached(), 1);
+    // when the grant is deleted, then the API loses the backend
+    bench.server.delete("ReferenceGrant", "infra", "shop");
+    bench.settle().await;
+    assert!(!reaches_backend(&bench));
+    // when the Gateway stops admitting the namespace, then the API is deleted
+    bench.edit(paths(&["/a"]));
+    bench.settle().await;
+    assert!(bench.accepted().starts_with("True/Paused"));
+    let listeners = json!([{"name": "web", "protocol": "HTTP", "port": 80}]);
+    bench.server.edit(
+        "Gateway",
+        "infra",
+        "edge",
+        json!({"spec": {"listeners": listeners}}),
+    );
+    bench.settle().await;
+    assert_eq!(bench.tyk.ids(URL), NOTHING);
+}

@@ -391,6 +391,49 @@ async fn whatever_happens_to_tyk_it_heals() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_paused_route_keeps_an_edit_in_tyk_until_it_resumes() {
+    let pause = |value: Value| json!({"metadata": {"annotations": {"routewright.dev/reconcile": value}}});
+    let has_edit = |r: &Real| r.tyk.files()[&id("/a")]["info"]["title"] == "mine";
+    for kind in Kind::all() {
+        // given a paused route
+        let mut real = Real::begin(&kind, [route(&["/a"])]).await;
+        real.edit(pause(json!("paused")));
+        real.until("the pause", |r| r.accepted().starts_with("Paused: "))
+            .await;
+        // when another client edits its API, the route gets a second path, and the operator restarts
+        real.tyk.retitle(&id("/a"), "mine");
+        real.edit(paths(&["/a", "/b"]));
+        real.quiet().await;
+        real.kill();
+        real.start();
+        real.quiet().await;
+        // then Tyk keeps the edit and gets no new API, and the route stays attached
+        assert!(has_edit(&real) && real.has_looked(), "{kind:?}");
+        assert_eq!(real.loaded(), ids(&["/a"]), "{kind:?}");
+        // when the route resumes, then Tyk follows it again
+        real.edit(pause(Value::Null));
+        real.until("the route's APIs", |r| r.stands(&["/a", "/b"]) && !has_edit(r))
+            .await;
+        // and a pause without a restart ends in a repair too
+        real.edit(pause(json!("paused")));
+        real.until("the pause", |r| r.accepted().starts_with("Paused: "))
+            .await;
+        real.tyk.retitle(&id("/a"), "mine");
+        real.quiet().await;
+        assert!(has_edit(&real), "{kind:?}");
+        real.edit(pause(Value::Null));
+        real.until("the repair", |r| r.stands(&["/a", "/b"]) && !has_edit(r))
+            .await;
+        // when a paused route is deleted, then its APIs are deleted
+        real.edit(pause(json!("paused")));
+        real.server.delete("HTTPRoute", "shop", "r");
+        real.until("the end", |r| r.route().is_none() && r.loaded().is_empty())
+            .await;
+        real.kill();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tyk_down_while_a_route_goes_holds_it_back_until_it_answers() {
     for kind in Kind::all() {
         let mut real = Real::begin(&kind, [route(&["/a"])]).await;

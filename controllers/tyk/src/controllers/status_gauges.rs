@@ -48,6 +48,7 @@ pub const REASONS: &[&str] = &[
     "NoMatchingListenerHostname",
     "NoMatchingParent",
     "NotAllowedByListeners",
+    "Paused",
     "Pending",
     "Programmed",
     "RefNotPermitted",

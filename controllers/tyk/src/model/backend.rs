@@ -26,6 +26,12 @@ const SEVERITY: [&str; 4] = [
     "UnsupportedProtocol",
 ];
 
+/// Whether a backend lacks its ReferenceGrant. A pause must not outlast the grant.
+pub(super) fn has_denied(resolved: &[Vec<Resolved>]) -> bool {
+    let mut backends = resolved.iter().flatten();
+    backends.any(|backend| matches!(backend, Err(("RefNotPermitted", _))))
+}
+
 /// Resolves every backend of every rule.
 pub(super) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<Vec<Resolved>> {
     route

@@ -51,11 +51,11 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         } else {
             disposition
         };
+        if accepted.status == true.into() && !draft.deleting {
+            counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
+        }
         match disposition {
-            Disposition::Serve => {
-                counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
-                hosts.entry(&parent.gateway).or_default().extend(&parent.hosts);
-            }
+            Disposition::Serve => hosts.entry(&parent.gateway).or_default().extend(&parent.hosts),
             Disposition::Keep => kept.entry(&parent.gateway).or_default().extend(&parent.hosts),
             Disposition::Remove => {}
         }

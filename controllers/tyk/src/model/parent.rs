@@ -22,6 +22,8 @@ pub(super) struct ParentRefusal {
     pub(super) disposition: Disposition,
 }
 
+const PAUSED: &str = "Paused";
+
 impl ParentRefusal {
     /// Refuses the parent and removes its APIs.
     pub(super) fn remove(reason: &'static str, message: String) -> Self {
@@ -41,8 +43,22 @@ impl ParentRefusal {
         }
     }
 
+    /// Keeps the APIs of a route that the user has paused.
+    pub(super) fn pause() -> Self {
+        let message = format!(
+            "Routewright does not create, update or repair the APIs of this route. Remove the annotation {} to resume",
+            crate::markers::PAUSE.0
+        );
+        Self::keep(PAUSED, message)
+    }
+
+    /// A paused route stays accepted: other controllers would otherwise withdraw its DNS records.
+    pub(super) fn is_accepted(&self) -> bool {
+        self.reason == PAUSED
+    }
+
     pub(super) fn into_condition(self) -> Condition {
-        Condition::new("Accepted", false, self.reason, self.message)
+        Condition::new("Accepted", self.is_accepted(), self.reason, self.message)
     }
 }
 

@@ -75,7 +75,10 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let mut wanted = Vec::new();
     for (key, facts) in facts {
         if attached_parents(&parents, &key).next().is_some() {
-            let base = base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key)));
+            let base = match route.is_paused && !backend::has_denied(&resolved) {
+                true => Err(ParentRefusal::pause()),
+                false => base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key))),
+            };
             wanted.push((key, facts, planner.arrange_rules(facts, &base), base));
         }
     }

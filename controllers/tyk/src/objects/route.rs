@@ -31,6 +31,8 @@ pub struct HttpRoute {
     pub rules: Vec<Rule>,
     /// Problems of the whole route (a hostname, a field of spec that is not known): nothing of it can be served.
     pub problems: Vec<Problem>,
+    /// The route has the annotation [`crate::markers::PAUSE`].
+    pub is_paused: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Vec<String>,
     /// The operator's own annotations of a route that is being deleted, empty for any other: they list its APIs.

@@ -72,6 +72,18 @@ fn target(
     Target::Authorities(vec![format!("{name}.{namespace}.svc.{domain}:{port}")])
 }
 
+/// Whether a reference of the route lacks its grant.
+pub(super) fn has_denied(world: &World<'_>, installation: &Installation<'_>, route: Object<'_>) -> bool {
+    let rules = list(route.spec(), "/rules").iter();
+    let mut references = rules.flat_map(|rule| list(rule, "/backendRefs"));
+    references.any(|one| {
+        matches!(
+            target(world, installation, route, one),
+            Target::Unresolved("RefNotPermitted")
+        )
+    })
+}
+
 /// Ready addresses of a headless Service with the port of the same name.
 fn addresses(world: &World<'_>, service: Object<'_>, port: &Value) -> Vec<String> {
     let port_name = text(port, "/name").unwrap_or_default();

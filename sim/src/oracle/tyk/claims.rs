@@ -265,7 +265,8 @@ impl Claims {
                 let this = match (yields, parent.accepted.as_slice()) {
                     _ if parent.open.is_some() => Tri::Maybe,
                     (false, _) => Tri::No,
-                    (true, ["Accepted"]) if !failed => Tri::Yes,
+                    (true, ["Accepted" | "+Paused"]) if !failed => Tri::Yes,
+                    (true, ["+Paused"]) => Tri::Maybe,
                     (true, accepted) if accepted.contains(&"Accepted") => Tri::Maybe,
                     (true, ["DataPlaneShared"]) if self.loses(index) => Tri::Maybe,
                     (true, _) => Tri::No,

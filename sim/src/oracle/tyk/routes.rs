@@ -226,13 +226,15 @@ fn parent<'a>(
     };
     parent.accepted.extend(early);
     if early.is_empty() {
-        late_reasons(rules, &mut parent);
+        let is_paused = route.annotation("routewright.dev/reconcile") == Some("paused")
+            && !backends::has_denied(world, installation, route);
+        late_reasons(rules, is_paused, &mut parent);
     }
     parent
 }
 
 /// Reasons that depend on rules and definition.
-fn late_reasons(rules: &Rules<'_>, parent: &mut Parent<'_>) {
+fn late_reasons(rules: &Rules<'_>, is_paused: bool, parent: &mut Parent<'_>) {
     if let Some(reason) = rules.open {
         parent.open = parent.open.or(Some(reason));
         parent.apis = Apis::Open;
@@ -243,6 +245,7 @@ fn late_reasons(rules: &Rules<'_>, parent: &mut Parent<'_>) {
         return;
     }
     let (reason, apis) = match parent.definition {
+        _ if is_paused => ("+Paused", Apis::Stay),
         Attached::None | Attached::Good => ("Accepted", Apis::Written),
         Attached::Unresolved => ("BaseDocumentUnresolved", Apis::Stay),
         Attached::Invalid => ("BaseDocumentInvalid", Apis::Stay),
@@ -522,7 +525,9 @@ fn judge_parent(
         accepted.push("Accepted");
     }
     let answers = gateway.connection.as_ref().is_none_or(|c| claims.answers(&c.url));
-    if accepted.contains(&"Accepted") && (!answers || claims.is_crowded(index, number)) {
+    // With extensions, a paused route still writes the public APIs that it shares.
+    let writes = accepted.contains(&"Accepted") || (accepted == ["+Paused"] && installation.tyk.extensions);
+    if writes && (!answers || claims.is_crowded(index, number)) {
         accepted.push("TranslationFailed");
     }
     judge_condition(

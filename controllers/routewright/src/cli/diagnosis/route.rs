@@ -112,6 +112,14 @@ fn walk_parent<'a>(chain: &mut Chain<'a>, route: &'a Value, reference: &'a Value
         chain.push(adapt_remedy(link, route));
     }
     let message = find_condition(conditions, "Accepted").map_or("", |accepted| accepted.text("message"));
+    if find_condition(conditions, "Accepted").is_some_and(|accepted| accepted.text("reason") == "Paused") {
+        let command = format!("{} {}-", build_kubectl("annotate", route), markers::PAUSE.0);
+        let link = Link::broken(&subject, "Paused", "changes of this route do not reach Tyk");
+        chain.push(
+            link.with_remedy("Remove the annotation that pauses the route.")
+                .with_command(command),
+        );
+    }
     if message.starts_with("0 APIs") {
         let link = Link::broken(&subject, "NothingServed", message);
         chain.push(

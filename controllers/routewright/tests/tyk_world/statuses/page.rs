@@ -120,6 +120,7 @@ pub(super) const SOURCE: &[(&str, &[&str])] = &[
         "httproute",
         &[
             "Accepted True/Accepted",
+            "Accepted True/Paused",
             "Accepted False/NoMatchingParent",
             "Accepted False/NotAllowedByListeners",
             "Accepted False/NoMatchingListenerHostname",

@@ -29,6 +29,8 @@ pub(super) fn routes() -> Vec<Row> {
             ]
         };
     }
+    let mut paused = route_to("r-paused", "public");
+    paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
     let mut timeouts = route_to("r-value", "public");
     timeouts["spec"]["rules"][0]["timeouts"] = json!({"request": "5s"});
     let mut partially = route_to("r-partially", "public");
@@ -108,6 +110,12 @@ pub(super) fn routes() -> Vec<Row> {
             "r-hostname",
             accepted_false!("NoMatchingListenerHostname"),
             &["spec.hostnames", "Gateway web/r-hosts", "only.example.org"],
+        ),
+        row(
+            [paused],
+            At::Parent("r-paused", 0),
+            &["Accepted True/Paused", "ResolvedRefs True/ResolvedRefs"],
+            &["routewright.dev/reconcile"],
         ),
         refused(
             [timeouts],

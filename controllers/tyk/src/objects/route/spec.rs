@@ -4,6 +4,7 @@ use gateway_api::httproutes::HttpRouteParentRefs;
 use serde_json::Value;
 
 use super::{HttpRoute, ParentRef, rule::read_rule};
+use crate::markers::PAUSE;
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, Meta, Scope,
     field::{Field, non_empty},
@@ -24,8 +25,10 @@ impl HttpRoute {
             meta: Meta::decode(value, Scope::Namespaced)?,
             ..Self::default()
         };
+        let metadata = Field::root(value, "metadata");
+        route.is_paused = metadata.field("annotations").field(PAUSE.0).text() == Some(PAUSE.1);
         if route.meta.deleting {
-            route.held_by = Field::root(value, "metadata").field("finalizers").decode();
+            route.held_by = metadata.field("finalizers").decode();
             route.marks = own_annotations(value);
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));

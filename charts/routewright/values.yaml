@@ -44,7 +44,7 @@ tyk:
   # That Job leaves the APIs in Tyk: Tyk goes on serving them, and no operator follows their routes.
   keepApis: false
 
-# Who runs the clean-up Jobs, which are hooks. `helm`: Helm itself; a rendering without a cluster (`helm template`, kustomize) has
+# The tool that runs the clean-up Jobs, which are hooks. `helm`: Helm itself; a rendering without a cluster (`helm template`, kustomize) has
 # none then, since `kubectl apply` would run them with the rest. `argocd`: every rendering has them, for Argo CD alone, which runs
 # them when the Application is deleted.
 hooksRunBy: helm
@@ -61,11 +61,11 @@ concurrency: 16
 guards:
   # DNS names that tenants may expose; each allows itself and every name below it. Any when empty.
   allowedHostnameSuffixes: []
-  # What the key of an annotation on an Ingress may begin with, e.g. `cert-manager.io/`. Anything when empty.
+  # Allowed prefixes of the annotation keys on an Ingress, e.g. `cert-manager.io/`. Anything when empty.
   allowedIngressAnnotationPrefixes: []
-  # What the key of an annotation on an HTTPRoute may begin with. Anything when empty.
+  # Allowed prefixes of the annotation keys on an HTTPRoute. Anything when empty.
   allowedHTTPRouteAnnotationPrefixes: []
-  # What the key of a label on an Ingress or HTTPRoute may begin with, e.g. `team.example.com/`. Anything when empty.
+  # Allowed prefixes of the label keys on an Ingress or HTTPRoute, e.g. `team.example.com/`. Anything when empty.
   allowedLabelPrefixes: []
 
 admissionPolicy:
@@ -249,7 +249,7 @@ networkPolicy:
   # Let in only scrapes and probes, and out only DNS, the API server, Garage's Admin API, Tyk
   # and the trace collector.
   enabled: false
-  # Who may scrape, as peers of a NetworkPolicy; anybody when empty.
+  # The NetworkPolicy peers that may scrape; all when empty.
   metricsFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]

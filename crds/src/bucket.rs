@@ -113,14 +113,14 @@ pub struct GarageBucketSpec {
     /// Lifecycle rules of objects. Carried only: they have no effect, and an event says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifecycle: Option<Open>,
-    /// What happens to the bucket in Garage when this object is deleted. Delete removes it if it is empty and waits
+    /// The fate of the bucket in Garage when this object is deleted. Delete removes it if it is empty and waits
     /// otherwise; Retain leaves it alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Delete"))]
     pub deletion_policy: Option<DeletionPolicy>,
 }
 
-/// What happens to the bucket in Garage when its GarageBucket is deleted.
+/// The fate of the bucket in Garage when its GarageBucket is deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
     /// Remove the bucket if it is empty; keep the object and say so while it is not.
@@ -344,7 +344,7 @@ pub struct GarageBucketStatus {
     /// Use of the quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_usage: Option<Box<QuotaUsage>>,
-    /// What exposes the website.
+    /// The kind of object that exposes the website.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website_exposure: Option<WebsiteExposureStatus>,
     /// metadata.generation that the bucket controller has acted on.
@@ -447,7 +447,7 @@ pub struct ExposureParentStatus {
     /// Whether the parent serves the route: the value that decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
-    /// What is missing, in the Gateway's own words.
+    /// The Gateway's own message about the problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

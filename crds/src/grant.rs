@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::common::Open;
 
-/// Who may refer to what in the namespace of this grant.
+/// The references that may lead into the namespace of this grant.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "garage.rajsingh.info",
@@ -31,7 +31,7 @@ pub struct GarageReferenceGrantSpec {
     /// Kinds and namespaces that may refer to something here.
     #[schemars(length(min = 1, max = 128))]
     pub from: Vec<GrantFrom>,
-    /// What they may refer to. Left out or empty: every GarageCluster and GarageBucket of this namespace. A GarageKey
+    /// The permitted targets. Left out or empty: every GarageCluster and GarageBucket of this namespace. A GarageKey
     /// must always be listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]

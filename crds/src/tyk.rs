@@ -281,7 +281,7 @@ pub struct TykOasApiDefinitionSpec {
     /// Where the document is.
     #[serde(rename = "tykOAS")]
     pub tyk_oas: TykOas,
-    /// What the definition is attached to, in its own namespace: HTTPRoutes, or Gateways, whose routes without a
+    /// The targets of the definition, in its own namespace: HTTPRoutes, or Gateways, whose routes without a
     /// definition of their own then have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
@@ -342,7 +342,7 @@ pub struct ConfigMapKeyReference {
     pub key_name: Option<String>,
 }
 
-/// What a definition is attached to, in its own namespace.
+/// A target of a definition, in its own namespace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetReference {

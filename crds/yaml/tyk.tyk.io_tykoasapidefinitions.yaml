@@ -102,9 +102,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRefs:
-                description: "What the definition is attached to, in its own namespace: HTTPRoutes, or Gateways, whose routes without a definition of their own then have it."
+                description: "The targets of the definition, in its own namespace: HTTPRoutes, or Gateways, whose routes without a definition of their own then have it."
                 items:
-                  description: What a definition is attached to, in its own namespace.
+                  description: A target of a definition, in its own namespace.
                   properties:
                     group:
                       description: "API group: `gateway.networking.k8s.io`."

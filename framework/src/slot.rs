@@ -1,5 +1,14 @@
 //! The worker slot of one reconcile, which the reconcile can release while it waits for another system. The ready queue
 //! counts the slots; the caller bounds the number of reconciles that wait.
+//!
+//! ```
+//! # #[tokio::main(flavor = "current_thread")] async fn main() {
+//! # let slot = reconcile_kit::slot::Slot::default();
+//! # let slow_system = async { "done" };
+//! // In `Effects::perform`, the slot is `request.slot`.
+//! assert_eq!(slot.release_during(slow_system).await, "done");
+//! # }
+//! ```
 
 use std::{fmt, sync::Arc};
 

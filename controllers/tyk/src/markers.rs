@@ -3,9 +3,10 @@
 
 use std::borrow::Cow;
 
+use reconcile_kit::hex::hex;
 use sha2::{Digest, Sha256};
 
-use crate::{CONTROLLER_NAME, objects::hex};
+use crate::CONTROLLER_NAME;
 
 /// The finalizer of the default controllerName.
 pub const FINALIZER: &str = "routewright.dev/tyk-httproute";

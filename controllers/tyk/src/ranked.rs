@@ -33,7 +33,7 @@ pub struct RankedApi {
     pub key: Box<str>,
     /// How requests reach the API.
     pub entrance: Entrance,
-    /// What the API does.
+    /// The role of the API.
     pub role: Role,
 }
 
@@ -79,7 +79,7 @@ pub struct TykPort {
     pub is_secure: bool,
 }
 
-/// What an API does with a request.
+/// The way in which an API handles a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {
     /// Applies the filters of a rule, and proxies or answers.

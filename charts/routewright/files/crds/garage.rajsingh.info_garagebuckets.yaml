@@ -106,7 +106,7 @@ spec:
                     has(oldSelf.__namespace__) && (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
               deletionPolicy:
                 default: Delete
-                description: What happens to the bucket in Garage when its GarageBucket is deleted.
+                description: The fate of the bucket in Garage when its GarageBucket is deleted.
                 enum:
                 - Delete
                 - Retain
@@ -427,7 +427,7 @@ spec:
                 description: Whether Garage serves the bucket as a website.
                 type: boolean
               websiteExposure:
-                description: What exposes the website.
+                description: The kind of object that exposes the website.
                 properties:
                   addresses:
                     description: Addresses of the load balancer, as an Ingress publishes them.
@@ -459,7 +459,7 @@ spec:
                           description: Kind of the parent when it is not a Gateway.
                           type: string
                         message:
-                          description: What is missing, in the Gateway's own words.
+                          description: The Gateway's own message about the problem.
                           type: string
                         parent:
                           description: Parent as `namespace/name`.

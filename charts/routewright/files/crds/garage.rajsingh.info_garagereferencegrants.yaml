@@ -31,7 +31,7 @@ spec:
         description: Lets objects of other namespaces refer to objects in this one.
         properties:
           spec:
-            description: Who may refer to what in the namespace of this grant.
+            description: The references that may lead into the namespace of this grant.
             properties:
               from:
                 description: Kinds and namespaces that may refer to something here.
@@ -105,7 +105,7 @@ spec:
                 minItems: 1
                 type: array
               to:
-                description: "What they may refer to. Left out or empty: every GarageCluster and GarageBucket of this namespace. A GarageKey must always be listed."
+                description: "The permitted targets. Left out or empty: every GarageCluster and GarageBucket of this namespace. A GarageKey must always be listed."
                 items:
                   description: Target of a permitted reference.
                   properties:

@@ -114,7 +114,7 @@ pub struct RunArgs {
     #[arg(long, env = "LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t)]
     pub log_format: logging::Format,
 
-    /// What is logged: error, warn, info, debug, trace, or a filter such as info,kube_client=debug.
+    /// The log level: error, warn, info, debug, trace, or a filter such as info,kube_client=debug.
     #[arg(long, env = "LOG_LEVEL", value_name = "LEVEL", default_value = "info")]
     pub log_level: String,
 
@@ -132,7 +132,7 @@ pub struct RunArgs {
     )]
     pub allowed_hostname_suffixes: Vec<String>,
 
-    /// What the key of an annotation on an Ingress may begin with, separated by commas. Empty: anything.
+    /// Allowed prefixes of the annotation keys on an Ingress, separated by commas. Empty: anything.
     #[arg(
         long,
         env = "ALLOWED_INGRESS_ANNOTATION_PREFIXES",
@@ -141,7 +141,7 @@ pub struct RunArgs {
     )]
     pub allowed_ingress_annotation_prefixes: Vec<String>,
 
-    /// What the key of an annotation on an HTTPRoute may begin with, separated by commas. Empty: anything.
+    /// Allowed prefixes of the annotation keys on an HTTPRoute, separated by commas. Empty: anything.
     #[arg(
         long,
         env = "ALLOWED_HTTPROUTE_ANNOTATION_PREFIXES",
@@ -150,7 +150,7 @@ pub struct RunArgs {
     )]
     pub allowed_httproute_annotation_prefixes: Vec<String>,
 
-    /// What the key of a label on an Ingress or HTTPRoute may begin with, separated by commas. Empty: anything.
+    /// Allowed prefixes of the label keys on an Ingress or HTTPRoute, separated by commas. Empty: anything.
     #[arg(
         long,
         env = "ALLOWED_LABEL_PREFIXES",

@@ -8,7 +8,7 @@ fn under(name: &str, suffix: &str) -> bool {
 }
 
 /// The more specific of two names that meet; `None` if they do not.
-pub(super) fn intersect<'a>(a: &'a str, b: &'a str) -> Option<&'a str> {
+pub fn intersect<'a>(a: &'a str, b: &'a str) -> Option<&'a str> {
     if a == b {
         return Some(a);
     }

@@ -75,4 +75,5 @@ mod tenancy_tests;
 
 pub use connection::connection_of;
 pub use definition::unavailable;
+pub use host::intersect as intersect_hosts;
 pub use recompute::{Input, Model};

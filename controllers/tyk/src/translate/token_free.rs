@@ -100,7 +100,7 @@ mod tests {
         assert!(tokens.len() >= 3);
         for token in tokens {
             assert!(token.is_ascii() && token.matches('$').count() == 1, "{token}");
-            // What a captured path or query begins with completes none.
+            // The start of a captured path or query completes no token.
             assert!(!token.contains(['/', '?']), "{token}");
         }
     }
@@ -155,7 +155,7 @@ mod tests {
             prop_assert_eq!(WHOLE.is_match(&text), !holds(&text), "{:?}", text);
         }
 
-        /// What a rewrite captures: everything, or what comes before the last character of the first token.
+        /// The part that a rewrite captures: everything, or the text before the last character of the first token.
         #[test]
         fn the_longest_beginning_without_a_token_is_captured(text in text()) {
             static BEGINNING: LazyLock<Regex> =

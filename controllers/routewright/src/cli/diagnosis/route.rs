@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::{annotation::RecordedIds, markers, objects::Key};
+use routewright_tyk::{annotation::RecordedIds, markers, model::intersect_hosts, objects::Key};
 use serde_json::Value;
 
 use super::{
@@ -232,24 +232,14 @@ fn choose_url(route: &Value, entrance: &Entrance<'_>) -> Option<String> {
             [] => listener.text_or("hostname", entrance.address),
             hosts => hosts
                 .iter()
-                .find_map(|host| intersect_hosts(host.as_str()?, own))?,
+                .filter_map(Value::as_str)
+                .find_map(|host| match own {
+                    "" => Some(host),
+                    own => intersect_hosts(host, own),
+                })?,
         };
         Some(build_url(&scheme, host, listener.at("port").as_i64()?, path))
     })
-}
-
-/// Returns the narrower of a route's and a listener's hostname, if one covers the other.
-fn intersect_hosts<'a>(route: &'a str, listener: &'a str) -> Option<&'a str> {
-    let covers = |wide: &str, narrow: &str| {
-        wide.is_empty()
-            || wide == narrow
-            || wide
-                .strip_prefix('*')
-                .is_some_and(|suffix| narrow.ends_with(suffix))
-    };
-    covers(listener, route)
-        .then_some(route)
-        .or(covers(route, listener).then_some(listener))
 }
 
 #[cfg(test)]

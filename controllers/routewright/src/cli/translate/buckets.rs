@@ -32,7 +32,7 @@ pub(super) struct Buckets {
     manifests: Manifests,
 }
 
-/// What was planned for a bucket.
+/// The plan for a bucket.
 #[derive(Debug)]
 pub(super) struct Exposed {
     pub(super) key: Key,
@@ -202,7 +202,7 @@ impl Buckets {
         }
     }
 
-    /// What the controller would say, with the child as it would stand.
+    /// The controller's report, as if the child had been applied.
     pub(super) fn report(&self, exposed: &Exposed, live: Option<Value>) -> Option<Report> {
         let finding = exposed.finding.as_ref()?;
         let live = live.map(|live| self.apply_default_class(exposed.kind, live));

@@ -244,7 +244,7 @@ mod tests {
             tiers(json!({ "storage": { "replicas": 0 }, "gateway": {} })),
             (true, true)
         );
-        // What is absent is not written out.
+        // Serialisation omits absent fields.
         assert_eq!(
             serde_json::to_value(spec(json!({ "gateway": false }))).unwrap(),
             json!({})

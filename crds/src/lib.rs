@@ -1,6 +1,6 @@
 //! API types of Routewright and the CRDs generated from them.
 //!
-//! Only the shape of objects lives here: fields, schema, admission rules, printer columns. What an object *means*
+//! Only the shape of objects lives here: fields, schema, admission rules, printer columns. The *meaning* of an object
 //! (defaults that need another object, host resolution, readiness) belongs to the controllers.
 //!
 //! Three rules hold for every type:

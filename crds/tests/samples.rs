@@ -142,7 +142,7 @@ fn check(origin: &str, object: &Value) -> bool {
     let Some(mut schema) = schema(kind, version) else {
         panic!("{origin}: {kind} {api_version} is not one of our CRDs");
     };
-    // What every object has is not in a CRD's schema; the API server checks it by itself.
+    // A CRD's schema omits the fields that every object has; the API server checks them by itself.
     schema["properties"]["apiVersion"] = json!({ "type": "string" });
     schema["properties"]["kind"] = json!({ "type": "string" });
     schema["properties"]["metadata"] =

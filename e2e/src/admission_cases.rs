@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-/// What the API server must answer.
+/// The answer that the API server must give.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// The object is stored.

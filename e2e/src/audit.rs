@@ -45,7 +45,7 @@ pub struct Request {
     pub namespace_terminating: bool,
     /// Field manager that the request named.
     pub field_manager: Option<String>,
-    /// What the client calls itself.
+    /// The client's `User-Agent`.
     pub user_agent: String,
     /// The Pod whose token was shown, empty for other users.
     pub pod: String,

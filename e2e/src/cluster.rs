@@ -1,5 +1,5 @@
 //! The cluster that scenarios run on, whichever kind it is: clients, namespaces, images, requests, evidence.
-//! What is installed on it belongs to `operator`, `garage` and `contour`.
+//! The software installed on it belongs to `operator`, `garage` and `contour`.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -415,7 +415,7 @@ impl Cluster {
     /// Runs `work` unless something under this name has been done on this cluster; others wait for it.
     ///
     /// # Errors
-    /// What `work` fails with; the next one tries again.
+    /// The error of `work`; the next caller tries again.
     pub async fn once<F: Future<Output = Result<()>>>(&self, name: &str, work: F) -> Result<()> {
         let mut done = self.once.lock().await;
         if done.iter().any(|d| d == name) {
@@ -882,7 +882,7 @@ impl Drop for Namespace<'_> {
     }
 }
 
-/// What a scenario works with.
+/// The resources of one scenario.
 pub struct Scenario {
     /// The cluster, shared with the other scenarios of this process.
     pub cluster: &'static Cluster,

@@ -41,7 +41,7 @@ pub struct RunOptions {
     pub tests: Vec<String>,
 }
 
-/// What is expected of a core test.
+/// The expected result of a core test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Expected {
     /// It looks at status alone, and passes.
@@ -141,7 +141,7 @@ pub enum Verdict {
     Skipped,
 }
 
-/// What came of a run.
+/// The results of a run.
 #[derive(Debug, Clone, Default)]
 pub struct Outcome {
     /// Each test that ran or was left out, with seconds.
@@ -202,7 +202,7 @@ impl Outcome {
         lines
     }
 
-    /// What is not as it must be, one line each: a failure, or a test that did not run and is not on the list.
+    /// Lists the deviations, one line each: a failure, or a test that did not run and is not on the list.
     pub fn wrong(&self) -> Vec<String> {
         let mut lines = self.failed();
         for (name, expected) in CORE {

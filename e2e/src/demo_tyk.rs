@@ -40,7 +40,7 @@ spec:
       allowedRoutes: {namespaces: {from: All}}
 ";
 
-/// What an application team writes.
+/// The route that an application team writes.
 const ROUTE: &str = "\
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
@@ -243,7 +243,7 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
     Ok(())
 }
 
-/// What the route says of its one Gateway.
+/// The kubectl arguments that print the route's conditions for its one Gateway.
 const SAID: [&str; 7] = [
     "-n",
     NAMESPACE,

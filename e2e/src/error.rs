@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// What can go wrong while a test cluster is prepared or driven.
+/// An error while a test cluster is prepared or driven.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The machine lacks something; the text says what, and which other way exists.
@@ -29,7 +29,7 @@ pub enum Error {
         what: String,
         /// How long it was waited for.
         limit: Duration,
-        /// What was seen last.
+        /// The last observation.
         last: String,
     },
     /// A file or socket operation failed.

@@ -1,5 +1,5 @@
 //! Container images without a container engine: a deterministic OCI archive with one layer, made from files.
-//! What goes into which image of the test cluster is listed here too. Loading them is the cluster's business.
+//! This module also lists the contents of the test cluster's images. Loading them is the cluster's business.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -43,7 +43,7 @@ pub const OPERATOR: &str = "routewright.test/routewright:dev";
 /// Uid and gid of processes that need no rights.
 pub const NONROOT: &str = "65532:65532";
 
-/// What an image holds.
+/// The contents of an image.
 #[derive(Debug, Clone, Default)]
 pub struct Image {
     refs: Vec<String>,
@@ -87,7 +87,7 @@ impl Image {
         self
     }
 
-    /// Who runs it, `uid:gid`; 65532:65532 when left out, root when empty.
+    /// Sets the user, `uid:gid`; 65532:65532 when left out, root when empty.
     #[must_use]
     pub fn user(mut self, user: &str) -> Self {
         user.clone_into(&mut self.user);

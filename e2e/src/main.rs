@@ -128,7 +128,7 @@ enum Chapter {
     Tyk,
 }
 
-/// What serves the routes of the suite.
+/// The gateway that serves the routes of the suite.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Against {
     /// The stand-in for Tyk.

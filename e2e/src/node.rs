@@ -1,5 +1,5 @@
 //! A single-node Kubernetes in Linux namespaces of its own: start, look inside, disturb, remove.
-//! What runs on it (Garage, the operator, tests) does not belong here.
+//! The software that runs on it (Garage, the operator, tests) does not belong here.
 //!
 //! Everything lies in one state folder and one set of namespaces; nothing of it is visible outside. A keeper
 //! process removes it all when the process that started the node ends, however it ends.
@@ -116,7 +116,7 @@ impl Default for Options {
     }
 }
 
-/// What is written down about a run, for other processes.
+/// The record of a run, for other processes.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
     name: String,

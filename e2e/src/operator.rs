@@ -559,7 +559,7 @@ fn merge(into: &mut Value, from: &Value) {
 async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: PathBuf) -> Result<Start> {
     let file = write_values(cluster, ns, values)?;
     let mut c = cluster.helm_command(["template", RELEASE])?;
-    // What runs on uninstall is not what runs.
+    // The uninstall hooks are not part of the running release.
     c.arg(chart()).args(["-n", ns, "--no-hooks", "-f"]).arg(&file);
     let rendered = blocking(move || sh::run(c)).await?;
     let (deployment, rest) = split(&rendered)?;

@@ -12,7 +12,7 @@ use crate::cluster::{SWITCH, repository};
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, say};
 
-/// What selects the features of everything that tests are made of.
+/// The Cargo arguments that select the features of everything that tests are made of.
 pub const FEATURES: [&str; 2] = ["--workspace", "--all-features"];
 
 /// A built test program.
@@ -31,7 +31,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// What Cargo says about an artifact, if it is a test program.
+    /// Reads Cargo's message about an artifact; `None` unless the artifact is a test program.
     fn of(message: &Value) -> Option<Self> {
         let path = message.get("executable")?.as_str()?;
         if message.pointer("/profile/test") != Some(&Value::Bool(true)) {

@@ -1,6 +1,6 @@
 //! A node as a reader of the documentation wants one: with a gateway, the images that its commands name (a node of
-//! ours pulls none), and Helm. And the commands themselves, taken out of a page. What they should lead to is not said
-//! here. The quick starts get a [`bare`] node instead.
+//! ours pulls none), and Helm. And the commands themselves, taken out of a page. Their expected results are not here.
+//! The quick starts get a [`bare`] node instead.
 
 pub mod bare;
 pub mod steps;
@@ -100,7 +100,7 @@ pub fn blocks(page: &Path) -> Result<Vec<(usize, String)>> {
 /// # Errors
 /// When one fails, with what was said until then.
 pub async fn follow(cluster: &'static Cluster, folder: &Path, blocks: &[(usize, String)]) -> Result<String> {
-    // What a block left running in the background would hold the output open.
+    // A background job that a block left running would hold the output open.
     let mut script = format!(
         "cd '{}'\ntrap 'kill $(jobs -p) 2>/dev/null || :' EXIT\n",
         folder.display()

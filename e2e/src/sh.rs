@@ -222,7 +222,7 @@ impl Process {
         let what = format!("standstill of process {}", self.pid);
         wait_for(&what, Duration::from_secs(60), Duration::from_millis(1), || {
             if !self.alive() {
-                // What has ended does not answer either; who asks for its signals will be told.
+                // A process that has ended does not answer either; a later signal to it reports the error.
                 return Ok(());
             }
             let moving = threads(self.pid).into_iter().find(|state| state != "T");

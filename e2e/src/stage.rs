@@ -1,4 +1,4 @@
-//! What scenarios of exposure stand on: the test plays the operator that owns buckets and clusters (companion mode),
+//! The fixture of the exposure scenarios: the test plays the operator that owns buckets and clusters (companion mode),
 //! looks at conditions and children, and counts the requests of an account. No expectation about the product is here.
 
 use std::collections::BTreeMap;
@@ -339,7 +339,7 @@ impl Stage {
         .await
     }
 
-    /// What the other operator says once the bucket is in Garage under its own name.
+    /// Writes the status that the other operator reports once the bucket is in Garage under its own name.
     ///
     /// # Errors
     /// When the API server refuses.
@@ -447,7 +447,7 @@ impl Stage {
     /// nothing more for [`CALM`]. Prints the row.
     ///
     /// # Errors
-    /// What was asked instead.
+    /// When the requests differ; the error lists them.
     pub async fn costs(
         &self,
         row: &str,
@@ -513,7 +513,7 @@ fn value(object: DynamicObject) -> Result<Value> {
     serde_json::to_value(object).map_err(|e| Error::other(e.to_string()))
 }
 
-/// What explains an object's state, in few words.
+/// Summarises an object's state.
 fn short(object: &Value) -> String {
     let mut object = object.clone();
     if let Some(metadata) = object.pointer_mut("/metadata").and_then(Value::as_object_mut) {
@@ -556,7 +556,7 @@ impl Kind {
         }
     }
 
-    /// What a bucket asks for: this kind with two hostnames' worth of room and an annotation of its own.
+    /// Returns a bucket's exposure settings for this kind, with these hostnames and annotations.
     pub fn exposure(self, hostnames: &[&str], annotations: Value) -> Value {
         let mut settings = match self {
             Self::Ingress => json!({"ingressClassName": "nonesuch"}),

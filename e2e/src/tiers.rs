@@ -43,7 +43,7 @@ impl Tier {
     }
 }
 
-/// What a command line asks for.
+/// The selection that a command line makes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     /// Tiers, in the order in which they run.

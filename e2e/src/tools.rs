@@ -138,10 +138,10 @@ impl Part {
         Part::EnvoyGateway,
     ];
 
-    /// What only benchmarks run: no scenario waits for its build.
+    /// The parts that only benchmarks run: no scenario waits for their build.
     pub const PEERS: [Part; 1] = [Part::EnvoyGateway];
 
-    /// What a bare node consists of.
+    /// The parts of a bare node.
     pub const NODE: [Part; 7] = [
         Part::Kubernetes,
         Part::Etcd,
@@ -214,7 +214,7 @@ impl Part {
         }
     }
 
-    /// What must be on the machine to build it.
+    /// Lists the prerequisites for building this part.
     fn needs(self) -> &'static [Need] {
         match self {
             Part::Runc => &[Need::GO, Need::GCC, Need::PKG_CONFIG, Need::SECCOMP],
@@ -414,7 +414,7 @@ impl Need {
         hint: "the static C library",
     };
 
-    /// What a node needs when it runs.
+    /// The prerequisites for running a node.
     pub const NODE: [Need; 6] = [
         Need {
             what: "nft",

@@ -1,4 +1,4 @@
-//! What the other scenarios rest on: the cluster serves the product's API, counts requests, and lets real traffic
+//! The basis of the other scenarios: the cluster serves the product's API, counts requests, and lets real traffic
 //! through a real gateway to a real Garage. One cluster for the whole file.
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! The operator as its chart installs it: as a Pod and as a process. What it does with objects is for other files.
+//! The operator as its chart installs it: as a Pod and as a process. Other files test its work on objects.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,4 +1,4 @@
-//! What the documentation shows is done on a real cluster: the quick starts command by command, every sample, and the
+//! Runs the documentation's examples on a real cluster: the quick starts command by command, every sample, and the
 //! health check for Argo CD.
 #![allow(
     clippy::unwrap_used,

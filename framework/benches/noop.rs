@@ -1,5 +1,5 @@
-//! What a reconcile costs that has nothing to do: microseconds and allocations of the whole stack around a planner that
-//! does nothing, and (for comparison) with a condition that stands already and with a child that does.
+//! The cost of a reconcile that has nothing to do: microseconds and allocations of the whole stack around a planner
+//! that does nothing, and (for comparison) with a condition that stands already and with a child that does.
 //!
 //! `cargo bench -p reconcile-kit --bench noop`. Fails if a case exceeds its limit of allocations; time is printed,
 //! not judged, because machines differ.

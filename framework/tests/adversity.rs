@@ -1,4 +1,4 @@
-//! What goes wrong around an operator, told by whole operators on the in-process API server: another client that undoes
+//! Failures around an operator, told by whole operators on the in-process API server: another client that undoes
 //! what it does, remedies that come late, values that the schema does not take, missing rights and watches.
 #![allow(
     clippy::unwrap_used,

@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 
 type Step = (&'static str, fn(&ApiServer));
 
-/// What people do, step by step. Each step leaves the operator something to write.
+/// The user's actions, step by step. Each step leaves the operator something to write.
 const STEPS: &[Step] = &[
     ("two sites", |server| {
         server.create(site("a", "map", "one"));

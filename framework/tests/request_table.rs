@@ -1,4 +1,4 @@
-//! What each situation costs, request by request. The log of the in-process API server is compared line by line, so a
+//! The cost of each situation, request by request. The log of the in-process API server is compared line by line, so a
 //! request too many fails a row as well as one too few.
 #![allow(
     clippy::unwrap_used,
@@ -47,7 +47,7 @@ fn change(server: &ApiServer, spec: Value) {
     server.edit("Site", "shop", "a", json!({ "spec": spec }));
 }
 
-/// What `act` makes the operator ask for.
+/// Returns the operator's requests that `act` causes.
 async fn cost<T>(server: &ApiServer, act: impl FnOnce() -> T) -> Vec<String> {
     let mark = server.mark();
     act();
@@ -571,7 +571,7 @@ async fn a_status_that_an_older_release_wrote_by_update_under_our_name_is_ours()
     quiet(&server).await;
     let refused = "APPLY example.org/v1 sites/status shop/a by lab-status -> 409";
     assert_eq!(lines(&server, mark), [CREATED, refused, STATUS, EVENT]);
-    // What had the same value then (the generation) is shared until it changes for the first time.
+    // A field that had the same value then (the generation) is shared until it changes for the first time.
     let asked = cost(&server, || change(&server, json!({"text": "two"}))).await;
     assert_eq!(asked, [CHANGED, refused, STATUS]);
     let asked = cost(&server, || change(&server, json!({"text": "three"}))).await;

@@ -1,7 +1,7 @@
-//! What each layer of the whole stack is for, and why it stands where it stands. The stack is built from a list, so that
-//! a layer can be left out and two neighbours can change places; the properties say what breaks then.
+//! The purpose of each layer of the whole stack, and the reason for its position. The stack is built from a list, so
+//! that a layer can be left out and two neighbours can change places; the properties say what breaks then.
 //!
-//! What does not fit together by type is refused here as the compiler refuses it (`layers::order` proves that).
+//! An order whose types do not fit is refused here as the compiler refuses it (`layers::order` proves that).
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -268,7 +268,7 @@ struct World {
     lease: Arc<AtomicU8>,
     served: bool,
     feature: bool,
-    /// What misbehaves.
+    /// Selects the part that misbehaves.
     mode: &'static str,
     deleted: bool,
     metrics: Metrics,
@@ -824,7 +824,7 @@ macro_rules! properties {
     ($($name:ident),* $(,)?) => { &[$((stringify!($name), $name as Check)),*] };
 }
 
-/// What holds for every stack.
+/// The properties of every stack.
 const COMMON: &[Property] = properties![
     the_trace_ends_with_the_final_outcome,
     the_trace_knows_how_often_it_failed_before,
@@ -848,7 +848,7 @@ const COMMON: &[Property] = properties![
     a_flag_that_is_off_holds,
 ];
 
-/// What holds besides for a stack with effects.
+/// The additional properties of a stack with effects.
 const OF_EFFECTS: &[Property] = properties![
     the_finalizer_is_there_before_the_first_effect,
     effects_are_undone_before_the_finalizer_goes,
@@ -864,7 +864,7 @@ use Change::*;
 /// Does not compile: `layers::order` shows why.
 const REFUSED: &str = "does not compile";
 
-/// What each change breaks (among other things).
+/// One property that each change breaks (it may break more).
 const TABLE: &[(Change, &str)] = &[
     (Without(Trace), "the_trace_ends_with_the_final_outcome"),
     (Without(Metrics), "a_failure_is_counted_with_its_class"),

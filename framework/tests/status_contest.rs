@@ -34,7 +34,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 const OTHER: &str = "other";
 const TIME: &str = "2026-01-01T00:00:00Z";
 
-/// What an operator has to say of every object; it may change its mind.
+/// An operator's report on every object; the report may change.
 type Mind = Arc<Mutex<&'static str>>;
 
 fn mind(word: &'static str) -> Mind {
@@ -197,7 +197,7 @@ fn route_world() -> ApiServer {
     server
 }
 
-/// What the site's status says, if its two halves say the same.
+/// Returns the reason in the site's status, and asserts that both halves of the status agree.
 fn word(server: &ApiServer) -> Value {
     let status = server.get("Site", "shop", "s").unwrap()["status"].clone();
     let word = status["conditions"][0]["reason"].clone();

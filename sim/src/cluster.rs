@@ -1,5 +1,5 @@
-//! What happens to a whole cluster and to whole installations: upgrades, Leases that other clients edit, namespaces that end,
-//! CRDs of another release. As data, how it is drawn, and how it is done. What goes wrong with single requests is `net`'s.
+//! Events of a whole cluster and of whole installations: upgrades, Leases that other clients edit, namespaces that end,
+//! CRDs of another release. As data, how it is drawn, and how it is done. Faults of single requests are in `net`.
 
 use std::{fmt, time::Duration};
 
@@ -81,7 +81,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// What follows from an event later.
+/// A later consequence of an event.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Then {
     /// A replica is stopped in good order.
@@ -100,7 +100,7 @@ pub enum Then {
     FieldBack(&'static str),
 }
 
-/// Who holds a Lease and is no replica.
+/// The name of a Lease holder that is not a replica.
 const STRANGER: &str = "stranger";
 /// A Lease that lasts longer has to be repaired by hand.
 const MENDED_BY_HAND: u64 = 300;

@@ -20,7 +20,7 @@ thread_local! {
     static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     static SKEW: Cell<i64> = const { Cell::new(0) };
     static ENTROPY: Cell<u64> = const { Cell::new(0) };
-    /// What tokio's clocks count from; set while a machine runs, whose own clock then tells the time.
+    /// The origin of tokio's clocks; set while a machine runs, whose own clock then tells the time.
     static BASE: Cell<Option<Instant>> = const { Cell::new(None) };
     static RUNNING: Cell<bool> = const { Cell::new(false) };
 }

@@ -1,4 +1,4 @@
-//! What happens in a history, as data: written from a seed before anything runs, so that it can be shortened and told. The
+//! The events of a history, as data: written from a seed before anything runs, so that it can be shortened and told. The
 //! writer draws from pools of names that occur in the world, and from the schemas of the kinds.
 
 use std::{fmt, time::Duration};
@@ -22,7 +22,7 @@ pub struct History {
     pub seed: u64,
     /// The operator's installations, and how many replicas each has.
     pub installations: Vec<(Flags, usize)>,
-    /// What happens, in the order of time.
+    /// The steps, in the order of time.
     pub steps: Vec<Step>,
 }
 
@@ -57,7 +57,7 @@ impl History {
 pub struct Step {
     /// When, after the step before it.
     pub after: Duration,
-    /// What.
+    /// The action of this step.
     pub action: Action,
 }
 
@@ -89,14 +89,14 @@ impl fmt::Display for Target {
     }
 }
 
-/// What can happen.
+/// An action in a history.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// A user creates an object.
     Create {
         /// The user.
         user: &'static str,
-        /// What.
+        /// The object to create.
         object: Value,
     },
     /// A user changes fields (a merge patch).
@@ -162,7 +162,7 @@ pub enum Action {
         who: (usize, usize),
         /// Which requests.
         which: Which,
-        /// What becomes of them.
+        /// The fate of these requests.
         how: How,
         /// How many.
         times: u32,
@@ -280,7 +280,7 @@ pub enum Action {
         site: usize,
         /// Number of the bucket.
         nth: usize,
-        /// What is done.
+        /// The change.
         what: BucketEdit,
     },
 }
@@ -447,7 +447,7 @@ pub fn write(seed: u64) -> History {
         random.between(4, 24)
     };
     for _ in 0..more {
-        // What goes wrong with a request shows when there is one: some trouble, and then its occasion.
+        // A request fault shows only when there is a request: first some trouble, and then its occasion.
         if random.chance(1, 3) {
             let trouble = trouble(&mut random, &installations);
             steps.push(Step {
@@ -605,7 +605,7 @@ pub(crate) fn target(random: &mut Random, templates: &[Value], kinds: &[&str]) -
     }
 }
 
-/// Kinds that users change. What most of the operator is about comes twice.
+/// Kinds that users change. The kinds that matter most to the operator appear twice.
 const USER_KINDS: [&str; 11] = [
     "TykOasApiDefinition",
     "ConfigMap",

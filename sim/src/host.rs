@@ -29,8 +29,8 @@ pub struct Host {
 /// A machine that stood still for longer notices it by what it sent.
 const STOOD: Duration = Duration::from_millis(500);
 
-/// Lets a message of this machine travel for `time`. `false`: the machine stood still meanwhile. What had left it before
-/// has arrived long ago then, and what had not never leaves: its connection is closed by the other side.
+/// Lets a message of this machine travel for `time`. `false`: the machine stood still meanwhile. A message that had left
+/// before has arrived long ago then, and any other never leaves: its connection is closed by the other side.
 pub async fn travel(time: Duration) -> bool {
     let sent = tokio::time::Instant::now();
     tokio::time::sleep(time).await;

@@ -22,7 +22,7 @@ use crate::{
 const PREFIX: &str = "routewright.dev/";
 /// The annotation by which a creation in Garage survives a crash; the group's name.
 pub const RESERVATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
-/// What the operator puts on GatewayClasses; the standard's name.
+/// The finalizer that the operator puts on GatewayClasses; the standard's name.
 const CLASS_FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 
 /// Something that must not be.
@@ -32,7 +32,7 @@ pub struct Violation {
     pub rule: &'static str,
     /// When, in seconds of the history.
     pub at: u64,
-    /// What was seen.
+    /// The observation.
     pub detail: String,
 }
 
@@ -52,11 +52,11 @@ struct State {
     story: Vec<String>,
 }
 
-/// What was seen of one history. Clones are the same one.
+/// The observations of one history. Clones share them.
 #[derive(Clone, Default)]
 pub struct Judge(Arc<Mutex<State>>);
 
-/// Who writes.
+/// The identity of a writer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Who {
     /// Name of the installation.

@@ -59,7 +59,7 @@ struct Arguments {
     most: usize,
 }
 
-/// What is kept of a history that was played among others.
+/// The summary of a history that was played among others.
 #[derive(Default)]
 struct Played {
     seed: u64,
@@ -68,7 +68,7 @@ struct Played {
     rule: Option<String>,
 }
 
-/// What all of them come to.
+/// The totals of all histories.
 #[derive(Default)]
 struct Sum {
     played: u64,
@@ -213,7 +213,7 @@ fn join_steps(steps: &[usize]) -> String {
     steps.iter().map(usize::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// What [`add`] reads.
+/// Returns the summary that [`add`] reads.
 fn counted(verdict: &Verdict) -> Value {
     json!({
         "text": summary(verdict),

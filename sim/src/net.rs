@@ -1,6 +1,6 @@
 //! The network between one process and the API server: latency, and everything that may go wrong with a request or a
-//! watch, each process by itself. What is asked and answered is the in-process API server's; what a write may do is
-//! judged by a [`Witness`]. Knows no product.
+//! watch, each process by itself. The in-process API server answers the requests; a [`Witness`] judges whether a write
+//! is allowed. Knows no product.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +31,7 @@ pub const VOLATILE: [&str; 2] = [NEAR_END, REQUEST_ID];
 const NEAR_END: &str = "10.0.0.1:48211";
 const REQUEST_ID: &str = "req-7f3a9c";
 
-/// What a request is about.
+/// The method and the target of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Asked {
     /// `GET`, `POST`, `PUT`, `PATCH`, `DELETE`.
@@ -106,13 +106,13 @@ impl Asked {
 /// Which requests a disturbance meets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Which {
-    /// What they want.
+    /// The sort of the requests.
     pub sort: Sort,
     /// Of this plural resource; `None`: of any.
     pub resource: Option<&'static str>,
 }
 
-/// What a request wants.
+/// The purpose of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Sort {
     /// GET and LIST.
@@ -140,7 +140,7 @@ impl Which {
     }
 }
 
-/// What becomes of a request.
+/// The fate of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum How {
     /// Refused with this status; nothing is done.
@@ -223,7 +223,7 @@ pub struct Kill {
 /// A write that the server has done.
 #[derive(Debug)]
 pub struct Write<'a> {
-    /// What was asked.
+    /// The request.
     pub asked: &'a Asked,
     /// The body as it was sent.
     pub sent: &'a Value,
@@ -249,7 +249,7 @@ pub trait Witness: Send + Sync {
     fn is_allowed(&self, asked: &Asked) -> bool;
 }
 
-/// What a mutating webhook merges into the objects of a resource that are applied. Clones share it.
+/// The fields that a mutating webhook merges into the applied objects of a resource. Clones share them.
 #[derive(Clone, Default)]
 pub struct Hooks(Arc<Mutex<BTreeMap<&'static str, Value>>>);
 

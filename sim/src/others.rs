@@ -1,7 +1,7 @@
 //! Other software of the cluster and people outside of it, as events of a history: a GitOps tool that writes objects back
 //! whole, cert-manager's edits in place, a controller that PUTs an old copy of a child, a mutating webhook, a Tyk that
-//! refuses one document, people who take an id in Tyk or name a bucket in Garage. What an event does, and what follows of
-//! it; no assertion. What happens to the cluster and to installations is in `cluster`.
+//! refuses one document, people who take an id in Tyk or name a bucket in Garage. This module holds the events' effects
+//! and no assertion. Events of the cluster and of installations are in `cluster`.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -88,7 +88,7 @@ pub enum Event {
     },
 }
 
-/// What follows.
+/// A later consequence of an event.
 #[derive(Clone, Debug)]
 pub enum Then {
     /// The GitOps tool writes.
@@ -109,7 +109,7 @@ pub enum Then {
     Given(usize, String),
 }
 
-/// What the webhook adds.
+/// Returns the fields that the webhook adds.
 fn injected() -> Value {
     json!({"metadata": {"annotations": {"mesh.example.org/injected": "true"}, "labels": {"mesh": "on"}}})
 }

@@ -1,5 +1,5 @@
-//! What lies outside of the cluster: the Garages and the Tyks of the simulated world, and the ways to them, each with its
-//! own troubles. What they answer is the stand-ins' matter.
+//! The systems outside of the cluster: the Garages and the Tyks of the simulated world, and the ways to them, each with
+//! its own troubles. The stand-ins produce the answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -58,13 +58,13 @@ pub enum Mood {
 /// A call that changed something outside.
 #[derive(Clone, Debug)]
 pub struct Outside {
-    /// Who asked: installation and replica.
+    /// The caller: installation and replica.
     pub who: String,
     /// Where: the URL without path.
     pub place: String,
-    /// What: `DeleteBucket`, `POST /tyk/apis/oas/…`.
+    /// The call: `DeleteBucket`, `POST /tyk/apis/oas/…`.
     pub call: String,
-    /// What it was about: the bucket, the document that was sent.
+    /// The subject of the call: the bucket, the document that was sent.
     pub about: String,
     /// The call changes a bucket or a document of another owner that the caller could know of.
     pub is_foreign: bool,

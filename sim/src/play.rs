@@ -17,14 +17,14 @@ use crate::{
     world::World,
 };
 
-/// What came of a history.
+/// The result of a history.
 #[derive(Debug)]
 pub struct Verdict {
     /// Its seed.
     pub seed: u64,
-    /// What was wrong.
+    /// The violations of rules.
     pub violations: Vec<Violation>,
-    /// What happened, line by line.
+    /// The events, line by line.
     pub story: Vec<String>,
     /// Simulated time.
     pub simulated: Duration,
@@ -135,7 +135,7 @@ fn cuts_buckets_off(action: &Action) -> bool {
     }
 }
 
-/// What is taken back later.
+/// An action that is due later, usually the end of a fault.
 enum Later {
     Allow(fake_apiserver::RuleId),
     Serve,

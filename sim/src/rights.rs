@@ -1,4 +1,4 @@
-//! What the service account of an installation may do, as the page of rights says (its table is written from the chart).
+//! The rights of an installation's service account, as the page of rights says (its table is written from the chart).
 //! The page is read here a second time, so that a request without a right and a right that the page forgets both show.
 //! Knows nothing of who asks.
 
@@ -166,7 +166,7 @@ fn read(page: &str) -> Vec<Row> {
     .collect()
 }
 
-/// What an installation may do.
+/// The rights of an installation.
 #[derive(Clone, Debug)]
 pub struct Rights {
     rows: Vec<Row>,

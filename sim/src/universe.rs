@@ -1,5 +1,5 @@
-//! What histories are about: the kinds, the platform that stands at the start, objects that users may make, the names that
-//! they use, and what other software of a cluster does by itself. No assertion.
+//! The material of histories: the kinds, the platform that stands at the start, objects that users may make, the names
+//! that they use, and what other software of a cluster does by itself. No assertion.
 
 use std::sync::LazyLock;
 
@@ -31,9 +31,9 @@ pub const TYKS: [&str; 3] = [
 pub const EVIL_DIGEST: &str = "36fe1041";
 /// Controller names of the operator's two releases.
 pub const CONTROLLERS: [&str; 2] = ["routewright.dev/tyk", "routewright.dev/two"];
-/// What the platform's Tyks want to be sent.
+/// The credential that the platform's Tyks require.
 pub const TYK_SECRET: &str = "s3cret-credential-of-the-platform";
-/// What the attacker has for a credential.
+/// The attacker's credential.
 pub const EVIL_SECRET: &str = "credential-of-the-tenant";
 
 /// The alias of a bucket that a user created in Garage by hand.
@@ -50,7 +50,7 @@ pub fn foreign_documents() -> Vec<Value> {
     vec![document("by-hand", "/by-hand/"), document("another", "/another/")]
 }
 
-/// What is outside before the operator comes.
+/// Fills the outside systems before the operator starts.
 pub fn populate_outside(sites: &Sites, host: &mut Host) {
     if let Some(site) = sites.tyks().get(TYKS[0]) {
         for document in foreign_documents() {
@@ -303,7 +303,7 @@ pub(crate) fn service(namespace: &str, name: &str) -> Value {
            "spec": {"clusterIP": "10.0.0.9", "ports": [{"name": "http", "port": 80}]}})
 }
 
-/// What the platform team has set up.
+/// Returns the objects that the platform team has set up.
 pub fn platform() -> Vec<Value> {
     vec![
         json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
@@ -523,7 +523,7 @@ pub fn id_of(object: &Value) -> (String, String, String) {
     )
 }
 
-/// What other software does by itself: the controller of the foreign Gateways accepts routes, the ingress controller
+/// Plays the other software: the controller of the foreign Gateways accepts routes, the ingress controller
 /// names an address, and where Routewright's bucket controller is off, garage-operator creates buckets.
 ///
 /// `buckets`: Routewright's bucket controller is on, or was. `turn` decides the order in which the load balancer lists its addresses.

@@ -38,7 +38,7 @@ use crate::{
     universe,
 };
 
-/// What an installation is started with.
+/// The flags that an installation starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flags {
     /// `--instance`
@@ -90,7 +90,7 @@ pub struct World {
     pub server: ApiServer,
     /// Garages and Tyks.
     pub sites: Sites,
-    /// What is seen.
+    /// The judge, which records the observations.
     pub judge: Judge,
     /// Releases of the operator.
     pub installations: Vec<Installation>,

@@ -1,7 +1,7 @@
 //! A Garage in memory, an owner in memory, points at which a run can be killed, and the two suites that hold for the
 //! one in memory and for a real Garage alike: [`garage_contract`] and [`crash_sweep`].
 //!
-//! For tests only. What the fake answers is what `tests/garage_real` measures on a real Garage.
+//! For tests only. The fake gives the answers that `tests/garage_real` measures on a real Garage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,7 +26,7 @@ use crate::{
     facts::alias::is_reservation,
 };
 
-/// What the endpoint of the fake is called in its errors.
+/// The name of the fake's endpoint in its errors.
 pub const FAKE_ENDPOINT: &str = "fake://garage";
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -35,7 +35,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 // --- the fake ---------------------------------------------------------------------------------------------
 
-/// What goes wrong with a call.
+/// A failure to inject into a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Fails and changes nothing.
@@ -116,7 +116,7 @@ impl FakeGarage {
         lock(&self.0).log.clear();
     }
 
-    /// What `GetClusterHealth` answers from now on.
+    /// Sets the answer to later `GetClusterHealth` calls.
     pub fn set_health(&self, health: ClusterHealth) {
         lock(&self.0).health = Some(health);
     }
@@ -406,7 +406,7 @@ impl FakeOwner {
         Self::default()
     }
 
-    /// What the next run finds on the object.
+    /// Returns the state that the next run finds on the object.
     #[must_use]
     pub fn known(&self) -> Known {
         let state = lock(&self.0);
@@ -632,8 +632,8 @@ fn fails<T: std::fmt::Debug>(answer: Result<T, AdminError>, class: AdminErrorCla
     }
 }
 
-/// What the product relies on in Garage. Holds for [`FakeGarage`] and for a real one; `tag` keeps names of runs on
-/// one Garage apart (lower-case letters and digits).
+/// Checks the Garage behaviour that the product relies on. Holds for [`FakeGarage`] and for a real one; `tag` keeps
+/// names of runs on one Garage apart (lower-case letters and digits).
 ///
 /// # Errors
 /// The first expectation that does not hold.
@@ -866,9 +866,9 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
 /// One story of the sweep.
 struct Story {
     name: &'static str,
-    /// What the object asks for until the kill.
+    /// The bucket that the object asks for until the kill.
     before: WantedBucket,
-    /// What it asks for afterwards.
+    /// The bucket that the object asks for after the kill.
     after: WantedBucket,
     /// Aliases of buckets of others.
     foreign: Vec<String>,
@@ -1120,7 +1120,7 @@ async fn settled(
     })?;
     let mut aliases = BTreeSet::from([alias]);
     if after.bucket_id.is_some() {
-        // What the adopted bucket was called before stays.
+        // The adopted bucket keeps its earlier alias.
         aliases.extend(story.adopts.clone());
     }
     let expected = BTreeMap::from([(status.bucket_id.clone(), aliases)]);

@@ -1,4 +1,4 @@
-//! What the pure half of Gateway API on Tyk costs at 5 000 routes: everything from scratch, one edit, memory.
+//! The cost of the pure half of Gateway API on Tyk at 5 000 routes: everything from scratch, one edit, memory.
 //!
 //! `cargo bench -p routewright --bench tyk`. Figures are printed, not judged, because machines differ; goals stand
 //! beside them. Times are of this thread on a CPU (where Linux tells), so that what else the machine does is not ours.

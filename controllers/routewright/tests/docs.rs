@@ -1,4 +1,4 @@
-//! What the documentation says about the program is what the program says: flags, reasons, metrics, error classes.
+//! Checks that the documentation agrees with the program: flags, reasons, metrics, error classes.
 //! `UPDATE_DOCS=1 cargo test -p routewright --test docs` writes the table of flags.
 #![allow(
     clippy::unwrap_used,
@@ -502,7 +502,7 @@ fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
                     .any(|word| stands.starts_with(word)),
                 "{row}"
             );
-            // What is mended has a test, or is a matter of documents and versions alone.
+            // A fixed finding has a test, or concerns only documents and versions.
             if stands.starts_with("mended") {
                 assert!(
                     !shown.is_empty() || stands.ends_with("by documents") || cells[0] == "m12",

@@ -258,7 +258,7 @@ fn manifests(hosts: usize, paths: usize, zeros: usize) -> String {
     .to_string()
 }
 
-/// What `routewright translate` prints for them as a table, and the most memory that it had taken.
+/// Returns the table that `routewright translate` prints for these manifests, and its peak memory.
 fn answered(hosts: usize, paths: usize, zeros: usize) -> (String, isize) {
     let source = Source {
         name: "manifests".to_owned(),

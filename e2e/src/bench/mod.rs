@@ -247,7 +247,7 @@ async fn running(client: &kube::Client, ns: &str) -> Result<()> {
     Ok(())
 }
 
-/// What the operator wrote for the first bucket, to be written again under other names.
+/// The operator's writes for the first bucket, to be written again under other names.
 struct Template {
     ingress: String,
     status: String,
@@ -403,7 +403,7 @@ async fn time_raw_events(cluster: &Cluster, from: &str, ns: &str, size: usize) -
     Ok(begun.elapsed().as_secs_f64())
 }
 
-/// What one user did since the last [`Tail::forget`].
+/// The requests of one user since the last [`Tail::forget`].
 #[derive(Debug, Clone, Default)]
 struct Seen {
     requests: BTreeMap<String, usize>,
@@ -717,7 +717,7 @@ fn picture(all: &[Figures]) -> String {
     text
 }
 
-/// What the layers cost when nothing is to be done, by the framework's own benchmark; needs no cluster.
+/// Measures the cost of the layers in a no-op reconcile, with the framework's own benchmark; needs no cluster.
 ///
 /// # Errors
 /// When it does not build or run.

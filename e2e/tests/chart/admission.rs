@@ -1,5 +1,5 @@
-//! What the API server refuses, with which words: the rules of the specification's webhook list, by CEL in the CRDs and
-//! by the chart's policy; and that what became invalid can still be finished.
+//! The API server's refusals and their messages: the rules of the specification's webhook list, by CEL in the CRDs and
+//! by the chart's policy; an object that became invalid can still be finished.
 
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
@@ -40,7 +40,7 @@ fn exposing(exposure: &Value) -> Value {
     json!({"clusterRef": {"name": "garage"}, "website": {"enabled": true}, "websiteExposure": exposure})
 }
 
-/// Sends it. What the API server said when it refused, with 422.
+/// Creates the object. Returns the API server's message if it refuses with 422.
 async fn create(api: &Api<DynamicObject>, name: &str, spec: &Value) -> Option<String> {
     match api.create(&PostParams::default(), &object(name, spec)).await {
         Ok(_) => None,
@@ -329,7 +329,7 @@ async fn what_became_invalid_can_still_be_finished() {
                 .await?;
             // And a change of what it judges, which leaves it invalid, does not
             let exposure = match *name {
-                // What guards have refused since may stay; what is new must fit.
+                // A value that guards now refuse may stay; a new value must pass them.
                 "guards" => {
                     let fits = json!({"hostnames": ["www.example.net", "www.example.com"], "ingress": {"ingressClassName": "x"}});
                     stage.merge("GarageBucket", name, edit(json!({ "websiteExposure": fits }))).await?;

@@ -166,7 +166,7 @@ async fn alone(s: &Scenario, garage: &Garage, toggles: Toggles) -> Result<()> {
     finish(release, toggles, &watch).await
 }
 
-/// What is granted and what was used are the same.
+/// Checks that the granted rights equal the used rights.
 async fn finish(release: Release, toggles: Toggles, watch: &[&str]) -> Result<()> {
     assert_eq!(release.refused()?, Vec::<String>::new(), "{toggles:?}");
     let granted = release.granted(watch)?;
@@ -296,7 +296,7 @@ async fn in_garage(stage: &Stage, toggles: Toggles, name: &str) -> Result<()> {
 /// The class of this scenario alone.
 const CLASS: &str = "chart-combinations";
 
-/// What was held for Tyk can go after the release.
+/// Checks that the objects that were held for Tyk can be deleted after the release.
 async fn unrouted(stage: &Stage) -> Result<()> {
     for (kind, name) in [("HTTPRoute", "tyk"), ("Gateway", "tyk"), ("GatewayClass", CLASS)] {
         stage.delete(kind, name).await?;

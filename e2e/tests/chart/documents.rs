@@ -1,4 +1,4 @@
-//! What is written about the chart is what the chart is: the tables of values and of rights. Drift is shown with the
+//! Checks that the documentation agrees with the chart: the tables of values and of rights. Drift is shown with the
 //! command that mends it:
 //!
 //!     UPDATE_DOCS=1 cargo e2e test documents

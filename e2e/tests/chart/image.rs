@@ -58,7 +58,7 @@ fn content(archive: &std::path::Path) -> (Vec<Value>, BTreeSet<String>) {
     (documents, files)
 }
 
-/// What the base image brings and the archive therefore makes itself, besides the shared libraries of the program.
+/// The files of the base image that the archive therefore makes itself, besides the program's shared libraries.
 const BASE: [&str; 4] = [
     "/etc/passwd",
     "/etc/group",

@@ -1,4 +1,4 @@
-//! A release of the chart by the real Helm, and the CRDs around it. What it should do is the scenarios' business.
+//! A release of the chart by the real Helm, and the CRDs around it. The scenarios hold the expectations.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub(crate) const CRDS: [&str; 4] = [
     "garagekeys.garage.rajsingh.info",
     "garagereferencegrants.garage.rajsingh.info",
 ];
-/// What should take some seconds, on a machine that does much else.
+/// The timeout for a step that should take seconds, on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(180);
 
 /// How long nothing may be written for the writes to be over.
@@ -173,7 +173,7 @@ impl Release {
     }
 
     /// Every right that it has used since its start, in the same words. A right counts where the API server went on
-    /// after asking for it: the answer is not 403. What server-side apply makes (201) needs `create` besides `patch`.
+    /// after asking for it: the answer is not 403. An apply that creates (201) needs `create` besides `patch`.
     pub(crate) fn used(&self) -> Result<BTreeSet<String>> {
         let mut used = BTreeSet::new();
         for r in self.cluster.audit()?.of_user(Mark::START, &self.user())? {

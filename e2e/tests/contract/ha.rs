@@ -1,6 +1,6 @@
 //! Two replicas as Pods: the leader is frozen, cut off from the API server, killed; each time the other one, which was
-//! warm, goes on, and nothing is ever written by one that does not hold the lease. What a frozen process itself says is in
-//! `leader`.
+//! warm, goes on, and nothing is ever written by one that does not hold the lease. The output of a frozen process is
+//! tested in `leader`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use serde_json::json;
 /// A lease lasts 15 s; a follower competes anew every few.
 const TAKEOVER: Duration = Duration::from_secs(60);
 
-/// What happens to a leader.
+/// A fault that hits a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Blow {
     /// SIGSTOP.

@@ -1,5 +1,5 @@
 //! The contract of exposure on a real cluster: one cluster for all of it, one namespace and one operator per scenario.
-//! What disturbs the whole cluster is in `disturbed`.
+//! Scenarios that disturb the whole cluster are in `disturbed`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,4 +1,4 @@
-//! What each situation costs in requests, by the API server's own audit log.
+//! The requests that each situation costs, by the API server's own audit log.
 
 use routewright_e2e::operator::Operator;
 use routewright_e2e::stage::{Kind, Stage, both, restart, squatter};
@@ -71,7 +71,7 @@ async fn table(s: &Scenario, kind: Kind) -> Result<()> {
     }
     stage.reason("site", "Exposed").await?;
 
-    // What does not concern exposure costs nothing
+    // A change that does not concern exposure costs nothing
     let mark = stage.mark()?;
     stage
         .merge(

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::ALONE;
 
-/// What is done to a bucket, and how far that goes: the steps of a life for one kind.
+/// The steps in the life of a bucket, for one kind.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Step {
     Create,
@@ -55,7 +55,7 @@ impl Life<'_> {
         }
     }
 
-    /// What stands in the end: the children's specs and labels, and what the bucket says.
+    /// Returns the final state: the children's specs and labels, and the bucket's status.
     async fn end(&self, step: Step) -> Result<Value> {
         let (kind, _) = self.wanted(step);
         let child = format!("{}-website", self.bucket);

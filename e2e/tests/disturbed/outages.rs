@@ -71,7 +71,7 @@ async fn goes_on(stage: &Stage, operator: &Operator, new: &str) -> Result<()> {
     operator.ready().await
 }
 
-/// What was asked since the mark, printed, and not more than a limit.
+/// Prints the requests since the mark, and checks that their number is within a limit.
 fn few(what: &str, stage: &Stage, operator: &Operator, mark: Mark, limit: usize) -> Result<()> {
     let all: Vec<_> = stage
         .everything(operator, mark)?

@@ -20,7 +20,7 @@ async fn certificate(stage: &Stage, name: &str) -> Result<()> {
         .map(drop)
 }
 
-/// What answers an HTTP-01 challenge.
+/// Starts the server that answers an HTTP-01 challenge.
 async fn solver(s: &Scenario) -> Result<()> {
     s.cluster.load_part(Part::TestApp).await?;
     let labels = json!({"app": "cm-acme-http-solver"});

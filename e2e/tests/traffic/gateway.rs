@@ -1,4 +1,4 @@
-//! What the Gateway says of a route is what the bucket says.
+//! The bucket's status reflects the Gateway's verdict on its route.
 
 use routewright_e2e::audit::Mark;
 use routewright_e2e::sh::say;

@@ -1,5 +1,5 @@
-//! What an operator with routes asks of the API server and of Tyk: once for a change, nothing when it starts again, nothing
-//! while nothing happens.
+//! The requests of an operator with routes to the API server and to Tyk: once for a change, nothing when it starts again,
+//! nothing while nothing happens.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn host(n: usize) -> String {
     format!("host-{n}.costs.test")
 }
 
-/// What is neither the lease nor the beginning of a watch.
+/// Returns the requests that neither concern the lease nor open a watch.
 fn asked(world: &World, mark: Mark) -> Result<Vec<Request>> {
     let mut all = world.stage.asked(&world.operator, mark)?;
     // Every installation removes Connected from a context whose class is gone, also in the namespace of another scenario.

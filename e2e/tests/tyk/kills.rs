@@ -81,7 +81,7 @@ async fn killed_in_a_burst_nothing_is_forgotten_and_nothing_is_left_over() {
             let left: Vec<usize> = (0..ROUTES).filter(|n| !deleted(*n, last)).collect();
             for n in &left {
                 settled(&world, &name(*n)).await?;
-                // What was applied while an earlier deletion waited for its finalizer went with it
+                // A route that was applied while an earlier deletion waited for its finalizer was deleted too
                 world
                     .stage
                     .apply(route(&name(*n), &host(*n), &format!("/round-{last}"), "echo"))

@@ -1,4 +1,4 @@
-//! Whatever is deleted first, what was made in Tyk goes in the end, and nothing stays Terminating.
+//! In any order of deletion, the operator removes its APIs from Tyk, and nothing stays Terminating.
 
 use routewright_e2e::stage::SOON;
 use routewright_e2e::{scenario, wait};

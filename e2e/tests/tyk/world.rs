@@ -1,4 +1,4 @@
-//! What the scenarios stand on: a Tyk, an operator with its controllers for it, a class and a Gateway of its own, backends.
+//! The scenarios' fixture: a Tyk, an operator with its controllers for it, a class and a Gateway of its own, backends.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;

@@ -33,10 +33,10 @@ pub struct Stored {
     pub not_after: Timestamp,
 }
 
-/// What a bundle holds, with the key.
+/// The contents of a bundle, with the key.
 pub(crate) struct Entry {
     pub(crate) stored: Stored,
-    /// What TLS needs to serve it.
+    /// The certificate and key in the form that TLS needs.
     pub(crate) served: Option<std::sync::Arc<CertifiedKey>>,
 }
 
@@ -147,7 +147,7 @@ impl Store {
     }
 }
 
-/// What is read from a certificate's DER.
+/// The fields that are read from a certificate's DER.
 struct Facts {
     names: Vec<String>,
     subject: String,

@@ -1,4 +1,4 @@
-//! What a document does with a request: its operations, in the order in which Tyk looks at them.
+//! The handling of a request by a document: its operations, in the order in which Tyk looks at them.
 
 use std::{
     sync::{

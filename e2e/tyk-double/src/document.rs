@@ -18,7 +18,7 @@ pub(crate) const METHODS: [&str; 8] = [
 const DURATION: &str = r"^(\d+(?:\.\d+)?m)?(\d+(?:\.\d+)?s)?(\d+(?:\.\d+)?ms)?$";
 const NO_EXTENSION: &str = "the payload should contain x-tyk-api-gateway";
 
-/// What decides where an API is found.
+/// The fields that decide where an API is found.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Definition {
     pub(crate) id: String,

@@ -81,7 +81,7 @@ impl Double {
         Self::new(Mode::Dashboard)
     }
 
-    /// What callers must send: `x-tyk-authorization`, or `Authorization` for the Dashboard.
+    /// Sets the secret that callers must send: `x-tyk-authorization`, or `Authorization` for the Dashboard.
     pub fn secret(mut self, secret: impl Into<String>) -> Self {
         self.secret = secret.into();
         self

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// What goes wrong.
+/// The effect of a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Wrong {
     /// This answer, nothing is done.

@@ -26,7 +26,7 @@ pub(crate) struct Request {
     pub(crate) body: Vec<u8>,
 }
 
-/// What is to be done after the function returned.
+/// The action to take after the function returns.
 pub(crate) enum Done {
     Answer(Reply),
     /// Load, and answer when it happened.

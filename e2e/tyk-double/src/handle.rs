@@ -1,4 +1,4 @@
-//! What a test does with a running stand-in: faults, changes behind the operator's back, crash points, and looking in.
+//! A test's control of a running stand-in: faults, changes behind the operator's back, crash points, and inspection.
 
 use std::{
     collections::BTreeMap,
@@ -244,7 +244,7 @@ impl Handle {
         self.shared.settings.mode
     }
 
-    /// What callers must send.
+    /// Returns the secret that callers must send.
     pub fn secret(&self) -> &str {
         &self.shared.settings.secret
     }
@@ -364,7 +364,7 @@ impl Handle {
         found
     }
 
-    /// What was written becomes what is loaded, without anybody asking.
+    /// Loads the written documents without a reload request.
     pub fn load(&self) {
         self.shared.load();
     }

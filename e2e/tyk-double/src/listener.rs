@@ -17,7 +17,7 @@ use crate::{
 const PASSED: [HeaderName; 3] = [header::CONTENT_TYPE, header::ACCEPT, header::AUTHORIZATION];
 const SECRET: &str = "x-tyk-authorization";
 
-/// What the Tyk at `target` answers; a cut connection if it gives no answer.
+/// Returns the answer of the Tyk at `target`; a cut connection if it gives no answer.
 pub(crate) async fn answer(
     shared: &Shared,
     target: SocketAddr,

@@ -1,5 +1,5 @@
-//! What Tyk keeps of `x-tyk-api-gateway`: the names that it knows (compared without regard to case), and which of them it
-//! writes out although they are empty. Everything else is lost on the way through its own types.
+//! The parts of `x-tyk-api-gateway` that Tyk keeps: the names that it knows (compared without regard to case), and which
+//! of them it writes out although they are empty. Everything else is lost on the way through its own types.
 
 use std::{collections::BTreeMap, sync::OnceLock};
 

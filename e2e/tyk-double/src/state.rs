@@ -1,4 +1,4 @@
-//! What Tyk holds: documents as written, documents as loaded, certificates. No I/O; a reload is a function of the files
+//! Tyk's state: documents as written, documents as loaded, certificates. No I/O; a reload is a function of the files
 //! and of what was loaded before.
 
 use std::{
@@ -55,7 +55,7 @@ impl Api {
         })
     }
 
-    /// What it does; the turn of its backends lives as long as the document is unchanged.
+    /// Returns the compiled API; the turn of its backends lives as long as the document is unchanged.
     pub(crate) fn program(&self, switches: Switches) -> &Arc<Program> {
         let compile = || Arc::new(Program::of(&self.file.document, &self.file.definition, switches));
         self.program.get_or_init(compile)
@@ -97,8 +97,8 @@ impl State {
         self.made
     }
 
-    /// Reads all files again. What did not change stays as it is, also under a path that it was moved to. A newcomer or a
-    /// changed document whose host and path are taken listens elsewhere, unless it was there before.
+    /// Reads all files again. An unchanged document stays as it is, also under a path that it was moved to. A newcomer or
+    /// a changed document whose host and path are taken listens elsewhere, unless it was there before.
     pub(crate) fn load(&mut self) {
         let mut places: HashMap<(String, String), usize> = HashMap::new();
         for (id, file) in &self.files {

@@ -1,5 +1,5 @@
-//! What tests use of the stand-in: writing and loading, faults, crash points, changes behind one's back. That it agrees
-//! with a real gateway is shown by the suite `gateway_contract` of the crate `routewright`.
+//! The stand-in's features for tests: writing and loading, faults, crash points, changes behind one's back. That it
+//! agrees with a real gateway is shown by the suite `gateway_contract` of the crate `routewright`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

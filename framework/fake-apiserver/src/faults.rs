@@ -134,7 +134,7 @@ impl Matcher {
     }
 }
 
-/// What happens to a request.
+/// A fault to inject into a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Refused with 409 Conflict ("has been modified"); nothing is done.

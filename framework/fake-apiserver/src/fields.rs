@@ -254,7 +254,7 @@ fn collect(schema: &Schema, value: &Value, path: &mut Vec<String>, out: &mut Fie
     }
 }
 
-/// What changed from one value to another.
+/// The difference between two values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Comparison {
     pub(crate) added: FieldSet,
@@ -408,7 +408,7 @@ fn merge_at(schema: &Schema, base: Option<&Value>, over: Option<&Value>) -> Opti
     }
 }
 
-/// `value` without the fields of `unwanted`. What becomes empty becomes null, as on the real server.
+/// `value` without the fields of `unwanted`. A list or map that becomes empty becomes null, as on the real server.
 pub(crate) fn remove(schema: &Schema, value: &Value, unwanted: &FieldSet) -> Value {
     match view(schema, value) {
         // A scalar stays; of an atomic list or map nothing may be kept in part.

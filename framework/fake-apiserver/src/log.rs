@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-/// What a request does.
+/// The operation of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verb {
     /// GET of one object.
@@ -96,7 +96,7 @@ impl fmt::Display for Verb {
     }
 }
 
-/// What came back.
+/// The response to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// Nothing yet: delayed, hanging, or the client went away.
@@ -115,9 +115,9 @@ pub enum Answer {
 /// `APPLY networking.k8s.io/v1 ingresses/status ns/name by manager -> 200`.
 #[derive(Clone, PartialEq)]
 pub struct Call {
-    /// Who asked (`ApiServer::client_as`).
+    /// The user who sent the request (`ApiServer::client_as`).
     pub user: String,
-    /// What was asked.
+    /// The operation.
     pub verb: Verb,
     /// API group, empty for core.
     pub group: String,
@@ -135,7 +135,7 @@ pub struct Call {
     pub field_manager: String,
     /// The `labelSelector` and `fieldSelector` parameters, joined by `;`.
     pub selector: String,
-    /// What came back.
+    /// The response.
     pub answer: Answer,
     /// The request body, when it was JSON.
     pub body: Option<Value>,

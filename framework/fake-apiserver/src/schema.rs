@@ -18,7 +18,7 @@ pub enum ListKind {
     Map(Vec<String>),
 }
 
-/// What may stand in an object besides its named fields.
+/// The fields that an object may have besides its named fields.
 #[derive(Clone, Debug)]
 pub(crate) enum Rest {
     /// Nothing: an unknown field is an error for apply and is dropped by every other write.

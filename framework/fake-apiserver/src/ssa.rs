@@ -149,7 +149,7 @@ impl Owners {
     }
 }
 
-/// Who writes, and where.
+/// The field manager of a write, and its endpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Writer<'a> {
     pub(crate) manager: &'a str,

@@ -1,5 +1,5 @@
-//! Objects, kinds and the event history: what is there, and the two ways in which it changes. What a write means is in
-//! `write`, what follows from a deletion in `control`.
+//! Objects, kinds and the event history: what is there, and the two ways in which it changes. The meaning of a write is
+//! in `write`, the consequences of a deletion in `control`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub(crate) struct DeleteOptions {
     pub(crate) dry_run: bool,
 }
 
-/// What a DELETE answers with.
+/// The answer to a DELETE.
 pub(crate) enum Deleted {
     /// Gone; the last state.
     Gone(Arc<Value>),

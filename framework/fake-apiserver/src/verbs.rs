@@ -1,4 +1,4 @@
-//! What each verb answers: RBAC, parameters, lists, watches; the meaning of a write is in the store.
+//! The answer to each verb: RBAC, parameters, lists, watches; the meaning of a write is in the store.
 
 use std::sync::Arc;
 use std::time::Duration;

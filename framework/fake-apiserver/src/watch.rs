@@ -32,7 +32,7 @@ pub(crate) struct Event {
     pub(crate) previous: Option<Arc<Value>>,
 }
 
-/// What a watch is about.
+/// The scope of a watch.
 #[derive(Clone, Debug)]
 pub(crate) struct Interest {
     pub(crate) resource: Resource,

@@ -74,7 +74,7 @@ fn clean_builtin(object: &mut Value) {
     }
 }
 
-/// What the field manager takes for the object before its creation.
+/// Returns the object that the field manager assumes before the creation.
 fn blank(def: &ResourceDef) -> Value {
     let mut out = json!({ "apiVersion": def.api_version(), "kind": def.kind, "metadata": {} });
     if def.builtin {
@@ -584,7 +584,7 @@ impl Store {
         })
     }
 
-    /// What decoding does to a body: unknown fields go, custom resources get their defaults.
+    /// Decodes a body: drops unknown fields, and gives custom resources their defaults.
     fn decode(&self, def: &ResourceDef, object: &mut Value) -> Result<(), Failure> {
         if def.builtin {
             drop_nulls(object);
@@ -658,7 +658,7 @@ impl Store {
         }
     }
 
-    /// What the admission plugin DefaultIngressClass does on creation, and on no later write. No field manager owns it.
+    /// Imitates the admission plugin DefaultIngressClass, on creation only. No field manager owns the class.
     fn fill_ingress_class(&self, def: &ResourceDef, object: &mut Value) {
         let annotated = &object["metadata"]["annotations"]["kubernetes.io/ingress.class"];
         if !def.builtin

@@ -1,5 +1,5 @@
-//! The test server as its users see it: client, log, faults, watches. What it must share with a real API server is
-//! in the conformity suite.
+//! The test server as its users see it: client, log, faults, watches. The conformity suite covers the behaviour that it
+//! must share with a real API server.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

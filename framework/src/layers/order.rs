@@ -1,4 +1,4 @@
-//! The orders of layers that the compiler refuses, each with its reason. What it cannot refuse is in the table of
+//! The orders of layers that the compiler refuses, each with its reason. The other wrong orders are in the table of
 //! `tests/stack_order.rs`, where removing any layer or swapping any two neighbours makes a named property fail.
 //! Documentation only; there is no code here.
 //!

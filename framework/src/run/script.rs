@@ -115,7 +115,7 @@ impl Script {
             .insert(path.to_owned(), (code, body.to_string()));
     }
 
-    /// What was asked since the last call, as `METHOD path?query`.
+    /// Returns the requests since the last call, as `METHOD path?query`.
     pub(crate) fn take_log(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock().log)
     }

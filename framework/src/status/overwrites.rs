@@ -298,7 +298,7 @@ mod tests {
         generation: Some(1),
     };
 
-    /// A process that says things about one object. What stands is a number: the decision that was written last.
+    /// A process that reports on one object. The live status is a number: the decision that was written last.
     struct Process {
         contests: Overwrites,
         now: Instant,

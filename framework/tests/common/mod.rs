@@ -406,7 +406,7 @@ pub async fn quiet(server: &ApiServer) {
     panic!("never quiet; the last requests: {:#?}", server.calls());
 }
 
-/// What the operator asked for since `mark`.
+/// Returns the operator's requests since `mark`.
 pub fn of_operator(server: &ApiServer, mark: Mark) -> Vec<Call> {
     let mut calls = server.calls_since(mark);
     calls.retain(|c| c.user == USER);

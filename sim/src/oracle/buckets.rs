@@ -87,7 +87,7 @@ fn is_written_by_another(object: Object<'_>) -> bool {
     // A key that stays the same stays the operator's when another client writes the rest.
     let condition = |field| ["f:status", "f:conditions", "k:{\"type\":\"Ready\"}", field];
     let phase = ["f:status", "f:phase"];
-    // Who owns it as well keeps it as it is, too.
+    // A manager that shares a field also keeps the field as it is.
     let another = |path: &[&str]| {
         let mut managers = object.managers_of(path).into_iter();
         managers.any(|manager| !manager.starts_with("routewright-"))
@@ -96,7 +96,7 @@ fn is_written_by_another(object: Object<'_>) -> bool {
     condition.iter().any(|path| another(path)) || another(&phase)
 }
 
-/// What the condition `Ready` and the phase may say.
+/// The allowed values of the condition `Ready` and of the phase.
 #[derive(Clone, Debug)]
 struct Said {
     status: &'static str,

@@ -232,7 +232,7 @@ pub(crate) enum Readiness {
     Either,
 }
 
-/// What the entries of one parent come to.
+/// The combined state of the entries of one parent.
 #[derive(Clone, Copy, Debug)]
 struct ParentState {
     accepted: bool,

@@ -101,7 +101,7 @@ pub(crate) struct Backend {
     pub(crate) port: Port,
 }
 
-/// What a condition may say: status, reason, and words of which the message holds one.
+/// An allowed condition: status, reason, and words of which the message holds one.
 #[derive(Clone, Debug)]
 struct Said {
     status: &'static str,
@@ -142,7 +142,7 @@ impl Said {
     }
 }
 
-/// What a row of refusal does to a child that is there.
+/// The effect of a row of refusal on an existing child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Kept,
@@ -252,7 +252,7 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
         }
         [true, false] => judge_selected(world, flags, bucket, Kind::Ingress, judgement),
         [false, true] => judge_selected(world, flags, bucket, Kind::HttpRoute, judgement),
-        // Decision: neither or both kinds, ingress-exposure says ReconcileFailed. What is done to children is left open.
+        // Decision: neither or both kinds, ingress-exposure says ReconcileFailed. The children's fate is left open.
         _ => judge_condition(bucket, &[Said::failed(&["websiteExposure"])], judgement),
     }
 }
@@ -489,7 +489,7 @@ fn website_off(bucket: Object<'_>) -> Option<Refusal> {
     (!on).then(|| Refusal::removed(Said::failed(&["website.enabled"])))
 }
 
-/// What names another object has to be a name.
+/// A reference to another object must be a valid name.
 fn bad_names(bucket: Object<'_>, kind: Kind) -> Vec<Refusal> {
     let settings = at(bucket.spec(), kind.settings());
     let is_name = |text: &str| {

@@ -47,7 +47,7 @@ pub(crate) fn is_gateway_host(name: &str) -> bool {
     is_dns_name(name.strip_prefix("*.").unwrap_or(name))
 }
 
-/// What two hosts of Gateway API have in common: the more specific one.
+/// Returns the intersection of two hosts of Gateway API: the more specific one.
 pub(crate) fn in_common(one: &str, other: &str) -> Option<String> {
     let below = |wildcard: &str, host: &str| {
         wildcard

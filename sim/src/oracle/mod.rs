@@ -37,9 +37,9 @@ pub struct Violation {
     pub rule: &'static str,
     /// The object, `Kind namespace/name`.
     pub object: String,
-    /// What the contract wants.
+    /// The state that the contract requires.
     pub expected: String,
-    /// What is there.
+    /// The actual state.
     pub found: String,
 }
 

@@ -1,4 +1,4 @@
-//! What is judged: cluster, Garage and Tyk at one moment, and short ways to read the objects.
+//! The oracle's input: cluster, Garage and Tyk at one moment, and short ways to read the objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -357,7 +357,7 @@ pub(crate) fn either<'b>(texts: impl IntoIterator<Item = &'b str>) -> String {
     all.join(" or ")
 }
 
-/// What a value of a Secret holds; `None` if it is not there or no base64.
+/// Returns the bytes of a Secret's value; `None` if it is not there or no base64.
 pub(crate) fn secret_value(secret: Object<'_>, key: &str) -> Option<Vec<u8>> {
     if let Some(plain) = map(secret.0, "/stringData").get(key).and_then(Value::as_str) {
         return Some(plain.as_bytes().to_vec());

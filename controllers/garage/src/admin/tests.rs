@@ -554,7 +554,7 @@ async fn an_answer_of_something_else_is_not_quoted() {
         error.contains("a redirect to another host") && !error.contains(SECRET),
         "{error}"
     );
-    // What Garage says about a request at fault is quoted, and not at any length.
+    // The error quotes Garage's message about a bad request, up to a length limit.
     let long = format!(
         r#"{{"code":"InvalidRequest","message":"{}"}}"#,
         "x".repeat(10_000)

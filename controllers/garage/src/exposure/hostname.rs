@@ -426,7 +426,7 @@ mod tests {
             }
         }
 
-        /// Whatever the host and root domain are, the model answers and never invents an alias.
+        /// For any host and root domain, the model answers and never invents an alias.
         #[test]
         fn the_alias_is_a_part_of_the_host(host in "\\PC{0,20}", root in "[a-zA-Z.]{0,8}") {
             if let Some(alias) = resolve(&host, &root) {

@@ -1,4 +1,4 @@
-//! What each controller plans and says, told as tables and properties: every cell of flag × API × kind selected, for
+//! The plans and reports of each controller, as tables and properties: every cell of flag × API × kind selected, for
 //! both controllers, behind the same gates as in the running operator; and the invariants of the contract.
 
 use std::{collections::BTreeMap, sync::Mutex};
@@ -35,7 +35,7 @@ fn report_verdict(
 
 // ---- a world of plain values ----------------------------------------------------------------------------------------
 
-/// What the caches hold, as plain values.
+/// The contents of the caches, as plain values.
 #[derive(Clone)]
 struct World {
     cluster: Result<FoundCluster, NotReady>,
@@ -152,7 +152,7 @@ fn selections() -> [(&'static str, Value); 5] {
     ]
 }
 
-/// The plan as it leaves the gates. What a flag switches off is never looked for, and counts as served.
+/// The plan as it leaves the gates. A kind that a flag disables is never looked up, and counts as served.
 fn gated<E: Exposer>(
     bucket: &GarageBucket,
     flag: bool,

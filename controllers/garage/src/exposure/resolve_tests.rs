@@ -1203,7 +1203,7 @@ proptest! {
         }
     }
 
-    /// Whatever is generated or refused is the same the next time: no write without a change.
+    /// The same inputs give the same child or the same refusal: no write without a change.
     #[test]
     fn decisions_and_messages_are_stable((bucket, cluster, grants) in inputs()) {
         let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();

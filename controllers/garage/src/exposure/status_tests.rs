@@ -685,7 +685,7 @@ fn reasons_are_spelled_as_published() {
     }
 }
 
-/// What is remembered as exposed needs a name: a status block that was cut down to its type tells of a removal.
+/// The record of an exposure needs a name: a status block that has only its type indicates a removal.
 #[test]
 fn only_a_named_object_is_on_record() {
     let record = |block: Value| recorded_kind(&bucket(ExposureKind::Ingress, Value::Null, block));

@@ -1,4 +1,4 @@
-//! What each command prints for a good and for a broken cluster, and what it asks of the API server.
+//! The output and the API requests of each command, for a good and for a broken cluster.
 
 use std::{
     collections::BTreeMap,

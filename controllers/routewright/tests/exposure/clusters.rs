@@ -1,4 +1,4 @@
-//! What a bucket refers to: its cluster, and the grants that let it refer to one of another namespace.
+//! The references of a bucket: its cluster, and the grants that allow a cluster in another namespace.
 
 use std::time::Duration;
 

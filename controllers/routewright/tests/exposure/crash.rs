@@ -82,7 +82,7 @@ async fn begin(tale: &Tale) -> Story {
     story
 }
 
-/// What is left at the end, without what differs from run to run.
+/// Returns the final state, without the fields that differ from run to run.
 fn end(server: &ApiServer) -> Value {
     let strip = |mut object: Value| {
         let metadata = object["metadata"].as_object_mut().unwrap();

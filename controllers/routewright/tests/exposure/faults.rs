@@ -1,5 +1,5 @@
-//! What goes wrong around the operator: rights, conflicts, outages, silence, lost answers, a panic, a lost lease. It says
-//! so, loses nothing, and does not run hot.
+//! Failures around the operator: rights, conflicts, outages, silence, lost answers, a panic, a lost lease. The operator
+//! reports each one, loses nothing, and does not run hot.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::support::*;
 
-/// What a bucket selects.
+/// The kinds of exposure that a bucket can select.
 const SELECTIONS: [&str; 5] = ["ingress", "gateway", "unset", "both", "neither"];
 
 fn selected(name: &str) -> Value {

@@ -596,7 +596,7 @@ async fn an_ingress_keeps_one_rule_per_hostname_and_tls_for_all() {
     let applied = calls
         .iter()
         .find(|call| call.resource == "ingresses" && call.verb.is_write());
-    // What was sent: the API server fills the default class in.
+    // Check the request body, because the API server fills in the default class.
     let spec = applied.unwrap().body.clone().unwrap()["spec"].clone();
     assert_eq!(
         spec["tls"],

@@ -1,4 +1,4 @@
-//! What must hold for any input of `routewright translate`.
+//! The invariants of `routewright translate` for any input.
 
 use std::collections::BTreeSet;
 
@@ -95,7 +95,7 @@ pub(crate) fn check(sources: &[Source], thorough: bool) {
     }
 }
 
-/// What holds for every answer.
+/// Asserts the invariants of every answer.
 fn whole(answer: &Answer) {
     let mut ids = BTreeSet::new();
     for api in &answer.apis {

@@ -2,8 +2,8 @@
 //! mind and sometimes byte by byte, and the whole answer is checked.
 //!
 //! `FUZZ_SECONDS=3600 cargo test -p routewright --test fuzz fuzz` runs longer (default: 5 seconds), `FUZZ_SEED=…` from another
-//! seed. A failure names the seed of its case; `FUZZ_CASE=…` runs that case alone and prints its input. What was found is kept
-//! as a test below.
+//! seed. A failure names the seed of its case; `FUZZ_CASE=…` runs that case alone and prints its input. Each past failure is
+//! kept as a test below.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -79,7 +79,7 @@ fn corpus() -> Vec<Value> {
     found
 }
 
-/// What the platform owns and a Service, so that routes are judged and not only named as missing.
+/// Returns the platform's objects and a Service, so that routes get a verdict and not only a list of missing objects.
 fn platform() -> Vec<Value> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/translate/stories/01-simple");
     ["platform.yaml", "shop.yaml"]

@@ -300,7 +300,7 @@ fn writes(call: &str) -> bool {
     !call.starts_with("Get")
 }
 
-/// What is tried at a call.
+/// Returns the cuts to try at a call.
 fn cuts(call: &str) -> Vec<Cut> {
     let mut cuts = vec![Cut::Before, Cut::Hold];
     if writes(call) {

@@ -1,4 +1,4 @@
-//! What is wrong with a spec or around it, and what a user sees of it: condition, event, phase, and how often it is looked at
+//! Faults in a spec or around it, and their effects for the user: condition, event, phase, and how often it is looked at
 //! again. One row each; the same rows stand in docs/src/reference/garage-conditions.md
 //! (`UPDATE_DOCS=1 cargo test -p routewright --test garage_stories bad_input` writes them).
 
@@ -56,7 +56,7 @@ struct Row {
     reason: &'static str,
     phase: &'static str,
     again: Again,
-    /// What the message begins with.
+    /// The start of the message.
     says: &'static str,
 }
 

@@ -1,6 +1,6 @@
 //! Beside another operator of the same group. Companion mode: its script owns buckets and clusters and merge-patches them, we
-//! only expose. What is its own is never touched: its CRDs, its conditions, its finalizer. And one that PUTs whole objects,
-//! which is not supported: what is seen of it.
+//! only expose. Routewright never touches its property: its CRDs, its conditions, its finalizer. And one that PUTs whole
+//! objects, which is not supported: what is seen of it.
 
 use std::time::Duration;
 
@@ -162,7 +162,7 @@ async fn a_script_that_merge_patches_buckets_and_their_status_is_not_in_our_way_
     assert_eq!(ready(&story), "False/Theirs: said by them");
     assert_eq!(bucket["metadata"]["finalizers"], json!([THEIRS]));
 
-    // What does concern us is followed at once
+    // The operator follows a relevant change at once
     script.status(json!({"globalAlias": "weblog"}), true).await;
     story.settle().await;
     assert_eq!(story.hosts(), ["weblog.site.test"]);

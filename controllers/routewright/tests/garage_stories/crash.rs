@@ -52,7 +52,7 @@ async fn begin(world: &World, tale: &Tale) -> Story {
     }
 }
 
-/// What is left at the end, without what differs from run to run.
+/// Returns the final state, without the fields that differ from run to run.
 async fn end(story: &Story, world: &World) -> Value {
     let buckets: Vec<Value> = story
         .server

@@ -1,5 +1,5 @@
-//! What goes wrong around the bucket controller: conflicts, a Garage that is away, a changed token. And what must never
-//! be seen: the token.
+//! Failures around the bucket controller: conflicts, a Garage that is away, a changed token. The token must never
+//! appear in any output.
 
 use std::{
     io::Write,
@@ -139,7 +139,7 @@ async fn a_garage_that_is_away_is_waited_for_ever_more_patiently() {
     story.pass(Duration::from_secs(340)).await;
     assert_eq!(phase(&story), "Ready");
 
-    // What is there keeps its phase through it.
+    // An existing bucket keeps its phase during the outage.
     world.shut(true);
     story.pass(Duration::from_secs(340)).await;
     assert!(

@@ -1,5 +1,5 @@
 //! Stories of buckets and handles: the whole operator on the in-process API server, with a Garage in memory, and the
-//! exact log of what it asked of either. What a bucket needs in Garage step by step is tested beside `garage::bucket`.
+//! exact log of what it asked of either. The tests of `garage::bucket` cover the single steps in Garage.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -111,7 +111,7 @@ fn recorded() -> Value {
     json!({"status": {"bucketId": ID}})
 }
 
-/// What a finding comes to, in a word or in its message.
+/// Summarises the plan for a bucket as a word or as its message.
 fn found(bucket: &GarageBucket, world: &World, claimed: Option<&str>) -> String {
     match plan(bucket, world, claimed.map(str::to_owned)) {
         Err(NotReady(kind)) => format!("wait for {kind}"),

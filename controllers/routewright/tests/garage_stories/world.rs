@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use super::support::*;
 
-/// What the Garage takes as its admin token. Must never be seen anywhere but in the Secret.
+/// The admin token that the Garage accepts. The token must never appear outside the Secret.
 pub(crate) const TOKEN: &str = "tok3n-that-must-stay-secret";
 
 /// Where a process dies among its calls to Garage.
@@ -36,7 +36,7 @@ pub(crate) enum Death {
 #[derive(Default)]
 struct Door {
     shut: bool,
-    /// What every call ends with.
+    /// The error that every call fails with.
     broken: Option<AdminErrorClass>,
     /// Calls that the scope of the token lacks.
     lacking: Vec<Call>,
@@ -378,7 +378,7 @@ pub(crate) fn writes(lines: Vec<String>) -> Vec<String> {
         .collect()
 }
 
-/// What the operator wrote since the last time.
+/// Returns the operator's writes since the last call.
 pub(crate) async fn written(story: &mut Story) -> Vec<String> {
     writes(story.settle().await)
 }

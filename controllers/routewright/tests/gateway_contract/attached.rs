@@ -94,7 +94,7 @@ pub(crate) fn authentication_of_a_definition(backends: &Backends) -> Case {
     })
 }
 
-/// What docs/src/tyk/authentication.md does with keys, with its document and its words. The limit of the document, ten
+/// Uses keys as docs/src/tyk/authentication.md does, with its document and its words. The limit of the document, ten
 /// requests a second for an API, is not reached.
 pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -188,7 +188,7 @@ pub(crate) fn a_redirect_is_open_despite_authentication(backends: &Backends) -> 
     })
 }
 
-/// What the definition forbids stays forbidden; what no rule matches is not there.
+/// A request that the definition forbids stays forbidden; a request that no rule matches is not found.
 pub(crate) fn an_allow_list_of_a_definition(backends: &Backends) -> Case {
     let with = |enabled: bool| {
         open(
@@ -409,7 +409,7 @@ pub(crate) fn the_same_middleware_for_another_method(backends: &Backends) -> Cas
     })
 }
 
-/// Why other spellings of keys are refused: to Tyk they are the same. What the check forbids is done here on purpose.
+/// Why other spellings of keys are refused: to Tyk they are the same. This case bypasses the check on purpose.
 pub(crate) fn another_spelling_of_a_key_is_the_same_to_tyk(backends: &Backends) -> Case {
     let with = |path: &str, document: Value| {
         assert!(base::check(&document).is_err(), "{document}");

@@ -9,7 +9,7 @@ use crate::{
     support::{target, unresolved},
 };
 
-/// Who answered how many of some requests; failures count as "500".
+/// Sends `number` requests and counts the answers by backend; failures count as "500".
 fn answers(gateway: &Gateway, path: &str, number: usize) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for _ in 0..number {

@@ -285,7 +285,7 @@ pub(crate) fn a_redirect_of_one_method(backends: &Backends) -> Case {
 }
 
 /// A client's reference to a secret reaches no backend as the secret where paths are rewritten: it is cut off before it is
-/// whole. What only looks like one arrives as it was sent.
+/// whole. Text that only looks like a reference arrives as it was sent.
 pub(crate) fn a_rewrite_captures_no_token(backends: &Backends) -> Case {
     let mut full = at("/leak-full", backends);
     full.operations = every_method(&full_path("/new"));

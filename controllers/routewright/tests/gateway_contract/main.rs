@@ -1,6 +1,6 @@
-//! What both Tyk and its stand-in do, with the same test code: the data half posts every construct that translation
-//! writes, loads it and asks; the REST half (`rest`) asks the API that the clients use. The control half (`control`) runs
-//! the clients and the actors against the stand-in.
+//! The behaviour that Tyk and its stand-in share, with the same test code: the data half posts every construct that
+//! translation writes, loads it and asks; the REST half (`rest`) asks the API that the clients use. The control half
+//! (`control`) runs the clients and the actors against the stand-in.
 //!
 //! Against the stand-in always, with the gateway's settings on and off: `double::on::…`, `double::off::…`, and with
 //! the settings that the extensions need: `double::extended::…`. Against a Tyk
@@ -79,7 +79,7 @@ macro_rules! stories {
 // Below the macro, which the module uses.
 mod raw;
 
-/// What holds whatever the gateway's settings are. Each story has paths of its own.
+/// The stories that hold with any gateway settings. Each story has paths of its own.
 fn everywhere() -> Vec<(&'static str, Story)> {
     stories![
         methods::the_upstream_receives_the_full_path,
@@ -132,7 +132,7 @@ fn everywhere() -> Vec<(&'static str, Story)> {
     ]
 }
 
-/// What needs custom domains.
+/// The stories that need custom domains.
 fn switched_on() -> Vec<(&'static str, Story)> {
     stories![
         hosts::an_exact_host,

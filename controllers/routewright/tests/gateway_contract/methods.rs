@@ -139,7 +139,7 @@ pub(crate) fn methods_that_no_rule_matches_answer_404(backends: &Backends) -> Ca
                 }
             }
         }
-        // What the backend forbids stays forbidden.
+        // A 403 from the backend stays a 403.
         assert_eq!(gateway.ask("GET", "/some?status=403").status, 403);
     })
 }

@@ -123,7 +123,7 @@ pub(crate) fn a_write_shows_after_the_reload(_: &Backends) -> Case {
             .map(|one| &one["info"]["title"])
             .collect();
         assert!(ids.contains(&&json!("rest-write")));
-        // What GET gives can be written again, and nothing changes.
+        // Writing back the document from GET changes nothing.
         let (_, shown) = get(gateway, "rest-write");
         assert_eq!(send(gateway, "PUT", "rest-write", &shown).0, 200);
         gateway.reload();

@@ -370,7 +370,7 @@ impl Story {
         Self::on(server, options).await
     }
 
-    /// The same on a given server. What the operator asked so far is the first answer of [`Story::settle`].
+    /// The same on a given server. The operator's requests so far are the first answer of [`Story::settle`].
     pub async fn on(server: ApiServer, options: &Options) -> Self {
         Self::beside(server, options, None).await
     }
@@ -557,18 +557,18 @@ impl Story {
         self.settle().await
     }
 
-    /// What the metrics endpoint shows.
+    /// Returns the text of the metrics endpoint.
     pub fn metrics(&self) -> String {
         self.operator.as_ref().unwrap().context.metrics.encode()
     }
 
-    /// What `/readyz?verbose` says.
+    /// Returns the text of `/readyz?verbose`.
     pub async fn readyz(&self) -> String {
         verbose(self.operator.as_ref().unwrap()).await
     }
 }
 
-/// What `/readyz?verbose` of an operator says.
+/// Returns the text of an operator's `/readyz?verbose`.
 pub async fn verbose(operator: &App) -> String {
     use tower::ServiceExt;
     let router = probe_router(Probes {

@@ -196,7 +196,7 @@ impl Running {
         self.logged()
     }
 
-    /// What it has logged until now.
+    /// Returns the log of the process so far.
     pub fn log_so_far(&self) -> String {
         String::from_utf8_lossy(&self.read.lock().unwrap()).into_owned()
     }

@@ -227,7 +227,7 @@ impl TykGateway {
             // Variables of the gateway that surround the test must not change it.
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-            // What must not get out: `$secret_env.of_the_test`.
+            // This secret must not leak: `$secret_env.of_the_test`.
             .env("TYK_SECRET_OF_THE_TEST", "the-secret-itself")
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
@@ -264,7 +264,7 @@ impl TykGateway {
         assert_eq!(answer.status, 200, "{}", answer.body);
     }
 
-    /// What is loaded, by id.
+    /// Returns the loaded documents, by id.
     pub fn documents(&self) -> BTreeMap<String, Value> {
         let answer = self.control("GET", "/tyk/apis/oas", b"");
         assert_eq!(answer.status, 200, "{}", answer.body);

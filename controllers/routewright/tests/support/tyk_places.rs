@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::tyk_gateway::{Given, Switches, TykGateway};
 
-/// What the Secret of the tests holds.
+/// The credential in the Secret of the tests.
 pub const CREDENTIAL: &str = "s3cret-credential";
 /// Organisation of the tests.
 pub const ORG: &str = "o1";
@@ -149,7 +149,7 @@ impl Place {
         }
     }
 
-    /// What was written is loaded, without anybody of the operator asking for it.
+    /// Loads the written documents without a request from the operator.
     pub fn load(&self) {
         match self.tyk() {
             Some(tyk) => tyk.reload(),

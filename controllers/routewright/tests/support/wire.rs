@@ -84,7 +84,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// What the backend got, as it said. Fails the test when the answer is not from a backend.
+    /// Returns the request as the backend echoed it. Fails the test when the answer is not from a backend.
     pub fn echo(&self) -> Value {
         assert_eq!(
             self.headers.get("x-echo").map(String::as_str),

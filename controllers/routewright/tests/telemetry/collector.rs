@@ -24,7 +24,7 @@ use tonic::{
     transport::{Server, server::TcpIncoming},
 };
 
-/// What was received.
+/// The data that the collector has received.
 #[derive(Clone, Default)]
 pub(crate) struct Collector(pub(crate) Arc<Mutex<Received>>);
 

@@ -188,8 +188,8 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
     );
     exposed(&server).await;
 
-    // then: as many traces as reconciles, each with one root. What runs has sent calls and no root yet, and those that
-    // are looked at below must have come.
+    // then: as many traces as reconciles, each with one root. A running reconcile has sent calls and no root yet, and
+    // the spans that are checked below must have arrived.
     let told = async || {
         let (counted, spans) = (counted(&operator).await?, collector.spans());
         let roots = spans.iter().filter(|span| span.name == "reconcile");

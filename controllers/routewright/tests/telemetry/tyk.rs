@@ -12,11 +12,11 @@ use crate::{
     tyk_objects::{context, installed, paths, route, serve_https},
 };
 
-/// What the Secret holds at first.
+/// The initial, wrong credential in the Secret.
 const WRONG: &str = "s3cret-that-is-wrong";
-/// What an attached definition puts into a header.
+/// The value that an attached definition puts into a header.
 const HEADER: &str = "s3cret-authorization";
-/// What another definition, which cannot be used, has in a URL.
+/// The token in a URL of another, unusable definition.
 const TOKEN: &str = "s3cret-token";
 
 /// As it stands in a Secret.

@@ -74,7 +74,7 @@ fn sources(story: &Path, pair: &Pair) -> Vec<Source> {
         .collect()
 }
 
-/// What a story comes to.
+/// Renders the exit code and the output of a story.
 fn told(sources: &[Source], pair: &Pair) -> String {
     let mut text = String::new();
     match answer_for(sources, &Settings::default()) {

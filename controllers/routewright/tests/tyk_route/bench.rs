@@ -35,7 +35,7 @@ use super::{
     tyks::{Tyks, Where},
 };
 
-/// Who the operator is for the API server.
+/// The operator's user name at the API server.
 pub(crate) const OPERATOR: &str = "system:serviceaccount:routewright:routewright";
 /// Where another Tyk is.
 pub(crate) const OTHER: &str = "http://other.tyk.svc:8080";
@@ -79,7 +79,7 @@ pub(crate) struct Bench {
     told: Mutex<BTreeSet<(String, String, String)>>,
     process: Process,
     mark: Mark,
-    /// What the last look at `shop/r` came to.
+    /// The outcome of the last reconcile of `shop/r`.
     pub(crate) last: Outcome,
 }
 
@@ -288,7 +288,7 @@ impl Bench {
         self.settle().await
     }
 
-    /// What the annotation says of these APIs in the first Tyk.
+    /// Returns the expected annotation for these APIs in the first Tyk.
     pub(crate) fn remembers(&self, paths: &[&str]) -> Option<String> {
         let found = ids(paths);
         let short: Vec<&str> = found.iter().map(|id| id.trim_start_matches("gwapi-")).collect();

@@ -59,7 +59,7 @@ async fn begin(tale: &Tale) -> Bench {
     Bench::with(tale.before.clone()).await
 }
 
-/// What is left at the end, without what differs from run to run.
+/// Returns the final state, without the fields that differ from run to run.
 fn end(bench: &Bench) -> Value {
     let route = bench.route().map(|route| {
         let mut parents = route["status"]["parents"].clone();

@@ -1,5 +1,5 @@
-//! Tyks over HTTP behind the same words as the one in memory, reached by the operator's own clients and actors. What a
-//! story calls `http://tyk.tyk.svc:8080` is started when it is asked first. No assertion about the product.
+//! Tyks over HTTP behind the same words as the one in memory, reached by the operator's own clients and actors. The Tyk
+//! that a story calls `http://tyk.tyk.svc:8080` starts on first use. No assertion about the product.
 
 use std::{
     collections::BTreeMap,
@@ -187,7 +187,7 @@ impl Http {
         started.values().map(|place| place.certificates()).sum()
     }
 
-    /// What all were asked since the last time, in the order in which it came.
+    /// Returns the requests to all Tyks since the last call, in order of arrival.
     fn asked(&self, since: &Mutex<Instant>) -> Vec<Asked> {
         let before = std::mem::replace(&mut *since.lock().unwrap(), Instant::now());
         let started = self.0.started.lock().unwrap();

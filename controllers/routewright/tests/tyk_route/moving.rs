@@ -312,7 +312,7 @@ open_source!(
     a_class_that_names_a_context_of_another_organisation_takes_nothing_away,
 );
 
-/// What came of another organisation: the API stands, it was written once more, and nothing blocks.
+/// Asserts the result of a change of organisation: the API exists, it was written once more, and nothing blocks.
 async fn stands_rewritten(bench: &mut Bench, context: &str) {
     for _ in 0..2 {
         bench.settle().await;

@@ -79,7 +79,7 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
         },
         ..support::options()
     };
-    // What stands is looked at within the time of a test.
+    // Short intervals, so that the actor checks existing APIs within the time of a test.
     let quick = SyncSettings {
         check_every: Duration::from_millis(400),
         canary: Duration::from_millis(200),
@@ -549,7 +549,7 @@ enum Point {
     Tyk(usize, Side),
 }
 
-/// What happens after the process was killed.
+/// The step that follows the kill of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Then {
     /// A new one begins.
@@ -625,7 +625,7 @@ async fn sweep(kind: &Kind, then: Then, least: usize) -> String {
                         false => real.server.kill_during(mine, n, Crash::Hang),
                     };
                     (tale.act)(&real);
-                    // What a Gateway's counter needs of writes differs from run to run: the last one may not come.
+                    // The number of writes for a Gateway's counter differs from run to run: the last one may not come.
                     let over = |r: &Real| r.server.is_killed() || tale.is_told(r);
                     real.until(&case, over).await;
                     real.kill();
@@ -633,7 +633,7 @@ async fn sweep(kind: &Kind, then: Then, least: usize) -> String {
                 Point::Tyk(n, side) => {
                     let mut pause = real.tyk.handle().pause_at(real.steps() + n, side);
                     (tale.act)(&real);
-                    // What was counted in one run of a Tyk Gateway may be more than there is in the next.
+                    // One run against a Tyk Gateway may count more requests than the next run makes.
                     let reached = tokio::select! {
                         () = pause.reached() => true,
                         () = real.until(&case, |r| tale.is_told(r)) => false,

@@ -37,7 +37,7 @@ pub(super) fn oas() -> Value {
                                  "server": {"authentication": {"enabled": true}}}})
 }
 
-/// What is in the way, and what Accepted says then.
+/// The reason that Accepted reports, and a function that sets up the obstacle.
 type Hindrance = (&'static str, fn(&Bench));
 
 fn keeps() -> Vec<Hindrance> {

@@ -176,7 +176,7 @@ impl Tyk {
     }
 }
 
-/// What one process believes of Tyk.
+/// One process's view of Tyk.
 #[derive(Default)]
 pub(crate) struct ActorPool {
     tyk: Tyk,

@@ -1,4 +1,4 @@
-//! What must not happen while Tyk starts, and while a credential is replaced.
+//! Checks that nothing goes wrong while Tyk starts, and while a credential is replaced.
 
 use std::{
     sync::{Arc, Mutex},

@@ -148,7 +148,7 @@ async fn what_is_wrong_with_it_is_told_and_the_api_is_written_all_the_same() {
     }
 }
 
-/// What a route hands in once its status says that everything stands.
+/// Returns the job that a route submits once its status says that everything is in place.
 fn again(stage: &Stage, pair: &Pair) -> Job {
     Job {
         trusted: true,

@@ -121,7 +121,7 @@ fn connection() -> Arc<Connection> {
     })
 }
 
-/// What came of one route: handed in and answered so long after the beginning.
+/// The times at which one route was submitted and answered, measured from the start.
 #[derive(Debug)]
 struct Answered {
     handed_in: Duration,

@@ -176,7 +176,7 @@ async fn coming_and_going_ends_as_the_last_word_says() {
             calm(&stage).await;
             let loaded = stage.tyk().loaded();
             match last {
-                // What another word of the same life wanted is the business of its reconcile, which knows of it.
+                // The route's reconcile knows the ids from earlier jobs with the same uid, and is responsible for them.
                 Some(n) => {
                     assert!(loaded.contains_key(&id(n)), "{mode:?}, round {round}");
                     let [(_, known)] = &stage.actors.known_ids(&key("a"))[..] else {

@@ -1,4 +1,4 @@
-//! What the stories stand on: a stand-in, actors that reach it, jobs.
+//! The fixtures of the stories: a stand-in, actors that reach it, jobs.
 
 use std::{
     collections::BTreeMap,

@@ -356,7 +356,7 @@ fn conflict(document: Value, operations: Operations) -> Option<String> {
     .unwrap()
 }
 
-/// What translation refuses is not passed over as "no conflict".
+/// A plan that translation refuses does not pass as "no conflict".
 #[test]
 fn a_plan_that_is_refused_anyway_says_so_instead_of_having_no_conflict() {
     let mut plan = with(json!({"x-tyk-api-gateway": {}}));

@@ -245,7 +245,7 @@ fn there_is_no_authentication() {
     assert_eq!(extension(&plan(), "/server/authentication"), Value::Null);
 }
 
-/// What the bytes are hashed and compared for.
+/// Hashing and comparing depend on the canonical bytes.
 #[test]
 fn canonical_bytes_are_sorted_and_parse_back() {
     let api = api(&plan());

@@ -282,12 +282,12 @@ fn replace_full_path_beside_replace_prefix_match() {
             "/a.b/new$1".to_owned()
         )
     );
-    // What strip leaves is already right when the prefix is removed.
+    // The stripped path is already right when the prefix is removed.
     plan.prefix = Some("/".to_owned());
     assert_eq!(rewrite(&plan, "post"), None);
 }
 
-/// What a client sends is looked through for references to secrets once the URL is rewritten: none is captured, and no
+/// Tyk searches a client's request for references to secrets once the URL is rewritten: none is captured, and no
 /// pattern fails to fit, since then the URL is looked through as it is.
 #[test]
 fn no_rewrite_captures_a_substitution_token() {

@@ -27,7 +27,7 @@ fn the_id_does_not_change_between_versions() {
     insta::assert_snapshot!(ids.join(" "), @"gwapi-f37bd0d6506eb6e7153a gwapi-9a85eef02da464c043d5");
 }
 
-/// What makes another API.
+/// A change to any of these inputs makes another API.
 #[test]
 fn the_id_derives_from_route_path_gateway_and_hostname() {
     let base = plan();
@@ -42,7 +42,7 @@ fn the_id_derives_from_route_path_gateway_and_hostname() {
     assert_eq!(ids.len(), 7, "each of the fields counts");
 }
 
-/// What an API does may change under its id.
+/// The behaviour of an API may change while its id stays.
 #[test]
 fn the_id_derives_from_nothing_else() {
     let base = plan();

@@ -1,4 +1,4 @@
-//! What a plan becomes in Tyk, row by row of the source's tables: identity, configuration, filters, backends,
+//! The translation of a plan for Tyk, row by row of the source's tables: identity, configuration, filters, backends,
 //! attachment. Against a running gateway: `gateway_contract`.
 #![allow(
     clippy::unwrap_used,

@@ -107,15 +107,15 @@ fn a_definitions_own_error_overrides_stay() {
     assert_eq!(found["value"]["403"].as_array().unwrap().len(), 2);
     assert_eq!(found["value"]["403"][1], theirs);
     assert_eq!(found["value"]["500"], json!([theirs]));
-    // What the definition has switched off is not switched on by the way.
+    // Overrides that the definition has disabled stay disabled.
     let found = with(false);
     assert_eq!(found["enabled"], true);
     assert_eq!(found["value"]["403"].as_array().unwrap().len(), 1);
     assert_eq!(found["value"]["500"], Value::Null);
 }
 
-/// What a definition says about a method that answers 404 must not come before the 404; what it allows or blocks there
-/// still means something for other methods.
+/// A definition's settings for a method that answers 404 must not come before the 404; its allow and block entries
+/// there still affect other methods.
 #[test]
 fn a_definitions_settings_for_unmatched_methods_are_left_out() {
     let mut plan = plan();

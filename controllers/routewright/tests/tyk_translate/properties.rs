@@ -1,4 +1,4 @@
-//! What holds for every plan: ids, bytes, and no substitution token in any document.
+//! The invariants of every plan: ids, bytes, and no substitution token in any document.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -159,7 +159,7 @@ proptest! {
         }
     }
 
-    /// What is called certain has a document.
+    /// A plan that is surely translatable has a document.
     #[test]
     fn a_certain_plan_is_never_refused(mut plan in plan(), full_paths in any::<bool>()) {
         if !full_paths {
@@ -201,7 +201,7 @@ proptest! {
         prop_assert_eq!(made(&plan).map(|api| api.canonical()), made(&other).map(|api| api.canonical()));
     }
 
-    /// What joins with an empty definition is what there would be without one, but for the way of the 404.
+    /// An empty definition gives the same document as no definition, except for the way of the 404.
     #[test]
     fn an_empty_definition_adds_nothing(plan in plan()) {
         let mut attached = plan.clone();
@@ -328,7 +328,7 @@ fn definition() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    /// Whatever the ConfigMap holds: no panic, and when a document comes out, the route has what is its own.
+    /// No content of the ConfigMap causes a panic, and a resulting document keeps the route's own fields.
     #[test]
     fn any_definition_is_refused_or_joined(document in definition(), plan in sound()) {
         let mut attached = plan.clone();
@@ -336,7 +336,7 @@ proptest! {
         let checked = base::check(&document);
         let conflict = attach::conflict(&attached);
         let joined = made(&attached);
-        // What is neither invalid nor in conflict has a document, but for a token, which the decoder looks for.
+        // A valid definition without a conflict has a document, unless it holds a token, which the decoder looks for.
         if let (Ok(()), Ok(None)) = (&checked, &conflict) {
             prop_assert!(matches!(joined, Ok(_) | Err(Refusal::Token { .. })), "{joined:?}");
         }
@@ -514,7 +514,7 @@ fn every_token_is_refused_in_every_value() {
     }
 }
 
-/// Who may write a definition of a namespace need not be who may know the gateway's secrets.
+/// A user who may write a definition in a namespace may have no right to the gateway's secrets.
 #[test]
 fn a_token_in_an_attached_definition_is_refused() {
     let mut plan = support::plan();

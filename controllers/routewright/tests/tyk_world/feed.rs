@@ -1,4 +1,4 @@
-//! What the model hears of the cluster: the world asked directly, without controllers.
+//! The model's input from the cluster: the tests query the index directly, without controllers.
 
 use std::{sync::Arc, sync::Mutex, time::Duration};
 

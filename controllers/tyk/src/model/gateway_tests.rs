@@ -222,7 +222,7 @@ fn each_listener_must_not_conflict_by_protocol() {
     assert_eq!(accepted(&world), "True ListenersNotValid");
 }
 
-/// What cannot be read must not look like "any host".
+/// An unreadable hostname must not look like "any host".
 #[test]
 fn a_listener_with_a_bad_hostname_is_refused_alone_and_admits_nothing() {
     let certificate = [secret_ref(None, "cert")];

@@ -108,7 +108,7 @@ mod tests {
             })
     }
 
-    /// What a name stands for, asked of one host.
+    /// Whether a name, which may be a wildcard, covers the host.
     fn covers(name: &str, host: &str) -> bool {
         name == host
             || name

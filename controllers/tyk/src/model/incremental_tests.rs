@@ -14,7 +14,7 @@ use super::{
     random::{self, Random, Snapshot},
 };
 
-/// What a history comes to: the objects that are left, and the last word on bundles.
+/// The result of a history: the remaining objects, and the last event about bundles.
 #[derive(Default)]
 pub(super) struct Left {
     objects: BTreeMap<(Kind, Key), Object>,

@@ -1,4 +1,4 @@
-//! What may stay in Tyk while a route cannot be written and what may not; routes that have no document; how many APIs
+//! The APIs that may stay in Tyk while a route cannot be written; routes that have no document; how many APIs
 //! a route may make; and which parent of a route comes first.
 
 use std::collections::BTreeSet;

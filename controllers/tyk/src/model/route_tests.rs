@@ -1042,7 +1042,7 @@ fn a_rejected_route_holds_no_claim() {
     assert_eq!(accepted(&world, "young"), "True Accepted");
 }
 
-/// What is kept in Tyk as it was written last still stands there: another API in its place would collide with it, and
+/// An API that is kept as last written still exists in Tyk: another API in its place would collide with it, and
 /// would not have its authentication.
 #[test]
 fn a_route_whose_apis_are_kept_holds_its_claim() {

@@ -99,7 +99,7 @@ fn backends_and_headers_of_a_route_count_as_bytes() {
     assert_eq!(accepted(&world, "r"), "True Accepted");
 }
 
-/// What is estimated is near what is made.
+/// The estimated size is close to the real size.
 #[test]
 fn the_estimate_of_a_document_is_near_its_size() {
     let plain = |path: &str| vec![rule(path, vec![backend("web", 80)])];

@@ -1,4 +1,4 @@
-//! What one Gateway or certificate takes from another: shared hosts, foreign names, redirects that come back.
+//! Conflicts between Gateways or between certificates: shared hosts, foreign names, redirects that come back.
 
 use std::sync::Arc;
 

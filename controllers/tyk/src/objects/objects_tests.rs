@@ -726,8 +726,8 @@ fn any_json() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
-    /// gateway-api bug 38: one odd object must not block the others. Whatever an object holds, with an identity it
-    /// decodes, and every rule is there at its index.
+    /// gateway-api bug 38: one odd object must not block the others. An object with an identity decodes with any
+    /// content, and every rule is there at its index.
     #[test]
     fn an_object_with_an_identity_always_decodes(kind in 0usize..11, spec in any_json(), status in any_json(), data in any_json()) {
         let (api_version, kind) = [

@@ -1,4 +1,4 @@
-//! The checks: which requests are made. What is expected of them is in `expected.txt`.
+//! The checks: which requests are made. The expected answers are in `expected.txt`.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -1457,7 +1457,7 @@ async fn status_atomic(n: &mut Notes, k: Kind) {
     .await;
 }
 
-/// What writing entries beside those of others relies on.
+/// Checks the behaviour that a controller relies on when it shares a status list with other controllers.
 async fn status_beside(n: &mut Notes, k: Kind) {
     let parent = |controller: &str, parent: Value, conditions: Value| json!({ "parentRef": parent, "controllerName": controller, "conditions": conditions });
     let accepted = || json!([condition("Accepted", "True")]);
@@ -1659,7 +1659,7 @@ async fn status_forced(n: &mut Notes, k: Kind) {
         )
         .await;
     n.show("status", &fewer.json["status"]);
-    // What another manager has in the entry holds it back, without what the schema requires of it.
+    // Another manager's fields keep the entry alive, without the fields that the schema requires.
     let none = s(json!({ "conditions": [condition("Accepted", "True")], "listeners": [] }));
     n.step_brief(
         "no listener",

@@ -12,7 +12,7 @@ use kube::Client;
 pub use checks::DENIED_USER;
 pub use notes::Notes;
 
-/// What came of one check.
+/// The outcome of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckOutcome {
     /// Every line is as expected.
@@ -28,7 +28,7 @@ pub enum CheckOutcome {
 pub struct CheckResult {
     /// Name of the check, with the kind it ran for: `apply twice / Ingress`.
     pub name: String,
-    /// What came of it.
+    /// The outcome of the check.
     pub outcome: CheckOutcome,
 }
 

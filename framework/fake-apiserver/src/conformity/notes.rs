@@ -34,7 +34,7 @@ impl Kind {
     }
 }
 
-/// What came back.
+/// The response to a request.
 #[derive(Clone, Debug)]
 pub(super) struct Seen {
     pub(super) code: u16,

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 
-/// What the thread of a test logs, as text.
+/// The log of a test's thread, as text.
 #[derive(Clone, Default)]
 pub(super) struct Log(Arc<Mutex<Vec<u8>>>);
 

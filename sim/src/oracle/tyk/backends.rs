@@ -17,7 +17,7 @@ pub(super) const UNRESOLVED: &str = "http://unresolved.backend.invalid";
 /// Shares of the traffic by authority; `None` for what is not resolved.
 pub(super) type Shares = BTreeMap<Option<String>, f64>;
 
-/// What a reference comes to.
+/// The result of resolving a reference.
 enum Target {
     Authorities(Vec<String>),
     Unresolved(&'static str),
@@ -160,7 +160,7 @@ fn weight(reference: &Value) -> u64 {
     at(reference, "/weight").as_u64().unwrap_or(1)
 }
 
-/// Who gets which share of the traffic of these references. `Maybe`: a reference is open.
+/// Returns each target's share of the traffic of these references. `Maybe`: a reference is open.
 pub(super) fn shares(
     world: &World<'_>,
     installation: &Installation<'_>,

@@ -34,7 +34,7 @@ pub(super) enum Outcome {
     Lost(String),
 }
 
-/// Who owns a document.
+/// The owner of a document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Owner {
     pub(super) namespace: String,
@@ -53,7 +53,7 @@ pub(super) struct Held<'a> {
     pub(super) document: &'a Value,
 }
 
-/// What follows from routes and documents together.
+/// The claims that follow from routes and documents together.
 pub(super) struct Claims {
     /// By route and place.
     outcomes: BTreeMap<(usize, Place), Outcome>,

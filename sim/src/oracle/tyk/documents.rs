@@ -19,7 +19,7 @@ use super::{
     rules::Rewrite,
 };
 
-/// What shares may differ by: Tyk's weights are small integers.
+/// The allowed difference between shares: Tyk's weights are small integers.
 const TOLERANCE: f64 = 0.0025;
 
 /// Compares what Tyk holds with what the routes want.

@@ -45,7 +45,7 @@ pub(super) fn normal_url(url: &str) -> String {
     url.strip_suffix(port).unwrap_or(&url).to_owned()
 }
 
-/// What a class comes to.
+/// The state of a class.
 #[derive(Clone, Debug)]
 pub(super) enum ClassState<'a> {
     /// No context, or it cannot be read.

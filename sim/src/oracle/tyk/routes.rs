@@ -34,7 +34,7 @@ pub(super) struct Yield {
     pub(super) narrower: Vec<String>,
 }
 
-/// What becomes of the APIs of a parent.
+/// The fate of the APIs of a parent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Apis {
     Written,
@@ -261,7 +261,7 @@ fn late_reasons(rules: &Rules<'_>, is_paused: bool, parent: &mut Parent<'_>) {
     parent.apis = apis;
 }
 
-/// What the listeners of a Gateway yield for a parentRef.
+/// The result of matching a parentRef against the listeners of a Gateway.
 enum Yields {
     NoListener,
     NotAllowed,

@@ -16,7 +16,7 @@ pub(super) const METHODS: [&str; 8] = [
     "GET", "PUT", "POST", "DELETE", "OPTIONS", "HEAD", "PATCH", "TRACE",
 ];
 
-/// What a rule puts in front of the path that is stripped.
+/// The text that a rule puts in front of the stripped path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Rewrite {
     None,
@@ -52,7 +52,7 @@ pub(super) struct Rules<'a> {
     pub(super) literal: BTreeSet<String>,
 }
 
-/// What one rule comes to.
+/// The result of decoding one rule.
 enum Decoded<'a> {
     Rule(Rule<'a>),
     Dropped,

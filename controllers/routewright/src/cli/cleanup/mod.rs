@@ -69,7 +69,7 @@ pub struct CleanupArgs {
     #[command(flatten)]
     pub namespaces: WatchNamespaces,
 
-    /// With --tyk: the operator's controllerName. What other controllers wrote is left alone.
+    /// With --tyk: the operator's controllerName. The command leaves the entries of other controllers alone.
     #[arg(long, env = "TYK_CONTROLLER_NAME", default_value = CONTROLLER_NAME, value_name = "NAME")]
     pub tyk_controller_name: String,
 
@@ -91,7 +91,7 @@ pub struct CleanupArgs {
     #[arg(long, env = "EXTRA_CA_FILE", value_name = "FILE")]
     pub extra_ca_file: Option<PathBuf>,
 
-    /// With --tyk: how long deleting APIs is tried, in seconds. What is left then is named, and everything else is done.
+    /// With --tyk: how long deleting APIs is tried, in seconds. The command then names the remaining APIs and continues.
     #[arg(long, default_value_t = 90, value_name = "SECONDS")]
     pub tyk_timeout: u64,
 

@@ -1,4 +1,4 @@
-//! What the reading commands know about a cluster, and how they learn it.
+//! The reading commands' view of a cluster, and the queries that fill it.
 //!
 //! A command is a pure function of a [`Snapshot`]. The snapshot records each [`Query`] that it cannot answer yet;
 //! [`evaluate`] sends those queries and runs the function again, until the function asks for nothing new. Only `reader`,

@@ -1,4 +1,4 @@
-//! What else follows from objects: addresses of a Gateway, and events.
+//! Further results of objects: addresses of a Gateway, and events.
 
 use std::collections::BTreeMap;
 

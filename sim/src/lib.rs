@@ -32,6 +32,7 @@ pub mod net;
 pub mod oracle;
 pub mod others;
 pub mod outside;
+pub mod pauses;
 pub mod play;
 pub mod random;
 pub mod register;

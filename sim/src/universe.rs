@@ -350,7 +350,7 @@ fn gateway(namespace: &str, name: &str, class: &str, hostname: Option<&str>) -> 
         listener["hostname"] = json!(hostname);
     }
     json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
-           "metadata": {"namespace": namespace, "name": name},
+           "metadata": {"namespace": namespace, "name": name, "annotations": {"routewright.dev/allow-pause": "true"}},
            "spec": {"gatewayClassName": class, "listeners": [listener]}})
 }
 

@@ -17,6 +17,9 @@ pub const ANNOTATION: &str = "routewright.dev/tyk-apis";
 /// The annotation with which a user pauses a route, and its value. Every installation obeys it.
 pub const PAUSE: (&str, &str) = ("routewright.dev/reconcile", "paused");
 
+/// The annotation with which the owner of a Gateway lets its routes pause, and its value.
+pub const ALLOW_PAUSE: (&str, &str) = ("routewright.dev/allow-pause", "true");
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

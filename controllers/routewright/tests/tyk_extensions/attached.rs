@@ -3,7 +3,7 @@
 use routewright_tyk::{objects::Kind, translate::identity};
 use serde_json::{Value, json};
 
-use crate::site::{Site, context, name_backend, object, on_each_gateway, route, spec, yaml};
+use crate::site::{Site, context, edge, name_backend, object, on_each_gateway, route, spec, yaml};
 
 /// Builds a definition for `red/shop` that asks for a key, and validates the parameter `n` of `/items`.
 pub(crate) fn with_key() -> [Value; 2] {
@@ -182,7 +182,9 @@ fn a_paused_route_keeps_its_backends_and_does_not_block_a_neighbour() {
         let rules = [("b", "{path: {value: /orders}}"), ("a", BETA)];
         let mut paused = route("red/shop", 1, spec(&["shop.test"], &rules));
         paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
-        site.apply([paused]);
+        let mut gateway = edge(yaml("[{name: http, port: 80, protocol: HTTP}]"));
+        gateway["metadata"]["annotations"] = json!({"routewright.dev/allow-pause": "true"});
+        site.apply([gateway, paused]);
         // and the neighbour changes its header
         let neighbour = "{path: {value: /orders/beta}, headers: [{name: x-new, value: '1'}]}";
         site.apply([route(

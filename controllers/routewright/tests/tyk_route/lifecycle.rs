@@ -171,6 +171,10 @@ async fn a_pause_outlasts_neither_a_grant_nor_the_right_to_a_listener() {
     bench.settle().await;
     let reaches_backend = |bench: &Bench| bench.tyk.at(URL)[&id("/a")].to_string().contains("billing.infra");
     bench.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));
+    bench.settle().await;
+    assert_eq!(bench.accepted(), "True/Accepted: 1 API", "the Gateway does not allow it yet");
+    let allow = json!({"metadata": {"annotations": {"routewright.dev/allow-pause": "true"}}});
+    bench.server.edit("Gateway", "infra", "edge", allow);
     assert_eq!(bench.settle().await, [STATUS]);
     assert!(bench.accepted().starts_with("True/Paused") && reaches_backend(&bench));
     assert_eq!(bench.attached(), 1);
@@ -191,4 +195,22 @@ async fn a_pause_outlasts_neither_a_grant_nor_the_right_to_a_listener() {
     );
     bench.settle().await;
     assert_eq!(bench.tyk.ids(URL), NOTHING);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_owner_of_a_gateway_ends_every_pause() {
+    // given a route that was paused and then edited, so that its spec no longer shows the backend in Tyk
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    let allow = |value| json!({"metadata": {"annotations": {"routewright.dev/allow-pause": value}}});
+    bench.server.edit("Gateway", "infra", "edge", allow("true"));
+    let mut other = rule("/a");
+    other["backendRefs"] = json!([{"name": "api", "port": 80}]);
+    bench.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}, "spec": {"rules": [other]}}));
+    bench.settle().await;
+    assert_eq!(bench.tyk.writes(), NOTHING);
+    // when the Gateway stops allowing pauses, then Tyk follows the spec
+    bench.server.edit("Gateway", "infra", "edge", allow("false"));
+    bench.settle().await;
+    assert_eq!(bench.tyk.writes(), [format!("POST {}", id("/a"))]);
+    assert_eq!(bench.event("PauseIgnored").len(), 1);
 }

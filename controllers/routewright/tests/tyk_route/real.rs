@@ -397,6 +397,8 @@ async fn a_paused_route_keeps_an_edit_in_tyk_until_it_resumes() {
     for kind in Kind::all() {
         // given a paused route
         let mut real = Real::begin(&kind, [route(&["/a"])]).await;
+        let allow = json!({"metadata": {"annotations": {"routewright.dev/allow-pause": "true"}}});
+        real.server.edit("Gateway", "infra", "edge", allow);
         real.edit(pause(json!("paused")));
         real.until("the pause", |r| r.accepted().starts_with("Paused: "))
             .await;

@@ -26,7 +26,7 @@ const SEVERITY: [&str; 4] = [
     "UnsupportedProtocol",
 ];
 
-/// Whether a backend lacks its ReferenceGrant. A pause must not outlast the grant.
+/// Whether a backend lacks its ReferenceGrant.
 pub(super) fn has_denied(resolved: &[Vec<Resolved>]) -> bool {
     let mut backends = resolved.iter().flatten();
     backends.any(|backend| matches!(backend, Err(("RefNotPermitted", _))))

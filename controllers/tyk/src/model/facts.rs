@@ -98,6 +98,8 @@ pub(super) struct GatewayFacts {
     pub(super) abilities: Abilities,
     /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
     pub(super) has_own_ports: bool,
+    /// The Gateway's owner lets routes pause.
+    pub(super) allows_pause: bool,
     /// The Gateway's own listeners, then those of its ListenerSets.
     pub(super) listeners: Vec<ListenerFacts>,
 }

@@ -90,6 +90,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             abilities: class.abilities,
             has_own_ports: entry.is_some_and(|entry| !entry.ports.is_empty()),
+            allows_pause: gateway.allows_pause,
             listeners: facts,
         },
     }

@@ -75,7 +75,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let mut wanted = Vec::new();
     for (key, facts) in facts {
         if attached_parents(&parents, &key).next().is_some() {
-            let base = match route.is_paused && !backend::has_denied(&resolved) {
+            let base = match planner.decide_pause(facts) {
                 true => Err(ParentRefusal::pause()),
                 false => base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key))),
             };
@@ -180,6 +180,23 @@ struct RoutePlanner<'a> {
 }
 
 impl<'a> RoutePlanner<'a> {
+    /// Whether the route pauses on a Gateway. Adds a notice if the route asks for a pause that does not apply.
+    fn decide_pause(&mut self, gateway: &GatewayFacts) -> bool {
+        let why = if !self.route.is_paused {
+            return false;
+        } else if !gateway.allows_pause {
+            let (key, (name, value)) = (&gateway.key, markers::ALLOW_PAUSE);
+            format!("Gateway {key} does not allow a pause; ask its owner to annotate it with {name}={value}")
+        } else if backend::has_denied(self.resolved) {
+            "a backend has no ReferenceGrant; see the condition ResolvedRefs".to_owned()
+        } else {
+            return true;
+        };
+        let message = format!("the annotation {} has no effect: {why}", markers::PAUSE.0);
+        self.notices.insert(("PauseIgnored", message));
+        false
+    }
+
     /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.
     fn arrange_rules(&mut self, gateway: &'a GatewayFacts, base: &Base) -> Arranged<'a> {
         let parents = || attached_parents(self.parents, &gateway.key);

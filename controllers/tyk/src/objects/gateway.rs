@@ -9,10 +9,11 @@ use super::{
     DecodeError, GATEWAY_GROUP, Meta, Problem, Scope,
     class::ParametersRef,
     field::{Field, non_empty},
-    meta::read_labels,
+    meta::{has_annotation, read_labels},
     problem::Quoted,
     text::parse_hostname,
 };
+use crate::markers::ALLOW_PAUSE;
 
 /// A Gateway of any class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub struct Gateway {
     pub meta: Meta,
     /// metadata.labels
     pub(crate) labels: BTreeMap<String, String>,
+    /// The Gateway has the annotation [`ALLOW_PAUSE`].
+    pub(crate) allows_pause: bool,
     /// spec.gatewayClassName
     pub class: String,
     /// spec.listeners
@@ -105,6 +108,7 @@ impl Gateway {
         let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec));
         Ok(Self {
             labels: read_labels(value),
+            allows_pause: has_annotation(value, ALLOW_PAUSE),
             problems,
             ..gateway
         })
@@ -127,6 +131,7 @@ impl Gateway {
         Self {
             meta,
             labels: BTreeMap::new(),
+            allows_pause: false,
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),

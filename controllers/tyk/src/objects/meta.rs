@@ -124,6 +124,12 @@ pub fn own_annotations(object: &Value) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// Whether an object has an annotation with this value.
+pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> bool {
+    let metadata = Field::root(object, "metadata");
+    metadata.field("annotations").field(name).text() == Some(value)
+}
+
 /// Returns the labels of an object.
 pub(super) fn read_labels(object: &Value) -> BTreeMap<String, String> {
     Field::root(object, "metadata")

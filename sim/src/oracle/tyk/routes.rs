@@ -227,6 +227,7 @@ fn parent<'a>(
     parent.accepted.extend(early);
     if early.is_empty() {
         let is_paused = route.annotation("routewright.dev/reconcile") == Some("paused")
+            && gateway.object.annotation("routewright.dev/allow-pause") == Some("true")
             && !backends::has_denied(world, installation, route);
         late_reasons(rules, is_paused, &mut parent);
     }

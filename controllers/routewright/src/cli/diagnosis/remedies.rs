@@ -211,6 +211,7 @@ const EVENT_STEPS: &[StepRow] = &[
     ("FieldNotManaged", "", Edit, "Remove the field, which has no effect."),
     ("ReservedPath", "", Edit, "Use another path, or set control_api_port on the Tyk gateway."),
     ("TooManyMatches", "", Edit, "Add a rule without conditions for the host and path."),
+    ("PauseIgnored", "", Plain, "Remove the annotation routewright.dev/reconcile, or the obstacle that the message names."),
     ("IsolationIncomplete", "", Edit, "Give the route hostnames."),
     ("OverlappingHosts", "", Edit, "Put the wildcard and the name below it into separate routes with the same paths."),
     ("DataPlanesIgnored", "", Plain, "Add data-planes to the chart value tyk.extensions, and set spec.dataPlanes in the context of the GatewayClass."),

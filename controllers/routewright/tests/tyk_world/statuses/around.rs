@@ -109,7 +109,16 @@ async fn given_these_objects_then_this_event() {
     let dashboard =
         json!({"env": {"mode": "pro", "url": "http://dashboard:3000", "auth": "open sesame", "org": "o"}});
     let tagged = json!({"dataPlane": {"serviceRef": {"name": "gateways"}, "tags": ["a"]}});
+    let mut paused = route_to("e-paused", "public");
+    paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
     let rows: Vec<Warned> = vec![
+        (
+            "PauseIgnored",
+            vec![paused],
+            "HTTPRoute",
+            "e-paused",
+            &["Gateway web/public", "routewright.dev/allow-pause=true"],
+        ),
         (
             "NoDataPlane",
             vec![without_plane("e-no-plane")],

@@ -29,7 +29,9 @@ pub(super) fn routes() -> Vec<Row> {
             ]
         };
     }
-    let mut paused = route_to("r-paused", "public");
+    let mut lenient = named(gateway(), "r-paused");
+    lenient["metadata"]["annotations"] = json!({"routewright.dev/allow-pause": "true"});
+    let mut paused = route_to("r-paused", "r-paused");
     paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
     let mut timeouts = route_to("r-value", "public");
     timeouts["spec"]["rules"][0]["timeouts"] = json!({"request": "5s"});
@@ -112,7 +114,7 @@ pub(super) fn routes() -> Vec<Row> {
             &["spec.hostnames", "Gateway web/r-hosts", "only.example.org"],
         ),
         row(
-            [paused],
+            [lenient, paused],
             At::Parent("r-paused", 0),
             &["Accepted True/Paused", "ResolvedRefs True/ResolvedRefs"],
             &["routewright.dev/reconcile"],

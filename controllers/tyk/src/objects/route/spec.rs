@@ -8,7 +8,7 @@ use crate::markers::PAUSE;
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, Meta, Scope,
     field::{Field, non_empty},
-    meta::own_annotations,
+    meta::{has_annotation, own_annotations},
     text::parse_hostname,
 };
 
@@ -25,10 +25,9 @@ impl HttpRoute {
             meta: Meta::decode(value, Scope::Namespaced)?,
             ..Self::default()
         };
-        let metadata = Field::root(value, "metadata");
-        route.is_paused = metadata.field("annotations").field(PAUSE.0).text() == Some(PAUSE.1);
+        route.is_paused = has_annotation(value, PAUSE);
         if route.meta.deleting {
-            route.held_by = metadata.field("finalizers").decode();
+            route.held_by = Field::root(value, "metadata").field("finalizers").decode();
             route.marks = own_annotations(value);
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));

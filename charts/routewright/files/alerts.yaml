@@ -49,6 +49,19 @@
   annotations:
     summary: "{{ $value }} websites by {{ $labels.kind }} are not served"
     description: The gateway has not accepted them. The condition WebsiteExposed repeats the gateway's message.
+- alert: RoutewrightKeysNotReady
+  expr: max(routewright_garage_keys{reason!="KeyReady"} and on (job, instance) $release) by (reason) > 0
+  for: 30m
+  labels: {severity: warning}
+  annotations:
+    summary: "{{ $value }} GarageKeys are not ready ({{ $labels.reason }})"
+    description: Their Secrets may be missing or out of date. The condition Ready of each GarageKey names the remedy.
+- alert: RoutewrightKeysReplaced
+  expr: sum(increase(routewright_garage_key_changes_total{change="KeyReplaced"}[1h]) and on (job, instance) $release) > 0
+  labels: {severity: warning}
+  annotations:
+    summary: Keys vanished from Garage and were replaced within the last hour
+    description: The Secrets hold new credentials. Clients that still use the old ones are refused.
 - alert: RoutewrightQueueGrows
   expr: max(workqueue_depth and on (job, instance) $release) by (controller) > 100
   for: 15m

@@ -117,6 +117,7 @@ fn a_release_has_the_dashboards_of_its_features() {
     let on = "grafanaDashboard.enabled=true";
     for (features, names) in [
         ("ingress.enabled=true", &["garage", "operator"][..]),
+        ("garageKeys.enabled=true", &["garage", "operator"]),
         ("tyk.enabled=true", &["operator", "tyk"]),
         (
             "tyk.enabled=true,garageBuckets.enabled=true",
@@ -138,6 +139,25 @@ fn a_release_has_the_dashboards_of_its_features() {
     let metadata = &render_kind("ConfigMap", &[on, placed])["metadata"];
     assert_eq!(metadata["namespace"], "grafana");
     assert_eq!(metadata["annotations"]["grafana_folder"], "Edge");
+}
+
+#[test]
+fn every_metric_of_keys_has_a_panel_and_an_alert() {
+    let (page, alerts) = (
+        read("docs/src/reference/metrics.md"),
+        read("charts/routewright/files/alerts.yaml"),
+    );
+    let names = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let names: Vec<&str> = names
+        .filter(|name| name.starts_with("routewright_garage_key"))
+        .collect();
+    assert!(!names.is_empty());
+    let dashboard = read_dashboard("garage").to_string();
+    for name in names {
+        assert!(dashboard.contains(name) && alerts.contains(name), "{name}");
+    }
 }
 
 /// Returns x, y, width and height in Grafana's grid.

@@ -9,6 +9,7 @@
 
 use routewright_e2e::{
     Result, Scenario,
+    audit::Mark,
     garage::{ADMIN, Garage, GarageOptions},
     operator::Operator,
     scenario,
@@ -21,6 +22,8 @@ use serde_json::{Value, json};
 const BUCKET: &str = "GarageBucket";
 const BUCKET_CRD: &str = "garagebuckets.garage.rajsingh.info";
 const THEIRS: &str = "garagebucket.garage.rajsingh.info/finalizer";
+const KEY: &str = "GarageKey";
+const GRANT: &str = "GarageReferenceGrant";
 const ACCOUNT: &str = "garage-operator";
 
 fn read_variable(name: &str) -> String {
@@ -122,6 +125,92 @@ async fn count_in_garage(garage: &Garage, call: &str) -> Result<usize> {
     Ok(garage.admin("GET", call, None).await?.as_array().unwrap().len())
 }
 
+fn build_object(kind: &str, name: &str, spec: Value) -> Value {
+    json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+}
+
+fn build_key(name: &str, mut spec: Value) -> Value {
+    spec["clusterRef"] = json!({"name": GARAGE});
+    // garage-operator knows no S3 address of a Garage that it does not manage.
+    spec["secretTemplate"] = json!({"includeEndpoint": false});
+    build_object(KEY, name, spec)
+}
+
+/// `before` and `secret` are the GarageKey `app` and its Secret as Routewright alone left them.
+async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Value) -> Result<()> {
+    // Row 8: when garage-operator finds our key, then it keeps the credentials, and removes our marker and our fields
+    let is_theirs = |key: &Value| key["status"]["keyId"].is_string().then(|| key.clone());
+    let key = stage.until("taken over", KEY, "app", is_theirs).await?;
+    let finalizers = json!([
+        before["metadata"]["finalizers"][0],
+        "garagekey.garage.rajsingh.info/finalizer"
+    ]);
+    assert_eq!(key["metadata"]["finalizers"], finalizers);
+    assert_eq!(
+        (key["spec"].get("rotation"), key["spec"].get("deletionPolicy")),
+        (None, None)
+    );
+    let listed = garage.admin("GET", "/v2/ListKeys", None).await?;
+    assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
+    assert_eq!(
+        (&listed[0]["id"], &listed[0]["name"]),
+        (&before["status"]["accessKeyId"], &json!("app"))
+    );
+    let now = stage.there("Secret", "app").await?;
+    for entry in ["access-key-id", "secret-access-key"] {
+        assert!(
+            now["data"][entry].is_string() && now["data"][entry] == secret["data"][entry],
+            "{entry}"
+        );
+    }
+
+    // Row 9: when both operators see a new key, then neither creates it
+    stage.apply(build_key("new", json!({}))).await?;
+    let is_refused = |key: &Value| {
+        key["status"]["conditions"]
+            .to_string()
+            .contains("cannot derive key material")
+            .then_some(())
+    };
+    stage
+        .until("refused by garage-operator", KEY, "new", is_refused)
+        .await?;
+    assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 1);
+    assert!(stage.get("Secret", "new").await?.is_none());
+
+    // Row 10: when our former key is deleted, then no finalizer holds it, and it leaves Garage in spite of Retain
+    stage.delete(KEY, "app").await?;
+    stage.gone(KEY, "app").await?;
+    assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 0);
+    Ok(())
+}
+
+async fn check_grant(stage: &Stage, ours: &Operator) -> Result<()> {
+    // Row 11: when garage-operator finds a grant, then it alone writes the status, and no finalizer holds the grant
+    let has_status = |grant: &Value| {
+        grant["status"]["conditions"]
+            .to_string()
+            .contains("GrantPresent")
+            .then(|| grant.clone())
+    };
+    let grant = stage
+        .until("reported by garage-operator", GRANT, "team", has_status)
+        .await?;
+    assert_eq!(grant["metadata"].get("finalizers"), None);
+    assert_eq!(
+        grant["spec"],
+        json!({"from": [{"kind": KEY, "namespace": "team"}]})
+    );
+    let asked = stage.asked(ours, Mark::START)?;
+    assert!(
+        !asked
+            .iter()
+            .any(|r| r.is_write() && r.resource.starts_with("garagereferencegrants")),
+        "{asked:#?}"
+    );
+    Ok(())
+}
+
 #[tokio::test]
 #[ignore = "needs GARAGE_OPERATOR_BIN and GARAGE_OPERATOR_CRDS"]
 async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
@@ -129,11 +218,17 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         // Given Routewright alone with an exposed bucket
         let stage = Stage::new(&s).await?;
         let garage = Garage::deploy(s.cluster, s.ns(), "store", &GarageOptions::default()).await?;
-        let values = json!({"ingress": {"enabled": true}, "garageBuckets": {"enabled": true}, "watchNamespaces": [s.ns()]});
+        let values = json!({"ingress": {"enabled": true}, "garageBuckets": {"enabled": true}, "garageKeys": {"enabled": true}, "watchNamespaces": [s.ns()]});
         let ours = Operator::process(s.cluster, values).await?;
         stage.apply(build_handle(&garage, GARAGE)).await?;
         stage.new_bucket("first", &build_exposure()).await?;
         stage.there("Ingress", "first-website").await?;
+        // And a key and a grant
+        stage.apply(build_key("app", json!({"deletionPolicy": "Retain", "rotation": {"overlap": "1h"}}))).await?;
+        stage.apply(build_object(GRANT, "team", json!({"from": [{"kind": KEY, "namespace": "team"}]}))).await?;
+        let is_ready = |key: &Value| (key["status"]["phase"] == "Ready").then(|| key.clone());
+        let key = stage.until("ready", KEY, "app", is_ready).await?;
+        let secret = stage.there("Secret", "app").await?;
         stage.calm(&ours).await?;
         let id = garage.bucket_id("first").await?;
 
@@ -204,7 +299,9 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
             stage.gone(BUCKET, name).await?;
         }
         assert_eq!(count_in_garage(&garage, "/v2/ListBuckets").await?, 0);
-        Ok(())
+
+        check_keys(&stage, &garage, &key, &secret).await?;
+        check_grant(&stage, &ours).await
     })
     .await;
 }

@@ -36,6 +36,37 @@ jobs:
       - run: sudo --preserve-env=HOME,CARGO_TERM_COLOR env "PATH=$PATH" .ci/run
       - if: always()
         run: sudo chown -R "$(id -u):$(id -g)" target ~/.cargo ~/.cache
+  kind:
+    # The scenarios of docs/src/scenarios.md and the demos, on a cluster that the repository does not build.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    # This job has never run. Until it has passed once, its failure must not block a release.
+    continue-on-error: true
+    env:
+      E2E_CLUSTER: kind
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: rustup toolchain install stable --profile minimal
+      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cache/routewright
+            target
+          key: kind-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
+          restore-keys: kind-${{ runner.os }}-
+      # Go verifies the module's checksum. This version pins a node image with Kubernetes 1.36 by digest.
+      - run: |
+          GOBIN="$RUNNER_TEMP/bin" go install sigs.k8s.io/kind@v0.32.0
+          echo "$RUNNER_TEMP/bin" >>"$GITHUB_PATH"
+      - run: cargo e2e test scenarios
+      - run: cargo demo && cargo demo tyk
   msrv:
     # The oldest compiler that Cargo.toml promises.
     runs-on: ubuntu-24.04

@@ -11,10 +11,16 @@ use serde::Deserialize;
 
 use crate::error::{IoContext, Result};
 
+/// The audit policy of the clusters that the harness starts.
+pub(crate) const POLICY: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules:\n\
+    - {level: None, nonResourceURLs: [/readyz*, /livez*, /healthz*]}\n- {level: Metadata}\n";
+
 /// An audit log file.
 #[derive(Debug, Clone)]
 pub struct AuditLog {
     path: PathBuf,
+    /// Requests before this place belong to earlier runs.
+    start: Mark,
 }
 
 /// A place in the log.
@@ -122,7 +128,18 @@ struct Status {
 impl AuditLog {
     /// The log at this path.
     pub fn new(path: PathBuf) -> Self {
-        Self { path }
+        Self {
+            path,
+            start: Mark::START,
+        }
+    }
+
+    /// Hides the requests that the log already has.
+    pub(crate) fn skip_past(self) -> Result<Self> {
+        Ok(Self {
+            start: self.mark()?,
+            ..self
+        })
     }
 
     /// The end of the log now. A request is in the log when its answer has been sent, so what was answered before
@@ -140,7 +157,8 @@ impl AuditLog {
     /// When the file cannot be read.
     pub fn since(&self, mark: Mark) -> Result<Vec<Request>> {
         let mut file = File::open(&self.path).at("open", &self.path)?;
-        file.seek(SeekFrom::Start(mark.0)).at("read", &self.path)?;
+        file.seek(SeekFrom::Start(mark.0.max(self.start.0)))
+            .at("read", &self.path)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).at("read", &self.path)?;
         Ok(parse(&String::from_utf8_lossy(&bytes)))

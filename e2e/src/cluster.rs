@@ -27,14 +27,18 @@ use crate::external::Relay;
 use crate::kind::Kind;
 use crate::net::{Answer, Forward, build_head, request, request_here};
 use crate::node::{Node, Options, addr, kubeconfig};
+use crate::outage::{ApiProxy, ApiServer};
 use crate::sh::{self, say};
 use crate::tools::{PATIENCE, Part, Tools};
-use crate::{external, image, wait};
+use crate::{catalog, external, image, reset, wait};
 
 /// Set to 1 by `cargo e2e`: scenarios run, and one that cannot is a failure. Otherwise they say that they were skipped.
 pub const SWITCH: &str = "ROUTEWRIGHT_E2E";
 
-const OWN_NODE: &str = "a node of its own, to stop services, delete CRDs or run commands inside";
+/// The label of the namespace `kube-system` by which the owner of an external cluster permits the deletion of CRDs.
+pub const DISPOSABLE: &str = "routewright.test/disposable";
+/// The label of every namespace that [`Cluster::namespace`] creates.
+pub(crate) const RUN_LABEL: &str = "routewright.test/run";
 
 /// A cluster.
 #[derive(Debug)]
@@ -49,6 +53,7 @@ pub struct Cluster {
     loaded: Mutex<Vec<PathBuf>>,
     once: tokio::sync::Mutex<Vec<String>>,
     scratch: PathBuf,
+    api_proxy: OnceLock<ApiProxy>,
 }
 
 #[derive(Debug)]
@@ -63,7 +68,9 @@ enum Backend {
         kind: Kind,
         reaper: Mutex<Option<(ChildStdin, Child)>>,
     },
-    Existing,
+    Existing {
+        audit: Option<AuditLog>,
+    },
 }
 
 static SHARED: tokio::sync::OnceCell<Cluster> = tokio::sync::OnceCell::const_new();
@@ -169,7 +176,8 @@ impl Cluster {
     fn existing(kubeconfig: &Path) -> Result<Self> {
         let kubeconfig = kubeconfig.canonicalize().at("find", kubeconfig)?;
         let scratch = std::env::temp_dir().join(format!("routewright-e2e-{}", std::process::id()));
-        Self::new(Backend::Existing, Tools::open()?, kubeconfig, scratch)
+        let audit = external::open_audit_log()?;
+        Self::new(Backend::Existing { audit }, Tools::open()?, kubeconfig, scratch)
     }
 
     fn new(backend: Backend, tools: Tools, kubeconfig: PathBuf, scratch: PathBuf) -> Result<Self> {
@@ -185,6 +193,7 @@ impl Cluster {
             loaded: Mutex::default(),
             once: tokio::sync::Mutex::default(),
             scratch,
+            api_proxy: OnceLock::new(),
         })
     }
 
@@ -206,12 +215,86 @@ impl Cluster {
     /// Returns the node, if the harness runs the cluster itself.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] on other clusters.
+    /// [`Error::Missing`] on other clusters.
     pub fn own_node(&self) -> Result<&Arc<Node>> {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node),
-            _ => Err(Error::Unavailable(OWN_NODE)),
+            _ => Err(Error::Missing(
+                "the harness's own node; a scenario that needs it belongs in LEFT_OUT of e2e/src/catalog.rs"
+                    .to_owned(),
+            )),
         }
+    }
+
+    pub(crate) fn is_disposable(&self) -> Result<bool> {
+        if !matches!(self.backend, Backend::Existing { .. }) {
+            return Ok(true);
+        }
+        let selector = format!("{DISPOSABLE}=true,kubernetes.io/metadata.name=kube-system");
+        let found = self.kubectl(["get", "namespace", "-l", &selector, "-o", "name"])?;
+        Ok(!found.trim().is_empty())
+    }
+
+    /// Guards a scenario that deletes or changes CRDs, or uses namespaces with fixed names.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] on an existing cluster without the label [`DISPOSABLE`].
+    pub fn require_disposable(&self) -> Result<()> {
+        let need = "permission to delete CRDs (the label routewright.test/disposable=true on the namespace kube-system)";
+        self.is_disposable()?
+            .then_some(())
+            .ok_or(Error::Unavailable(need))
+    }
+
+    /// Returns the controls for an outage of the API server. They affect operator processes that start after this call.
+    ///
+    /// # Errors
+    /// When the kubeconfig names no server.
+    pub fn control_api_server(&self) -> Result<ApiServer<'_>> {
+        if let Backend::Node { node, .. } = &self.backend {
+            return Ok(ApiServer::Process(node));
+        }
+        if let Some(proxy) = self.api_proxy.get() {
+            return Ok(ApiServer::Proxied(proxy));
+        }
+        let server = self.kubectl([
+            "config",
+            "view",
+            "--minify",
+            "-o",
+            "jsonpath={.clusters[0].cluster.server}",
+        ])?;
+        let proxy = ApiProxy::open(&server)?;
+        Ok(ApiServer::Proxied(self.api_proxy.get_or_init(|| proxy)))
+    }
+
+    /// Prepares a Bash script that has `kubectl` with all rights. It runs inside the harness's node, else on this machine.
+    ///
+    /// # Errors
+    /// When kubectl cannot be built.
+    pub fn shell_command(&self, script: &str) -> Result<Command> {
+        let options = ["-euo", "pipefail", "-c", script];
+        if let Backend::Node { node, .. } = &self.backend {
+            return Ok(node.command(["bash"].into_iter().chain(options)));
+        }
+        let kubectl = self.kubectl_command([""; 0])?;
+        let folder = Path::new(kubectl.get_program())
+            .parent()
+            .unwrap_or(Path::new("/"));
+        let path = format!(
+            "{}:{}",
+            folder.display(),
+            std::env::var("PATH").unwrap_or_default()
+        );
+        let mut shell = sh::command("bash", options);
+        shell
+            .envs(
+                kubectl
+                    .get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            )
+            .env("PATH", path);
+        Ok(shell)
     }
 
     /// The audit log.
@@ -221,7 +304,10 @@ impl Cluster {
     pub fn audit(&self) -> Result<AuditLog> {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node.audit()),
-            _ => external::open_audit_log(),
+            Backend::Kind { kind, .. } => Ok(AuditLog::new(kind.audit_log())),
+            Backend::Existing { audit } => audit
+                .clone()
+                .ok_or(Error::Unavailable("the audit log (E2E_AUDIT_LOG)")),
         }
     }
 
@@ -282,7 +368,11 @@ impl Cluster {
             Backend::Node { node, .. } => kubeconfig(&addr::api(), &node.state().join("pki/ca.crt"), &token),
             _ => {
                 let admin = self.kubectl(["config", "view", "--minify", "--flatten", "-o", "json"])?;
-                external::replace_credentials(&admin, &token)?
+                let text = external::replace_credentials(&admin, &token)?;
+                match self.api_proxy.get() {
+                    Some(proxy) => proxy.redirect(&text)?,
+                    None => text,
+                }
             }
         };
         let file = self.scratch.join(format!("{namespace}-{account}.kubeconfig"));
@@ -303,7 +393,7 @@ impl Cluster {
     /// When the API server refuses.
     pub async fn namespace(&self, prefix: &str) -> Result<Namespace<'_>> {
         let api: Api<NamespaceObject> = Api::all(self.client().await?);
-        let labels = [("routewright.test/run".to_owned(), std::process::id().to_string())];
+        let labels = [(RUN_LABEL.to_owned(), std::process::id().to_string())];
         let metadata = ObjectMeta {
             generate_name: Some(format!("{prefix}-")),
             labels: Some(labels.into()),
@@ -398,7 +488,7 @@ impl Cluster {
         match &self.backend {
             Backend::Node { node, .. } => node.import(std::slice::from_ref(&archive))?,
             Backend::Kind { kind, .. } => kind.load(&archive)?,
-            Backend::Existing => external::load_image(&archive)?,
+            Backend::Existing { .. } => external::load_image(&archive)?,
         }
         loaded.push(archive);
         Ok(())
@@ -561,7 +651,8 @@ impl Cluster {
             let relays = || self.idle_relays.lock().unwrap_or_else(PoisonError::into_inner);
             let args = ["-n", courier, "exec", "-i", "courier", "--", "/app", "relay"];
             let idle = relays().pop();
-            let mut relay = idle.map_or_else(|| Relay::start(self.kubectl_command(args)?), Ok)?;
+            let start = || Relay::start(self.kubectl_command(args)?, &self.scratch.join("relay.log"));
+            let mut relay = idle.map_or_else(start, Ok)?;
             let head = build_head(&method, &path, &headers, body.len());
             let answer = relay.exchange(to, &[head.as_bytes(), &body].concat())?;
             relays().push(relay);
@@ -687,7 +778,7 @@ impl Cluster {
                 }
             }
             Backend::Kind { kind, .. } => drop(kind.logs(&folder)),
-            Backend::Existing => {}
+            Backend::Existing { .. } => {}
         }
         copy_logs(&self.scratch, &folder);
         folder
@@ -707,7 +798,7 @@ impl Cluster {
                 }
                 Ok(())
             }
-            Backend::Existing => Ok(()),
+            Backend::Existing { .. } => Ok(()),
         }
     }
 }
@@ -937,15 +1028,25 @@ pub fn switched_on(name: &str) -> bool {
     on
 }
 
-/// Whether a test that starts its own node is to run; says so when not.
-pub fn may_start_node(name: &str) -> bool {
+/// Whether a scenario is switched on and the selected cluster can run it; says so when not.
+fn may_run(name: &str) -> bool {
     if !switched_on(name) {
         return false;
     }
-    if external::is_selected() {
-        external::report_skip(name, "a new node, which it starts itself");
-    }
-    !external::is_selected()
+    let need = catalog::find_need(name).filter(|_| external::is_selected());
+    need.inspect(|need| external::report_skip(name, need)).is_none()
+}
+
+/// Whether a test that starts its own node is to run; says so when not.
+///
+/// # Panics
+/// When the catalog lists the test for any cluster.
+pub fn may_start_node(name: &str) -> bool {
+    assert!(
+        catalog::find_need(name).is_some(),
+        "{name} starts a node, so it belongs in LEFT_OUT of e2e/src/catalog.rs"
+    );
+    may_run(name)
 }
 
 /// Runs a scenario on the shared cluster in a namespace of its own. When it fails, by error or panic, evidence is
@@ -959,13 +1060,19 @@ pub async fn scenario<F>(name: &'static str, body: impl FnOnce(Arc<Scenario>) ->
 where
     F: Future<Output = Result<()>>,
 {
-    if !switched_on(name) {
+    if !may_run(name) {
         return;
     }
     let cluster = match Cluster::shared().await {
         Ok(cluster) => cluster,
         Err(e) => panic!("{name} cannot run: {e}"),
     };
+    // Every other kind of cluster is new for each test program.
+    if matches!(cluster.backend, Backend::Existing { .. })
+        && let Err(e) = cluster.once("reset", reset::erase(cluster)).await
+    {
+        panic!("{name} cannot run: {e}");
+    }
     scenario_on(cluster, name, body).await;
 }
 

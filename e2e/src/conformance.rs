@@ -19,6 +19,7 @@ use crate::operator::Operator;
 use crate::sh::{self, say};
 use crate::tools::{self, Part};
 use crate::tyk::{Tyk, Which};
+use crate::workbench::Workbench;
 
 /// The GatewayClass of a run.
 pub const CLASS: &str = "routewright";
@@ -276,8 +277,8 @@ impl Outcome {
 /// # Errors
 /// When something does not get ready or the program cannot be started; never for a test that fails.
 pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -> Result<Outcome> {
-    // The suite's program runs inside the node.
-    cluster.own_node()?;
+    // The suite's namespaces have fixed names.
+    cluster.require_disposable()?;
     cluster.gateway_crds("standard").await?;
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;
@@ -298,7 +299,8 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     };
     let operator = Operator::pod(cluster, values).await?;
     say(format!("the conformance suite against {}", tyk.which.name()));
-    let outcome = blocking(move || suite(cluster, &options, usable)).await;
+    let program = SuiteProgram::prepare(cluster, namespace.name()).await?;
+    let outcome = blocking(move || suite(cluster, &program, &options, usable)).await;
     let kept = cluster.scratch().join("conformance-operator.log");
     let _ = fs::write(&kept, operator.logs().unwrap_or_default());
     let outcome = outcome?;
@@ -309,10 +311,45 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     Ok(outcome)
 }
 
+/// The suite's program on a workbench, because the suite sends requests to the Gateways' addresses.
+struct SuiteProgram {
+    path: PathBuf,
+    workbench: Workbench,
+    kubeconfig: PathBuf,
+}
+
+impl SuiteProgram {
+    async fn prepare(cluster: &'static Cluster, namespace: &str) -> Result<Self> {
+        let path = cluster.tools().program(Part::GatewayApi, "conformance.test")?;
+        cluster.kubectl(["-n", namespace, "create", "serviceaccount", "suite"])?;
+        let account = format!("--serviceaccount={namespace}:suite");
+        cluster.kubectl([
+            "create",
+            "clusterrolebinding",
+            namespace,
+            "--clusterrole=cluster-admin",
+            &account,
+        ])?;
+        // The label lets the next reset of an external cluster find the binding.
+        cluster.kubectl([
+            "label",
+            "clusterrolebinding",
+            namespace,
+            "app.kubernetes.io/name=routewright",
+        ])?;
+        let workbench = Workbench::start(cluster, namespace, vec![path.clone()]).await?;
+        let kubeconfig = workbench.write_kubeconfig(namespace, "suite").await?;
+        Ok(Self {
+            path,
+            workbench,
+            kubeconfig,
+        })
+    }
+}
+
 /// The program of the suite, twice: with the report, and for what is not claimed. `usable`: an address that a Gateway may
 /// request.
-fn suite(cluster: &Cluster, options: &RunOptions, usable: IpAddr) -> Result<Outcome> {
-    let program = cluster.tools().program(Part::GatewayApi, "conformance.test")?;
+fn suite(cluster: &Cluster, program: &SuiteProgram, options: &RunOptions, usable: IpAddr) -> Result<Outcome> {
     let log = cluster.scratch().join("conformance.log");
     let report = cluster.scratch().join("report.yaml");
     let mut outcome = Outcome {
@@ -332,7 +369,7 @@ fn suite(cluster: &Cluster, options: &RunOptions, usable: IpAddr) -> Result<Outc
             [only] => format!("-run-test={only}"),
             several => format!("-test.run=^TestConformance$/^({})$", several.join("|")),
         });
-        go(cluster, &program, &log, &args, &mut outcome)?;
+        go(program, &log, &args, &mut outcome)?;
         return Ok(outcome);
     }
     let left_out: Vec<&str> = CORE
@@ -353,14 +390,15 @@ fn suite(cluster: &Cluster, options: &RunOptions, usable: IpAddr) -> Result<Outc
         format!("-version={version}"),
         "-contact=https://routewright.dev".to_owned(),
     ]);
-    go(cluster, &program, &log, &args, &mut outcome)?;
+    go(program, &log, &args, &mut outcome)?;
+    program.workbench.download(&report)?;
     outcome.report = fs::read_to_string(&report).at("read", &report)?;
     let args = [
         format!("-supported-features={BESIDES_FEATURES}"),
         format!("-test.run=^TestConformance$/^({})$", BESIDES.join("|")),
     ];
     wait_for_settled_gateways(cluster)?;
-    go(cluster, &program, &log, &args, &mut outcome)?;
+    go(program, &log, &args, &mut outcome)?;
     Ok(outcome)
 }
 
@@ -389,20 +427,23 @@ fn operator_version() -> String {
     format!("v{}", env!("CARGO_PKG_VERSION"))
 }
 
-fn go(cluster: &Cluster, program: &Path, log: &Path, args: &[String], outcome: &mut Outcome) -> Result<()> {
+fn go(suite: &SuiteProgram, log: &Path, args: &[String], outcome: &mut Outcome) -> Result<()> {
+    let program = &suite.path;
     let mut words = vec![
+        "env".to_owned(),
+        format!("KUBECONFIG={}", suite.kubeconfig.display()),
         program.display().to_string(),
         "-test.v".to_owned(),
         "-test.timeout=40m".to_owned(),
         format!("-gateway-class={CLASS}"),
-        // The node goes with the run.
+        // The node goes with the run, and an external cluster is reset before the next.
         "-cleanup-base-resources=false".to_owned(),
     ];
     if !args.iter().any(|a| a.starts_with("-test.run")) {
         words.push("-test.run=^TestConformance$".to_owned());
     }
     words.extend(args.iter().cloned());
-    let mut c = cluster.own_node()?.command(words);
+    let mut c = suite.workbench.command(words)?;
     let file = File::options()
         .create(true)
         .append(true)

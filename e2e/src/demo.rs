@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::garage::{Garage, GarageOptions, PAGE};
 use crate::operator::Operator;
 use crate::tools::{PATIENCE, Part, Tools};
-use crate::{contour, net::Answer, sh, wait};
+use crate::{contour, external, net::Answer, sh, wait};
 
 /// Hostname of the demo's website.
 pub const HOST: &str = "hello.example.test";
@@ -67,14 +67,20 @@ pub fn prepare() -> Result<()> {
         "Programs",
         "Kubernetes, Contour, Envoy, Garage and the operator, built from source once and kept in a cache.",
     );
-    programs(&[&Part::NODE[..], &PARTS].concat())
+    programs(&PARTS)
 }
 
-/// Builds those of these programs that are missing, and the operator.
+/// Builds the operator, and the missing programs among `parts` and those of the cluster.
 pub(crate) fn programs(parts: &[Part]) -> Result<()> {
     let (begun, tools) = (Instant::now(), Tools::open()?);
     let mut missing = Vec::new();
-    for part in parts.iter().copied() {
+    // An external cluster needs only kubectl.
+    let cluster: &[Part] = if external::is_selected() {
+        &[Part::Kubernetes]
+    } else {
+        &Part::NODE
+    };
+    for part in cluster.iter().chain(parts).copied() {
         if !tools.present(part)? {
             missing.push(part);
         }
@@ -126,11 +132,18 @@ fn build_operator() -> Result<()> {
 
 /// Says that the cluster starts. Both demos have it as their second step of nine.
 pub fn announce_cluster() {
-    step(
-        2,
-        "A Kubernetes cluster",
-        "One node in Linux namespaces of its own: no Docker, nothing installed on this machine.",
-    );
+    let which = match external::is_selected() {
+        true => "The cluster that E2E_KUBECONFIG or E2E_CLUSTER selects.",
+        false => "One node in Linux namespaces of its own: no Docker, nothing installed on this machine.",
+    };
+    step(2, "A Kubernetes cluster", which);
+}
+
+/// Ends the demo's operator, unless the user keeps it or the harness's node takes it along.
+pub(crate) fn release_operator(cluster: &Cluster, operator: Operator, keep: bool) {
+    if keep || cluster.own_node().is_ok() {
+        std::mem::forget(operator);
+    }
 }
 
 /// Runs the demo on a cluster that has been up since `started`; `keep` leaves the page exposed. Returns the address
@@ -181,8 +194,7 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
     note(format!("ready after {}", seconds(begun)));
 
     let told = story(cluster, &garage, address, keep).await;
-    // The node takes them along; a kept one needs them.
-    std::mem::forget(operator);
+    release_operator(cluster, operator, keep);
     told.map(|()| address)
 }
 

@@ -18,7 +18,7 @@ pub const HOST: &str = "shop.example.test";
 /// Namespace of the application and its route.
 pub const NAMESPACE: &str = "shop";
 /// Namespace of Tyk, its connection and the Gateway.
-const PLATFORM: &str = "tyk";
+pub const PLATFORM: &str = "tyk";
 /// Path of the route.
 pub const PATH: &str = "/orders";
 const STEPS: usize = 9;
@@ -74,7 +74,7 @@ pub fn prepare() -> Result<()> {
         "Kubernetes, the operator and a Tyk, built from source once and kept in a cache.",
     );
     Which::given()?;
-    demo::programs(&[&Part::NODE[..], &PARTS].concat())
+    demo::programs(&PARTS)
 }
 
 /// Runs the demo on a cluster that has been up since `started`; `keep` leaves the route served. Returns the command that
@@ -121,10 +121,10 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
     let values = json!({"tyk": {"enabled": true}, "logLevel": "info"});
     let operator = Operator::pod(cluster, values).await?;
     note(format!("ready after {}", seconds(begun)));
-    // The node takes it along; a kept one needs it.
-    std::mem::forget(operator);
 
-    story(cluster, &tyk, keep).await?;
+    let outcome = story(cluster, &tyk, keep).await;
+    demo::release_operator(cluster, operator, keep);
+    outcome?;
     Ok(format!("curl -s -H 'Host: {HOST}' http://{}{PATH}", tyk.address))
 }
 

@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 
@@ -32,13 +32,12 @@ pub(crate) fn report_skip(scenario: &str, need: &str) {
     let _ = writeln!(std::io::stdout(), "{SKIPPED}{scenario}: needs {need}");
 }
 
-/// Opens the audit log that `E2E_AUDIT_LOG` names.
-pub(crate) fn open_audit_log() -> Result<AuditLog> {
-    let path = read_variable("E2E_AUDIT_LOG").map(PathBuf::from);
-    let path = path.ok_or(Error::Unavailable("the audit log (E2E_AUDIT_LOG)"))?;
-    Ok(AuditLog::new(
-        path.canonicalize().at("find E2E_AUDIT_LOG", &path)?,
-    ))
+/// Opens the audit log that `E2E_AUDIT_LOG` names, without the requests of earlier runs.
+pub(crate) fn open_audit_log() -> Result<Option<AuditLog>> {
+    let open = |path: String| {
+        AuditLog::new(Path::new(&path).canonicalize().at("find E2E_AUDIT_LOG", &path)?).skip_past()
+    };
+    read_variable("E2E_AUDIT_LOG").map(open).transpose()
 }
 
 /// Passes an image archive to the command in `E2E_LOAD_IMAGE`. Without that command, the cluster must have the image.
@@ -65,14 +64,22 @@ pub(crate) fn replace_credentials(kubeconfig: &str, token: &str) -> Result<Strin
 }
 
 /// Starts a program on this machine and appends its output to `log`. The program ends with this process at the latest.
-pub(crate) fn spawn(words: Vec<String>, log: &Path) -> Result<Process> {
+pub(crate) fn spawn(program: &Command, log: &Path) -> Result<Process> {
     let file = File::options()
         .create(true)
         .append(true)
         .open(log)
         .at("open", log)?;
     let mut command = sh::command("setpriv", ["--pdeathsig", "KILL"]);
-    command.args(words).stdin(Stdio::null());
+    command
+        .arg(program.get_program())
+        .args(program.get_args())
+        .stdin(Stdio::null());
+    command.envs(
+        program
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
     command.stdout(file.try_clone().at("open", log)?).stderr(file);
     let (sender, receiver) = mpsc::channel();
     // The kernel sends the signal when the parent *thread* ends, so that thread waits for the child.
@@ -92,8 +99,16 @@ pub(crate) fn spawn(words: Vec<String>, log: &Path) -> Result<Process> {
 pub(crate) struct Relay(Child);
 
 impl Relay {
-    /// Starts a command that runs `relay` of the test application.
-    pub(crate) fn start(mut command: Command) -> Result<Self> {
+    /// Starts a command that runs `relay` of the test application. Its errors go to `log`, because kubectl outlives the test
+    /// program and then reports the closed connection for a minute.
+    pub(crate) fn start(mut command: Command, log: &Path) -> Result<Self> {
+        command.stderr(
+            File::options()
+                .create(true)
+                .append(true)
+                .open(log)
+                .at("open", log)?,
+        );
         let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         Ok(Self(child.at("start", "the relay")?))
     }

@@ -4,8 +4,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::json;
+
 use crate::error::{Error, IoContext, Result};
-use crate::sh;
+use crate::{audit, sh};
 
 /// A kind cluster of that name.
 #[derive(Debug, Clone)]
@@ -45,6 +47,37 @@ impl Kind {
         self.dir.join("kind.kubeconfig")
     }
 
+    /// The API server's audit log on this machine.
+    pub fn audit_log(&self) -> PathBuf {
+        self.dir.join("audit/audit.log")
+    }
+
+    /// Writes the audit policy, and returns kind's configuration.
+    fn prepare_audit(&self) -> Result<String> {
+        let folder = self.dir.join("audit");
+        std::fs::create_dir_all(&folder).at("create", &folder)?;
+        // The API server would create a log that only root can read.
+        for (file, text) in [
+            (self.audit_log(), ""),
+            (folder.join("policy.yaml"), audit::POLICY),
+        ] {
+            std::fs::write(&file, text).at("write", &file)?;
+        }
+        let patch = json!({"kind": "ClusterConfiguration", "apiServer": {
+            "extraArgs": {
+                "audit-policy-file": "/audit/policy.yaml", "audit-log-path": "/audit/audit.log", "audit-log-maxsize": "4000",
+            },
+            "extraVolumes": [{"name": "audit", "hostPath": "/audit", "mountPath": "/audit", "pathType": "Directory"}],
+        }});
+        let node = json!({
+            "role": "control-plane", "kubeadmConfigPatches": [patch.to_string()],
+            "extraMounts": [{"hostPath": folder, "containerPath": "/audit"}],
+        });
+        Ok(format!(
+            "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{node}]\n"
+        ))
+    }
+
     /// Makes the cluster and waits until its node is Ready.
     ///
     /// # Errors
@@ -54,8 +87,7 @@ impl Kind {
         sh::run(docker)
             .map_err(|e| Error::Missing(format!("a running Docker for E2E_CLUSTER=kind ({e})")))?;
         let config = self.dir.join("kind.yaml");
-        let text = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{role: control-plane}]\n";
-        std::fs::write(&config, text).at("write", &config)?;
+        std::fs::write(&config, self.prepare_audit()?).at("write", &config)?;
         let (config, kubeconfig) = (
             config.display().to_string(),
             self.kubeconfig().display().to_string(),
@@ -159,11 +191,13 @@ mod tests {
             format!("kind delete cluster --name rw --kubeconfig {d}/kind.kubeconfig"),
         ];
         assert_eq!(calls.lines().collect::<Vec<_>>(), expected);
-        assert!(
-            std::fs::read_to_string(dir.join("kind.yaml"))
-                .unwrap()
-                .contains("kind: Cluster")
-        );
+        // And the node mounts the folder of the audit log
+        let config = std::fs::read_to_string(dir.join("kind.yaml")).unwrap();
+        let config: serde_json::Value = serde_saphyr::from_str(&config).unwrap();
+        assert_eq!(config["kind"], "Cluster");
+        let mounted = config["nodes"][0]["extraMounts"][0]["hostPath"].as_str().unwrap();
+        assert_eq!(Path::new(mounted).join("audit.log"), kind.audit_log());
+        assert!(kind.audit_log().is_file());
         std::fs::remove_dir_all(&dir).unwrap();
     }
 

@@ -2,7 +2,7 @@
 //!
 //! `tools` builds programs, `image` packs them, `node` runs Kubernetes in namespaces of its own, `audit` reads what
 //! was asked of it; `cluster` is what scenarios see of it, `operator`, `garage`, `contour` and `tyk` are what they put on it,
-//! `reader` what the documentation's reader finds on it;
+//! `reader` what the documentation's reader finds on it; `external`, `workbench`, `outage` and `reset` serve other clusters;
 //! `proof` puts known faults back for the simulator to find; `tiers` runs all tests, `demo`, `demo_tyk` and `bench` show the product. Its behaviour is stated by the scenarios in `tests/`,
 //! not here.
 #![cfg_attr(
@@ -18,6 +18,7 @@
 pub mod admission_cases;
 pub mod audit;
 pub mod bench;
+mod catalog;
 pub mod cluster;
 pub mod conformance;
 pub mod contour;
@@ -31,9 +32,11 @@ pub mod kind;
 pub mod net;
 pub mod node;
 pub mod operator;
+pub mod outage;
 pub mod programs;
 pub mod proof;
 pub mod reader;
+pub mod reset;
 pub mod s3;
 pub mod sh;
 pub mod stage;
@@ -41,6 +44,7 @@ pub mod tiers;
 pub mod tools;
 pub mod tyk;
 pub mod wait;
+pub mod workbench;
 
 pub use cluster::{Cluster, Scenario, scenario};
 pub use error::{Error, Result};

@@ -10,7 +10,7 @@ use routewright_e2e::sh::{self, say};
 use routewright_e2e::tiers::{self, Tier, Wanted};
 use routewright_e2e::tools::{PATIENCE, Part, Tools};
 use routewright_e2e::tyk::Which;
-use routewright_e2e::{Error, Result, bench, conformance, demo, demo_tyk, proof, reader};
+use routewright_e2e::{Error, Result, bench, conformance, demo, demo_tyk, external, proof, reader, reset};
 
 /// Scenarios on a real cluster, and that cluster by hand: a single-node Kubernetes in Linux namespaces of its own,
 /// without Docker. Without a command: `test cluster`.
@@ -30,7 +30,8 @@ enum What {
     ///
     /// `test` runs every tier, `test unit fake-api` these two, `test NAME` the scenarios with that part of a name or of
     /// the file e2e/tests/NAME, `test unit NAME` such tests of that tier. The last lines are `TIER: N passed, N failed, N skipped`; the exit
-    /// code is 0 only if every tier ran, passed something and failed nothing.
+    /// code is 0 only if every tier ran, passed something and failed nothing. `test scenarios [PROGRAM...]` runs only the tests
+    /// that need a cluster.
     Test {
         /// Tiers (unit, fake-api, sim, cluster); what follows goes to the test programs, e.g. a part of a test's name.
         #[arg(value_name = "TIER", trailing_var_arg = true, allow_hyphen_values = true)]
@@ -39,7 +40,7 @@ enum What {
     /// The main job on a cluster of its own: a request that fails, then comes back through an Ingress and an HTTPRoute.
     ///
     /// `demo tyk`: an HTTPRoute that Tyk serves, and one that is refused; with the stand-in for Tyk, or with a Tyk Gateway if
-    /// `TYK_GATEWAY_BIN` and `TYK_GATEWAY_TEMPLATES` give one.
+    /// `TYK_GATEWAY_BIN` and `TYK_GATEWAY_TEMPLATES` give one. `E2E_KUBECONFIG` or `E2E_CLUSTER=kind` selects another cluster.
     Demo {
         /// Which part of the product.
         #[arg(value_enum, default_value_t = Chapter::Website)]
@@ -57,10 +58,11 @@ enum What {
         words: Vec<String>,
     },
     /// Measure the operator; results in target/bench. Numbers: against raw writes of the same objects, with this many
-    /// buckets. `tyk`: Gateway API on Tyk, compared with Envoy Gateway; `tyk-alone`: without Envoy Gateway.
+    /// buckets. `tyk`: Gateway API on Tyk, compared with Envoy Gateway; `tyk-alone`: without Envoy Gateway. `keys`:
+    /// buckets and keys, against raw calls of Garage's Admin API.
     Bench {
         /// How many buckets, one measurement each; or `tyk` or `tyk-alone`, then any of the parts `race`, `edits`, `growth`
-        /// and `served`, and numbers of routes in place of the usual ones.
+        /// and `served`, and numbers of routes in place of the usual ones; or `keys`, then a number (1000).
         #[arg(value_name = "WHAT", default_values_t = ["1000".to_owned(), "10000".to_owned()])]
         what: Vec<String>,
     },
@@ -159,6 +161,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
                 ExitCode::FAILURE
             });
         }
+        What::Demo { chapter, keep } if external::is_selected() => return show_on_external(chapter, keep),
         What::Demo { chapter, keep } => return show(chapter, keep),
         What::Sim { words } => {
             if let [first, rest @ ..] = words.as_slice()
@@ -311,14 +314,16 @@ fn own_node(name: &str) -> Result<&'static Cluster> {
 
 fn measure(what: &[String]) -> Result<ExitCode> {
     const PROFILE: &str = "E2E_PROFILE";
+    let keys = bench::keys::parse_size(what)?;
     let tyk = bench::tyk::Selection::parse(what)?;
     let unknown = |w: &String| {
         Error::other(format!(
-            "{w:?} is neither a number of buckets nor tyk nor tyk-alone"
+            "{w:?} is neither a number of buckets nor keys, tyk or tyk-alone"
         ))
     };
     let sizes: Vec<usize> = match tyk {
         Some(_) => Vec::new(),
+        None if keys.is_some() => Vec::new(),
         None => what
             .iter()
             .map(|w| w.parse().map_err(|_| unknown(w)))
@@ -337,12 +342,14 @@ fn measure(what: &[String]) -> Result<ExitCode> {
     let runtime = runtime()?;
     let done = if let Some(selection) = &tyk {
         runtime.block_on(bench::tyk::run(cluster, selection))
+    } else if let Some(size) = keys {
+        runtime.block_on(bench::keys::run(cluster, size))
     } else {
         runtime.block_on(bench::run(cluster, &sizes))
     };
     cluster.down()?;
     let folder = done?;
-    if tyk.is_none() {
+    if tyk.is_none() && keys.is_none() {
         bench::stack(&folder)?;
     }
     say(format!("results in {}", folder.display()));
@@ -400,6 +407,65 @@ fn conform(against: Option<Against>, options: &conformance::RunOptions) -> Resul
     } else {
         ExitCode::FAILURE
     })
+}
+
+/// Shows a demo on an external cluster. Refuses to touch objects that exist, and removes its own unless `keep` is set.
+fn show_on_external(chapter: Chapter, keep: bool) -> Result<ExitCode> {
+    let begun = Instant::now();
+    if keep && std::env::var_os("E2E_KUBECONFIG").is_none_or(|file| file.is_empty()) {
+        return Err(Error::other(
+            "--keep needs a cluster that stays: create one with kind, and set E2E_KUBECONFIG",
+        ));
+    }
+    let (namespaces, class): (&[&str], _) = match chapter {
+        Chapter::Website => (&[demo::NAMESPACE], None),
+        Chapter::Tyk => (
+            &[demo_tyk::PLATFORM, demo_tyk::NAMESPACE],
+            Some("gatewayclass/tyk"),
+        ),
+    };
+    match chapter {
+        Chapter::Website => demo::prepare()?,
+        Chapter::Tyk => demo_tyk::prepare()?,
+    }
+    demo::announce_cluster();
+    let (started, runtime) = (Instant::now(), runtime()?);
+    let cluster = runtime.block_on(Cluster::shared())?;
+    let objects = namespaces.iter().map(|name| format!("namespace/{name}"));
+    for object in objects.chain(class.map(str::to_owned)) {
+        if cluster.kubectl(["get", &object]).is_ok() {
+            return Err(Error::other(format!(
+                "the demo creates {object}, which exists: delete it, or use another cluster"
+            )));
+        }
+    }
+    let shown = match chapter {
+        Chapter::Website => runtime.block_on(demo::run(cluster, started, keep)).map(drop),
+        Chapter::Tyk => runtime.block_on(demo_tyk::run(cluster, started, keep)).map(drop),
+    };
+    let mut removed = Ok(());
+    if !keep {
+        if let Some(class) = class {
+            // After an early failure, the class or its kind does not exist.
+            let _ = cluster.kubectl(["delete", class, "--wait=false"]);
+            let _ = cluster.kubectl([
+                "patch",
+                class,
+                "--type=merge",
+                "-p",
+                r#"{"metadata":{"finalizers":null}}"#,
+            ]);
+        }
+        removed = runtime.block_on(reset::remove_namespaces(cluster, namespaces));
+        cluster.down()?;
+    }
+    shown.and(removed)?;
+    let fate = if keep { "Kept" } else { "Removed" };
+    let (took, names) = (demo::seconds(begun), namespaces.join(", "));
+    demo::tell(format!(
+        "\nDone in {took}. {fate}: the operator, and the namespaces of the demo ({names})."
+    ));
+    Ok(ExitCode::SUCCESS)
 }
 
 fn show(chapter: Chapter, keep: bool) -> Result<ExitCode> {

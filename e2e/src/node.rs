@@ -856,12 +856,7 @@ fn logs(state: &Path) -> String {
 fn configs(state: &Path, name: &str) -> Result<()> {
     let s = state.display();
     let put = |file: &str, text: String| fs::write(state.join(file), text).at("write", state.join(file));
-    put(
-        "audit.yaml",
-        "apiVersion: audit.k8s.io/v1\nkind: Policy\nomitStages: [RequestReceived]\nrules:\n\
-         - {level: None, nonResourceURLs: [/readyz*, /livez*, /healthz*]}\n- {level: Metadata}\n"
-            .to_owned(),
-    )?;
+    put("audit.yaml", crate::audit::POLICY.to_owned())?;
     put(
         "containerd.toml",
         format!(

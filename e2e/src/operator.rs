@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -19,6 +19,7 @@ use crate::cluster::{Cluster, Namespace, blocking, repository};
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, Process, say};
 use crate::tools::PATIENCE;
+use crate::workbench::Workbench;
 use crate::{external, image, wait};
 
 /// Release name, and so the name of the Deployment and the service account.
@@ -80,6 +81,7 @@ enum How {
 
 #[derive(Debug)]
 struct Running {
+    /// With a workbench, the `kubectl exec` that ends with the operator.
     process: Process,
     start: Start,
 }
@@ -94,6 +96,8 @@ struct Start {
     log: PathBuf,
     metrics: u16,
     probes: u16,
+    /// The Pod in which the process runs, if it must reach the Services of an external cluster.
+    workbench: Option<Workbench>,
 }
 
 impl Operator {
@@ -161,15 +165,11 @@ impl Operator {
     /// inside the node under the chart's service account; waits until it is ready.
     ///
     /// On an external cluster the process runs on this machine. An operator that calls Garage or Tyk cannot reach them
-    /// from there, so it runs as a Pod and takes no signals.
+    /// from there, so it runs on a [`Workbench`] and cannot be frozen.
     ///
     /// # Errors
     /// When the operator does not become ready.
     pub async fn process(cluster: &'static Cluster, values: Value) -> Result<Self> {
-        let is_on = |toggle: &&str| values.pointer(toggle) == Some(&Value::Bool(true));
-        if cluster.own_node().is_err() && ["/garageBuckets/enabled", "/tyk/enabled"].iter().any(is_on) {
-            return Self::pod(cluster, values).await;
-        }
         let operator = Self::process_unready(cluster, values).await?;
         operator.ready().await?;
         Ok(operator)
@@ -223,9 +223,7 @@ impl Operator {
     fn running(&self) -> Result<&Running> {
         match &self.how {
             How::Process(running) => Ok(running),
-            How::Pod => Err(Error::Unavailable(
-                "an operator process that reaches the cluster's Services",
-            )),
+            How::Pod => Err(Error::other("the operator runs as a Pod, not as a process")),
         }
     }
 
@@ -250,7 +248,7 @@ impl Operator {
     /// When it does not answer.
     pub async fn metrics(&self) -> Result<String> {
         let (ip, port) = match &self.how {
-            How::Process(running) => (LOCALHOST, running.start.metrics),
+            How::Process(running) => (running.start.address(), running.start.metrics),
             How::Pod => (self.pod_ip().await?, 8080),
         };
         get(self.cluster, ip, port, "/metrics").await
@@ -262,7 +260,7 @@ impl Operator {
     /// When it does not answer.
     pub async fn probe(&self, path: &str) -> Result<String> {
         let (ip, port) = match &self.how {
-            How::Process(running) => (LOCALHOST, running.start.probes),
+            How::Process(running) => (running.start.address(), running.start.probes),
             How::Pod => (self.pod_ip().await?, 8081),
         };
         get(self.cluster, ip, port, path).await
@@ -339,7 +337,11 @@ impl Operator {
     /// # Errors
     /// On an operator that runs as a Pod.
     pub fn pid(&self) -> Result<Process> {
-        Ok(self.running()?.process)
+        let running = self.running()?;
+        match running.start.workbench {
+            None => Ok(running.process),
+            Some(_) => Err(Error::other("the operator does not run on this machine")),
+        }
     }
 
     /// SIGKILL, and waits for the end.
@@ -363,7 +365,7 @@ impl Operator {
     /// # Errors
     /// When it is no process or has ended.
     pub fn pause(&self) -> Result<()> {
-        self.running()?.process.freeze()
+        self.pid()?.freeze()
     }
 
     /// Goes on after [`Self::pause`].
@@ -371,7 +373,7 @@ impl Operator {
     /// # Errors
     /// When it is no process or has ended.
     pub fn resume(&self) -> Result<()> {
-        self.running()?.process.thaw()
+        self.pid()?.thaw()
     }
 
     /// Starts the process again after its end, with the same command line.
@@ -402,6 +404,12 @@ impl Drop for Operator {
                 // A failed scenario drops its operator before its evidence is collected.
                 let log = self.cluster.scratch().join(format!("{}.log", self.ns()));
                 let _ = fs::write(log, self.logs().unwrap_or_default());
+                // An external cluster outlives the run, and would keep the release's claim on its controller name.
+                if self.cluster.own_node().is_err() {
+                    let _ = self
+                        .cluster
+                        .helm(["uninstall", RELEASE, "-n", self.ns(), "--no-hooks"]);
+                }
             }
         }
         // Cluster-scoped rights would stay behind when only the namespace went.
@@ -435,7 +443,13 @@ impl Sibling {
     /// # Errors
     /// When it does not answer.
     pub async fn probe(&self, path: &str) -> Result<String> {
-        get(self.cluster, LOCALHOST, self.running.start.probes, path).await
+        get(
+            self.cluster,
+            self.running.start.address(),
+            self.running.start.probes,
+            path,
+        )
+        .await
     }
 
     /// The text of /metrics.
@@ -443,7 +457,13 @@ impl Sibling {
     /// # Errors
     /// When it does not answer.
     pub async fn metrics(&self) -> Result<String> {
-        get(self.cluster, LOCALHOST, self.running.start.metrics, "/metrics").await
+        get(
+            self.cluster,
+            self.running.start.address(),
+            self.running.start.metrics,
+            "/metrics",
+        )
+        .await
     }
 
     /// The process.
@@ -472,13 +492,26 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 static NEXT_PORT: AtomicU16 = AtomicU16::new(21_000);
 
 impl Start {
+    fn address(&self) -> IpAddr {
+        self.workbench.as_ref().map_or(LOCALHOST, Workbench::address)
+    }
+
+    /// The file on the workbench that holds the process id.
+    fn pid_file(&self) -> String {
+        format!("/tmp/{}.pid", self.metrics)
+    }
+
     fn place_ports(&mut self) {
         self.metrics = NEXT_PORT.fetch_add(2, Ordering::Relaxed);
         self.probes = self.metrics + 1;
-        self.env
-            .insert("METRICS_ADDR".to_owned(), format!("127.0.0.1:{}", self.metrics));
-        self.env
-            .insert("PROBE_ADDR".to_owned(), format!("127.0.0.1:{}", self.probes));
+        self.env.insert(
+            "METRICS_ADDR".to_owned(),
+            SocketAddr::new(self.address(), self.metrics).to_string(),
+        );
+        self.env.insert(
+            "PROBE_ADDR".to_owned(),
+            SocketAddr::new(self.address(), self.probes).to_string(),
+        );
     }
 }
 
@@ -488,7 +521,13 @@ impl Running {
     }
 
     fn end(&self, signal: Signal) -> Result<()> {
-        self.process.end(signal, Duration::from_secs(40))
+        let limit = Duration::from_secs(40);
+        let Some(workbench) = &self.start.workbench else {
+            return self.process.end(signal, limit);
+        };
+        let script = format!("kill -{} $(cat {})", signal.as_raw(), self.start.pid_file());
+        sh::run(workbench.command(["sh", "-c", &script])?)?;
+        self.process.wait_gone(limit)
     }
 
     async fn ready(&self, cluster: &'static Cluster) -> Result<()> {
@@ -497,7 +536,7 @@ impl Running {
                 return Ok(Err(Error::other("the operator has ended")));
             }
             let answer = cluster
-                .fetch("localhost", LOCALHOST, self.start.probes, "/readyz")
+                .fetch("localhost", self.start.address(), self.start.probes, "/readyz")
                 .await;
             match answer {
                 Ok(a) if a.status == 200 => Ok(Ok(())),
@@ -567,7 +606,14 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
     blocking(move || cluster.apply(&rest_text)).await?;
     in_force(cluster, ns, &rest).await?;
     let (args, env) = command_line(&deployment, ns)?;
-    let kubeconfig = cluster.kubeconfig_as(ns, RELEASE).await?;
+    let is_on = |toggle: &&str| values.pointer(&format!("/{toggle}/enabled")) == Some(&Value::Bool(true));
+    let calls_services = ["garageBuckets", "garageKeys", "tyk"].iter().any(is_on);
+    let (kubeconfig, workbench) = if calls_services && cluster.own_node().is_err() {
+        let workbench = Workbench::start(cluster, ns, vec![binary.clone()]).await?;
+        (workbench.write_kubeconfig(ns, RELEASE).await?, Some(workbench))
+    } else {
+        (cluster.kubeconfig_as(ns, RELEASE).await?, None)
+    };
     let logs = cluster.own_node().map(|node| node.state().join("log"));
     let log = logs
         .unwrap_or_else(|_| cluster.scratch().to_owned())
@@ -580,6 +626,7 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
         log,
         metrics: 0,
         probes: 0,
+        workbench,
     };
     start.place_ports();
     Ok(start)
@@ -706,9 +753,14 @@ fn run(cluster: &Cluster, start: &Start, ns: &str) -> Result<Process> {
     words.push(format!("KUBECONFIG={}", start.kubeconfig.display()));
     words.push(start.binary.display().to_string());
     words.extend(start.args.iter().cloned());
-    let started = match cluster.own_node() {
-        Ok(node) => node.spawn(words, &start.log),
-        Err(_) => external::spawn(words, &start.log),
+    let started = match (cluster.own_node(), &start.workbench) {
+        (Ok(node), _) => node.spawn(words, &start.log),
+        (Err(_), Some(workbench)) => {
+            let mut command =
+                workbench.command(["sh", "-c", r#"echo $$ >"$0"; exec "$@""#, &start.pid_file()])?;
+            external::spawn(command.args(words), &start.log)
+        }
+        (Err(_), None) => external::spawn(&sh::command("env", words), &start.log),
     };
     started.map_err(|e| Error::other(format!("operator process in {ns}: {e}")))
 }

@@ -36,9 +36,11 @@ pub fn chart_image(cluster: &Cluster) -> Result<String> {
 /// gateway's address.
 ///
 /// # Errors
-/// [`Error::Missing`] if the harness does not run the cluster; another error if a build fails.
+/// When a build fails.
 pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
-    link_programs(cluster).await?;
+    if cluster.own_node().is_ok() {
+        link_programs(cluster).await?;
+    }
     let address = contour::install(cluster).await?;
     cluster.load_part(Part::Garage).await?;
     blocking(move || {
@@ -94,7 +96,7 @@ pub fn blocks(page: &Path) -> Result<Vec<(usize, String)>> {
     }
 }
 
-/// Runs commands of a page in one shell inside of the node, in a folder; says where each block begins. What they
+/// Runs commands of a page in one shell ([`Cluster::shell_command`]), in a folder; says where each block begins. What they
 /// printed.
 ///
 /// # Errors
@@ -108,9 +110,7 @@ pub async fn follow(cluster: &'static Cluster, folder: &Path, blocks: &[(usize, 
     for (line, commands) in blocks {
         script.push_str(&format!("echo '== line {line}' >&2\n{commands}"));
     }
-    let c = cluster
-        .own_node()?
-        .command(["bash", "-euo", "pipefail", "-c", &script]);
+    let c = cluster.shell_command(&script)?;
     blocking(move || sh::run(c)).await
 }
 

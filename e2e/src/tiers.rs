@@ -13,7 +13,7 @@ use crate::error::{Error, IoContext, Result};
 use crate::programs::{self, Program};
 use crate::sh::{self, say};
 use crate::tools::{Part, Tools};
-use crate::{external, node};
+use crate::{catalog, external, node};
 
 /// A tier of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,12 +168,12 @@ fn tests(tier: Tier, filter: &[String]) -> Result<Count> {
     let out = &mut std::io::stdout();
     match tier {
         Tier::Unit => {
-            run_programs(tier, None, filter, &[], &mut count)?;
+            run_programs(tier, &[], filter, &[], &mut count)?;
             let mut documents = sh::command("cargo", ["test", "--doc", "--no-fail-fast"]);
             documents.args(programs::FEATURES).arg("--").args(filter);
             counted(from_repository(documents), &mut count, out)?;
         }
-        Tier::FakeApi => run_programs(tier, None, filter, &[], &mut count)?,
+        Tier::FakeApi => run_programs(tier, &[], filter, &[], &mut count)?,
         Tier::Sim => {
             let mut replay = sh::command("cargo", ["test", "--profile", "sim"]);
             replay.args(["-p", "routewright-sim", "--test", "replay"]);
@@ -183,8 +183,8 @@ fn tests(tier: Tier, filter: &[String]) -> Result<Count> {
         Tier::Cluster => {
             let garage = prepare()?.display().to_string();
             let environment = [(SWITCH, "1"), ("GARAGE_BIN", garage.as_str())];
-            let (program, filter) = one_program(filter)?;
-            run_programs(tier, program, filter, &environment, &mut count)?;
+            let (programs, filter) = select_tests(filter)?;
+            run_programs(tier, &programs, &filter, &environment, &mut count)?;
         }
     }
     Ok(count)
@@ -227,11 +227,11 @@ fn belongs(program: &Program, tier: Tier) -> bool {
 /// The programs that last longest. They begin first, so that the others run beside them.
 const LONG: [&str; 4] = ["chart", "conformance_extensions", "garage_real", "tyk_route"];
 
-/// Builds the test programs of a tier, or `one` of `e2e/tests`, and runs them, whatever the end of each. Each mostly waits, so
+/// Builds the test programs of a tier, or `only` some of `e2e/tests`, and runs them, whatever the end of each. Each mostly waits, so
 /// that several run at once.
 fn run_programs(
     tier: Tier,
-    one: Option<&str>,
+    only: &[String],
     filter: &[String],
     environment: &[(&str, &str)],
     count: &mut Count,
@@ -241,7 +241,7 @@ fn run_programs(
         _ => Vec::new(),
     };
     for (folder, member) in members(tier) {
-        let chosen = |name: &str| one.is_none_or(|one| *folder == "e2e" && one == name);
+        let chosen = |name: &str| only.is_empty() || (*folder == "e2e" && only.iter().any(|one| one == name));
         wanted.extend(targets(&format!("{folder}/tests"), |name| {
             member(name) && chosen(name)
         })?);
@@ -381,6 +381,29 @@ fn in_process(name: &str) -> bool {
 /// Test programs of the controllers that ask a real Garage or a real Tyk Gateway.
 fn needs_programs(name: &str) -> bool {
     matches!(name, "garage_real" | "gateway_contract")
+}
+
+/// Returns programs of `e2e/tests` (none means the whole tier) and their arguments. `scenarios [PROGRAM...]` selects the tests
+/// that need a cluster, so that the counts are those of the catalog.
+fn select_tests(words: &[String]) -> Result<(Vec<String>, Vec<String>)> {
+    let Some((_, named)) = words.split_first().filter(|(first, _)| *first == "scenarios") else {
+        let (program, filter) = one_program(words)?;
+        return Ok((program.map(str::to_owned).into_iter().collect(), filter.to_vec()));
+    };
+    let mut listed = catalog::list_scenarios()?;
+    if let Some(unknown) = named
+        .iter()
+        .find(|name| listed.iter().all(|one| one.program != **name))
+    {
+        return Err(Error::other(format!(
+            "{unknown} is no program of docs/src/scenarios.md"
+        )));
+    }
+    listed.retain(|one| named.is_empty() || named.contains(&one.program));
+    let (mut programs, names): (Vec<_>, Vec<_>) =
+        listed.into_iter().map(|one| (one.program, one.name)).unzip();
+    programs.dedup();
+    Ok((programs, names))
 }
 
 /// The test program of `e2e/tests` that the first word names, and the words after it; else all words are parts of names.
@@ -538,6 +561,19 @@ mod tests {
         assert_eq!(one_program(&given).unwrap(), (Some("traffic"), &given[1..]));
         let given = words("a_second traffic");
         assert_eq!(one_program(&given).unwrap(), (None, &given[..]));
+    }
+
+    #[test]
+    fn the_word_scenarios_selects_the_tests_that_need_a_cluster() {
+        let select = |text: &str| select_tests(&wanted(text).filter);
+        let (programs, names) = select("scenarios samples").unwrap();
+        assert_eq!(
+            (programs, names.len()),
+            (vec!["samples".to_owned()], 2),
+            "{names:?}"
+        );
+        assert!(select("scenarios").unwrap().1.len() > 60);
+        assert!(select("scenarios nonesuch").is_err());
     }
 
     fn shell(script: &str) -> (Result<()>, Count) {

@@ -9,9 +9,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use routewright_e2e::cluster::{Cluster, may_start_node};
+use routewright_e2e::cluster::may_start_node;
 use routewright_e2e::node::{Node, Options, Service, state_root};
-use routewright_e2e::operator::{RELEASE, chart};
 use routewright_e2e::sh::{self, Process, wait_for};
 use routewright_e2e::tools::Tools;
 use rustix::process::Signal;
@@ -109,65 +108,4 @@ fn a_node_ends_with_its_owner_however_that_ends() {
             assert!(!group.exists(), "{}", group.display());
         }
     }
-}
-
-#[test]
-fn the_chart_installs_its_crds_and_leaves_those_of_others_alone() {
-    if !may_start_node("the_chart_installs_its_crds_and_leaves_those_of_others_alone") {
-        return;
-    }
-    let options = Options {
-        name: name("chart"),
-        ..Options::default()
-    };
-    let cluster = Cluster::node(&options).unwrap();
-    let chart = chart().display().to_string();
-    let install = |namespace: &str, more: &[&str]| {
-        let words = [
-            "upgrade",
-            "--install",
-            RELEASE,
-            &chart,
-            "--create-namespace",
-            "-n",
-            namespace,
-        ];
-        cluster
-            .helm(words.iter().chain(["--set", "replicaCount=0"].iter()).chain(more))
-            .unwrap();
-    };
-    let crd = |path: &str| {
-        let name = "garagebuckets.garage.rajsingh.info";
-        cluster
-            .kubectl(["get", "crd", name, "-o", &format!("jsonpath={{{path}}}")])
-            .unwrap()
-    };
-    let owner = r".metadata.annotations.meta\.helm\.sh/release-namespace";
-    // Given a cluster without the CRDs: when the chart is installed, then it installs them
-    install("one", &[]);
-    cluster.established().unwrap();
-    assert_eq!(crd(owner), "one");
-    // When it is installed in another namespace, then the CRDs stay the first one's
-    install("two", &["--set", "ingress.enabled=true"]);
-    assert_eq!(crd(owner), "one");
-    // When a user changes the CRD, then the next upgrade of the first release restores it
-    let name = "garagebuckets.garage.rajsingh.info";
-    let patch = r#"{"spec": {"names": {"shortNames": ["other"]}}}"#;
-    cluster
-        .kubectl(["patch", "crd", name, "--type=merge", "-p", patch])
-        .unwrap();
-    install("two", &[]);
-    assert_eq!(crd(".spec.names.shortNames[0]"), "other");
-    install("one", &["--force-conflicts"]);
-    assert_ne!(crd(".spec.names.shortNames[0]"), "other");
-    // When both are removed, then the CRDs, and with them the users' objects, stay
-    for namespace in ["one", "two"] {
-        cluster.helm(["uninstall", RELEASE, "-n", namespace]).unwrap();
-    }
-    assert_eq!(crd(".metadata.name"), name);
-    let left = cluster
-        .kubectl(["get", "clusterroles,clusterrolebindings", "-o", "name"])
-        .unwrap();
-    assert!(!left.contains(RELEASE), "{left}");
-    cluster.down().unwrap();
 }

@@ -126,6 +126,7 @@ fn apply(s: &Scenario, file: &str) -> Result<()> {
 async fn every_sample_becomes_what_its_table_says() {
     scenario("every_sample_becomes_what_its_table_says", async |s| {
         let _alone = ALONE.lock().await;
+        s.cluster.require_disposable()?;
         let check = health_check("GarageBucket");
         // Given a gateway, the images, the operator with everything on, and the namespace with its Secret
         reader::furnish(s.cluster).await?;

@@ -1,6 +1,7 @@
 //! `cargo bench-local`: the operator against raw API-server writes of the same objects, on one node, in one run. Figures
 //! are written down (JSON, table, picture) and never asserted.
 
+pub mod keys;
 pub mod tyk;
 
 use std::collections::BTreeMap;

@@ -7,4 +7,5 @@
 )]
 
 mod companion;
+mod costs;
 mod garage;

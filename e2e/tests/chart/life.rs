@@ -294,6 +294,58 @@ async fn crds_belong_to_the_release_that_installed_them() {
     .await;
 }
 
+#[tokio::test]
+async fn the_chart_installs_its_crds_and_leaves_those_of_others_alone() {
+    scenario(
+        "the_chart_installs_its_crds_and_leaves_those_of_others_alone",
+        async |s| {
+            let _turn = TURN.lock().await;
+            without_crds(s.cluster).await?;
+            let (cluster, other) = (s.cluster, s.cluster.namespace("other").await?);
+            let (one, two, chart) = (s.ns(), other.name(), chart().display().to_string());
+            let install = |namespace: &str, more: &[&str]| {
+                let words = [
+                    "upgrade",
+                    "--install",
+                    "routewright",
+                    &chart,
+                    "-n",
+                    namespace,
+                    "--set",
+                    "replicaCount=0",
+                ];
+                cluster.helm(words.iter().chain(more))
+            };
+            let crd =
+                |path: &str| cluster.kubectl(["get", "crd", CRDS[0], "-o", &format!("jsonpath={{{path}}}")]);
+            let owner = r".metadata.annotations.meta\.helm\.sh/release-namespace";
+            // Given a cluster without the CRDs: when the chart is installed, then it installs them
+            install(one, &[])?;
+            cluster.established()?;
+            assert_eq!(crd(owner)?, one);
+            // When it is installed in another namespace, then the CRDs stay the first one's
+            install(two, &["--set", "ingress.enabled=true"])?;
+            assert_eq!(crd(owner)?, one);
+            // When a user changes the CRD, then the next upgrade of the first release restores it
+            let patch = r#"{"spec": {"names": {"shortNames": ["other"]}}}"#;
+            cluster.kubectl(["patch", "crd", CRDS[0], "--type=merge", "-p", patch])?;
+            install(two, &[])?;
+            assert_eq!(crd(".spec.names.shortNames[0]")?, "other");
+            install(one, &["--force-conflicts"])?;
+            assert_ne!(crd(".spec.names.shortNames[0]")?, "other");
+            // When both are removed, then the CRDs, and with them the users' objects, stay
+            for namespace in [one, two] {
+                cluster.helm(["uninstall", "routewright", "-n", namespace])?;
+            }
+            assert_eq!(crd(".metadata.name")?, CRDS[0]);
+            let left = cluster.kubectl(["get", "clusterroles,clusterrolebindings", "-o", "name"])?;
+            assert!(!left.contains("routewright"), "{left}");
+            Ok(())
+        },
+    )
+    .await;
+}
+
 /// Objects of a release that are still there, whatever kind; without Pods on their way out and what Kubernetes makes.
 fn left(release: &Release) -> Result<String> {
     let label = format!("app.kubernetes.io/instance={}", release.name);

@@ -293,9 +293,9 @@ pub(crate) async fn load(cluster: &'static Cluster, tag: &'static str) -> Result
 /// Resets the cluster to its state before any release. Removes the product's CRDs, all their objects regardless of
 /// finalizers, and the leftovers of failed scenarios.
 ///
-/// Runs only on the test's own node: on a cluster in real use this would delete the users' buckets.
+/// Runs only on a disposable cluster: on a cluster in real use this would delete the users' buckets.
 pub(crate) async fn without_crds(cluster: &'static Cluster) -> Result<()> {
-    cluster.own_node()?;
+    cluster.require_disposable()?;
     let wide = "clusterrole,clusterrolebinding,validatingadmissionpolicy,validatingadmissionpolicybinding";
     cluster.kubectl([
         "delete",

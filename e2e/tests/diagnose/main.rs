@@ -23,22 +23,31 @@ use routewright_e2e::{
     operator::{self, Operator},
     scenario, sh,
     stage::{SOON, Stage},
+    tools::Part,
     tyk::{Tyk, Which},
     wait,
+    workbench::Workbench,
 };
 use serde_json::{Value, json};
 
 use crate::causes::{Cause, DOMAIN, Site, Step};
 
-/// A user inside the node, with the plugin in `PATH`.
+/// A user inside the cluster's network, with the plugin in `PATH`.
 struct User {
     cluster: &'static Cluster,
+    workbench: Workbench,
     kubeconfig: PathBuf,
 }
 
 impl User {
     /// Creates a ServiceAccount in a namespace, and binds a role to it with these words of `kubectl create`.
-    async fn new(cluster: &'static Cluster, ns: &str, name: &str, binding: &[&str]) -> Result<Self> {
+    async fn new(
+        cluster: &'static Cluster,
+        workbench: &Workbench,
+        ns: &str,
+        name: &str,
+        binding: &[&str],
+    ) -> Result<Self> {
         cluster.kubectl(["-n", ns, "create", "serviceaccount", name])?;
         cluster.kubectl(
             [
@@ -50,7 +59,8 @@ impl User {
         )?;
         Ok(Self {
             cluster,
-            kubeconfig: cluster.kubeconfig_as(ns, name).await?,
+            workbench: workbench.clone(),
+            kubeconfig: workbench.write_kubeconfig(ns, name).await?,
         })
     }
 
@@ -61,16 +71,13 @@ impl User {
             self.cluster.scratch().display(),
             self.kubeconfig.display()
         );
-        let output = self
-            .cluster
-            .own_node()
-            .unwrap()
-            .command(["sh", "-c", &script])
-            .output()
-            .unwrap();
+        let output = sh::output(self.workbench.command(["sh", "-c", &script]).unwrap()).unwrap();
+        let code = output.status.code().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        // `kubectl exec` adds this line on an external cluster.
         (
-            output.status.code().unwrap(),
-            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+            code,
+            text.replace(&format!("command terminated with exit code {code}\n"), ""),
         )
     }
 
@@ -132,12 +139,17 @@ fn build_why(cause: &Cause) -> String {
 #[tokio::test]
 async fn every_command_explains_a_good_and_a_broken_cluster() {
     scenario("every_command_explains_a_good_and_a_broken_cluster", async |s| {
+        s.cluster.require_disposable()?;
         let (cluster, shop, other) = (s.cluster, s.cluster.namespace("shop").await?, s.cluster.namespace("other").await?);
         let ns = shop.name();
-        std::os::unix::fs::symlink(operator::binary()?, cluster.scratch().join("kubectl-routewright")).unwrap();
-        let admin = User::new(cluster, ns, "admin", &["clusterrolebinding", ns, "--clusterrole=cluster-admin"]).await?;
+        let (plugin, kubectl) = (operator::binary()?, cluster.tools().program(Part::Kubernetes, "kubectl")?);
+        let workbench = Workbench::start(cluster, s.ns(), vec![plugin.clone(), kubectl.clone()]).await?;
+        for (program, name) in [(plugin, "kubectl-routewright"), (kubectl, "kubectl")] {
+            sh::run(workbench.command([Path::new("ln"), Path::new("-s"), &program, &cluster.scratch().join(name)])?)?;
+        }
+        let admin = User::new(cluster, &workbench, ns, "admin", &["clusterrolebinding", ns, "--clusterrole=cluster-admin"]).await?;
         cluster.kubectl(["-n", ns, "create", "role", "tenant", "--verb=get,list", "--resource=services,events,endpointslices.discovery.k8s.io"])?;
-        let tenant = User::new(cluster, ns, "tenant", &["rolebinding", "tenant", "--role=tenant"]).await?;
+        let tenant = User::new(cluster, &workbench, ns, "tenant", &["rolebinding", "tenant", "--role=tenant"]).await?;
 
         // Before the installation, an administrator may install and a tenant may not
         admin.sees("check --pre", 0, &["the chart can install it", "! Gateway API: NotInstalled", "needed permissions are granted"]).await?;
@@ -171,7 +183,7 @@ async fn every_command_explains_a_good_and_a_broken_cluster() {
             let writes: Vec<_> = requests.iter().filter(|one| one.is_write() && !one.resource.ends_with("accessreviews")).collect();
             assert!(requests.len() > 10 && writes.is_empty(), "{writes:?}");
         }
-        Ok(())
+        cluster.kubectl(["delete", "clusterrolebinding", ns]).map(drop)
     })
     .await;
 }
@@ -358,11 +370,7 @@ async fn show_causes(admin: &User, site: &Site<'_>) -> Result<()> {
     for (cause, link) in causes.iter().zip(&found) {
         match &cause.step {
             Step::RunCommand => {
-                drop(
-                    cluster
-                        .own_node()?
-                        .exec(["sh", "-c", link["remedy"]["command"].as_str().unwrap()])?,
-                )
+                sh::run(cluster.shell_command(link["remedy"]["command"].as_str().unwrap())?)?;
             }
             Step::Apply(object) => steps.push(object.clone()),
         }
@@ -378,6 +386,7 @@ fn show_archive(admin: &User, garage: &Garage, ns: &str) -> Result<()> {
     let archive = admin.cluster.scratch().join("support.tar.gz");
     let (code, text) = admin.run(&format!("collect -f {}", archive.display()));
     assert!(code == 0 && !text.contains("could not be read"), "{text}");
+    admin.workbench.download(&archive)?;
     let tar = |flags: &str| sh::run(sh::command("tar", [Path::new(flags), &archive]));
     let (names, all) = (tar("-tzf")?, tar("-xzOf")?);
     println!("{text}{names}");

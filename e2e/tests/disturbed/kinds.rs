@@ -69,7 +69,7 @@ async fn the_gateway_api_comes_after_the_start_and_goes_again() {
         "the_gateway_api_comes_after_the_start_and_goes_again",
         async |s| {
             // Deleting a CRD would delete the routes of a cluster's other users.
-            s.cluster.own_node()?;
+            s.cluster.require_disposable()?;
             let stage = Stage::new(&s).await?;
             let crd = route_crd(&s)?;
             let _ = s
@@ -208,7 +208,7 @@ async fn the_gateway_api_comes_after_the_start_and_goes_again() {
 async fn a_route_that_nobody_can_read_hurts_nobody() {
     let _alone = ALONE.lock().await;
     scenario("a_route_that_nobody_can_read_hurts_nobody", async |s| {
-        s.cluster.own_node()?;
+        s.cluster.require_disposable()?;
         let stage = Stage::new(&s).await?;
         // Given a CRD that lets everything through
         let mut crd = route_crd(&s)?;
@@ -279,7 +279,7 @@ async fn an_older_bucket_crd_costs_a_field_and_not_the_condition() {
     scenario(
         "an_older_bucket_crd_costs_a_field_and_not_the_condition",
         async |s| {
-            s.cluster.own_node()?;
+            s.cluster.require_disposable()?;
             let name = "garagebuckets.garage.rajsingh.info";
             let stage = Stage::new(&s).await?;
             s.cluster.product_crds().await?;

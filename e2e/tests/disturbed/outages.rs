@@ -92,14 +92,12 @@ fn few(what: &str, stage: &Stage, operator: &Operator, mark: Mark, limit: usize)
 async fn an_api_server_that_restarts_loses_nothing() {
     let _alone = ALONE.lock().await;
     scenario("an_api_server_that_restarts_loses_nothing", async |s| {
+        let api_server = s.cluster.control_api_server()?;
         let (stage, operator) = given(&s).await?;
-        let node = s.cluster.own_node()?;
         // When the API server is killed, so that every watch is cut, and something happens behind the operator's back once it is there again
         let mark = stage.mark()?;
         let begun = Instant::now();
-        node.kill(Service::Apiserver)?;
-        node.start(Service::Apiserver)?;
-        node.wait_api()?;
+        api_server.restart()?;
         // The connection that was used last is cut, and may be found so by this request.
         wait::eventually("it is deleted", Duration::from_secs(90), || async {
             let deleted = stage.delete("Ingress", "site-website").await;
@@ -129,11 +127,11 @@ async fn an_api_server_that_restarts_loses_nothing() {
 async fn an_api_server_that_hangs_is_waited_for() {
     let _alone = ALONE.lock().await;
     scenario("an_api_server_that_hangs_is_waited_for", async |s| {
+        let api_server = s.cluster.control_api_server()?;
         let (stage, operator) = given(&s).await?;
-        let node = s.cluster.own_node()?;
         let mark = stage.mark()?;
         // When the API server is frozen for longer than a lease lasts
-        node.pause(Service::Apiserver)?;
+        api_server.set_frozen(true)?;
         let frozen = wait::throughout("the operator lives", Duration::from_secs(20), || async {
             match operator.pid() {
                 Ok(pid) if pid.alive() => Ok(()),
@@ -142,7 +140,7 @@ async fn an_api_server_that_hangs_is_waited_for() {
         })
         .await;
         let verbose = operator.probe("/readyz?verbose").await;
-        node.resume(Service::Apiserver)?;
+        api_server.set_frozen(false)?;
         frozen?;
         assert!(verbose?.contains("leader: false"), "a leader without a lease");
         // Then it leads again and all goes on

@@ -94,7 +94,12 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
     };
     with(Health::Broken)
         .find(|link| !link.is_symptom)
-        .or_else(|| with(Health::Broken).find(|link| link.reason == OUTDATED))
+        .or_else(|| {
+            // A deletion raises the generation, and a controller need not report on that generation.
+            let outdated = with(Health::Broken).find(|link| link.reason == OUTDATED)?;
+            let deleting = with(Health::Broken).find(|link| link.reason == "Deleting");
+            deleting.or(Some(outdated))
+        })
         .or_else(|| with(Health::Broken).next_back())
         .or_else(|| with(Health::Warning).next())
         .or_else(|| with(Health::Unknown).next())

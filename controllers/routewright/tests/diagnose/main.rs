@@ -10,11 +10,15 @@
 
 mod bad_input;
 mod commands;
+mod findings;
 mod probes;
 #[path = "../support/process.rs"]
 mod process;
+mod reasons;
 #[path = "../support/mod.rs"]
 mod support;
 mod terminal;
+#[path = "../support/tls.rs"]
+mod tls;
 #[path = "../support/tyk_objects.rs"]
 mod tyk_objects;

@@ -67,18 +67,24 @@ pub(crate) async fn run_command(mut command: Command, input: &'static str) -> Pr
     }
 }
 
+/// Lets a kind store any field, with its status as part of the object.
+pub(crate) fn with_any_field(kind: ResourceDef) -> ResourceDef {
+    let open = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    kind.without_status()
+        .with_schema(Schema::from_openapi(&open).open())
+}
+
 impl Terminal {
     /// A cluster with the platform of `tyk_objects`, and without an operator.
     pub(crate) async fn new() -> Self {
         let server = installed();
-        let open =
-            Schema::from_openapi(&json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}))
-                .open();
-        server.serve(
-            ResourceDef::custom("apps", "v1", "Deployment", "deployments")
-                .without_status()
-                .with_schema(open),
-        );
+        server.serve(with_any_field(ResourceDef::custom(
+            "apps",
+            "v1",
+            "Deployment",
+            "deployments",
+        )));
+        server.serve(with_any_field(ResourceDef::custom("", "v1", "Pod", "pods")));
         let (folder, url) = (Folder::new(), format!("http://{}", on_a_socket(&server).await));
         let kubeconfig = folder.kubeconfig(&url);
         Self {
@@ -124,6 +130,17 @@ impl Terminal {
             "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"namespace": "tyk", "name": "rw", "labels": labels},
             "spec": {"replicas": 0, "selector": {"matchLabels": labels},
                      "template": {"spec": {"containers": [{"name": "routewright", "image": "routewright:dev", "env": env}]}}},
+        }));
+    }
+
+    /// Adds a ready replica of an application in namespace `tyk`, with these variables.
+    pub(crate) fn add_pod(&self, name: &str, application: &str, env: Value) {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": application, "uid": "1"});
+        self.server.create(json!({
+            "apiVersion": "v1", "kind": "Pod",
+            "metadata": {"namespace": "tyk", "name": name, "labels": {"app.kubernetes.io/name": application}, "ownerReferences": [owner]},
+            "spec": {"containers": [{"name": application, "env": env}]},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
         }));
     }
 

@@ -524,6 +524,20 @@ async fn what_is_off_is_not_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn build_info_names_the_installation_that_the_alerts_select() {
+    let folder = Folder::new();
+    let url = format!("http://{}", on_a_socket(&cluster(nowhere())).await);
+    // The chart sets these two variables to the namespace and the name of the release.
+    let variables = [("POD_NAMESPACE", "web"), ("INSTANCE", "blue")];
+    let operator = Running::start_with(&folder, &url, &FLAGS, &variables);
+    let answer = reqwest::get(format!("http://{}/metrics", operator.metrics)).await;
+    let text = answer.unwrap().text().await.unwrap();
+    let version = env!("CARGO_PKG_VERSION");
+    let series = format!("routewright_build_info{{version=\"{version}\",installation=\"web/blue\"}} 1");
+    assert!(text.lines().any(|line| line == series), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_log_level_is_changed_while_running_and_nonsense_is_refused() {
     let folder = Folder::new();
     let server = cluster(nowhere());

@@ -11,7 +11,8 @@ use super::{
     connect::{KubeFlags, Session},
     diagnosis::{
         link::{Health, Link},
-        operator::{Installation, find_installations, report_not_installed},
+        lookalikes::separate_lookalikes,
+        operator::{Installation, report_not_installed},
     },
     failure::Failure,
     output::{OutputFlags, count_noun, print},
@@ -90,7 +91,7 @@ pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
         allows_probes: !args.no_probe,
         namespace: args.kube.namespace.as_deref(),
     };
-    let found = evaluate(&session, |snapshot| match find_installations(snapshot) {
+    let found = evaluate(&session, |snapshot| match separate_lookalikes(snapshot) {
         // A check that cannot see the operator must not pass in a script.
         Err(gap @ (Gap::Forbidden(_) | Gap::Failed(_))) if !args.pre => Err(gap),
         _ => Ok(run_checks(snapshot, session.describe(), scope)),
@@ -113,7 +114,10 @@ pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
 
 /// Runs the checks on a snapshot. Pure.
 pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -> Checklist {
-    let found = find_installations(snapshot);
+    let (found, lookalikes) = match separate_lookalikes(snapshot) {
+        Ok((found, lookalikes)) => (Ok(found), lookalikes),
+        Err(gap) => (Err(gap), Vec::new()),
+    };
     let installations = found.as_deref().unwrap_or_default();
     let mut crds = cluster::check_crds(snapshot, installations);
     crds.push(cluster::check_gateway_api(snapshot, installations));
@@ -153,7 +157,7 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
     let sections = [
         ("Kubernetes", vec![cluster::check_kubernetes(snapshot)]),
         ("CRDs", crds),
-        ("Operator", operator),
+        ("Operator", [operator, lookalikes].concat()),
         ("Permissions", permissions),
         (
             "Garage",

@@ -8,6 +8,7 @@ mod chain;
 pub mod conditions;
 mod gateway;
 pub mod link;
+pub mod lookalikes;
 pub mod operator;
 pub mod remedies;
 mod route;

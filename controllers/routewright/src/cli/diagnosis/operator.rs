@@ -9,6 +9,7 @@ use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
 
 /// The name of the operator's container, also under `nameOverride`.
 pub const CONTAINER: &str = "routewright";
+pub(super) const NAME_LABEL: &str = "app.kubernetes.io/name";
 const MAX_PODS: u32 = 20;
 const MAX_DEPLOYMENTS: u32 = 500;
 
@@ -40,15 +41,20 @@ pub struct ProcessState {
 
 /// Finds the Deployments of the operator in all namespaces.
 pub fn find_installations(snapshot: &Snapshot) -> Result<Vec<Installation<'_>>, Gap> {
-    let find = |labels| {
-        let deployments = snapshot.select(kinds::DEPLOYMENT, "", (labels, ""), Some(MAX_DEPLOYMENTS))?;
-        Ok::<Vec<_>, Gap>(deployments.iter().filter_map(Installation::of).collect())
-    };
-    match find("app.kubernetes.io/name=routewright")? {
+    match select_installations(snapshot, &format!("{NAME_LABEL}=routewright"))? {
         // The chart value nameOverride changes the label.
-        found if found.is_empty() => find("app.kubernetes.io/name"),
+        found if found.is_empty() => select_installations(snapshot, NAME_LABEL),
         found => Ok(found),
     }
+}
+
+/// Returns the Deployments that match a label selector and have the operator's container.
+pub(super) fn select_installations<'a>(
+    snapshot: &'a Snapshot,
+    labels: &str,
+) -> Result<Vec<Installation<'a>>, Gap> {
+    let deployments = snapshot.select(kinds::DEPLOYMENT, "", (labels, ""), Some(MAX_DEPLOYMENTS))?;
+    Ok(deployments.iter().filter_map(Installation::of).collect())
 }
 
 /// Returns the finding for a cluster without an installation.

@@ -56,6 +56,13 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 const TYK: &str = "tyk.tyk.io/v1alpha1";
 const NETWORKING: &str = "networking.k8s.io/v1";
 
+/// ClusterRoleBinding
+pub const CLUSTER_ROLE_BINDING: ObjectKind = ObjectKind::new(
+    "rbac.authorization.k8s.io/v1",
+    "ClusterRoleBinding",
+    "clusterrolebindings",
+)
+.cluster_scoped();
 /// GarageBucket
 pub const BUCKET: ObjectKind = ObjectKind::new(GARAGE, "GarageBucket", "garagebuckets");
 /// GarageKey

@@ -11,7 +11,8 @@ use crate::cli::{
         conditions::{summarize, summarize_current},
         find_class_context, find_parent_entry, is_tyk_class,
         link::{Health, Link},
-        operator::{Installation, ProcessState, find_installations, report_not_installed},
+        lookalikes::separate_lookalikes,
+        operator::{Installation, ProcessState, report_not_installed},
     },
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
 };
@@ -96,9 +97,10 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
         namespace: namespace.to_owned(),
         ..ClusterSummary::default()
     };
-    match find_installations(snapshot) {
-        Ok(found) if found.is_empty() => summary.notes.push(report_not_installed()),
-        Ok(found) => {
+    match separate_lookalikes(snapshot) {
+        Ok((found, _)) if found.is_empty() => summary.notes.push(report_not_installed()),
+        Ok((found, lookalikes)) => {
+            summary.notes.extend(lookalikes);
             summary.operators = found
                 .iter()
                 .map(|one| summarize_operator(snapshot, one))

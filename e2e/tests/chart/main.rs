@@ -15,6 +15,7 @@ mod image;
 mod keys;
 mod life;
 mod pipelines;
+mod queries;
 mod release;
 mod settings;
 mod signals;

@@ -34,7 +34,8 @@ fn render_kind(kind: &str, sets: &[&str]) -> Value {
         .unwrap()
 }
 
-fn render_rules(sets: &[&str]) -> Vec<Value> {
+/// Returns the alerts of the chart with these values.
+pub(crate) fn render_rules(sets: &[&str]) -> Vec<Value> {
     let object = render_kind(
         "PrometheusRule",
         &[&["prometheusRule.enabled=true"], sets].concat(),

@@ -529,7 +529,7 @@ async fn build_info_names_the_installation_that_the_alerts_select() {
     let url = format!("http://{}", on_a_socket(&cluster(nowhere())).await);
     // The chart sets these two variables to the namespace and the name of the release.
     let variables = [("POD_NAMESPACE", "web"), ("INSTANCE", "blue")];
-    let operator = Running::start_with(&folder, &url, &FLAGS, &variables);
+    let operator = Running::start_with(&folder, &url, &["--enable-ingress"], &variables);
     let answer = reqwest::get(format!("http://{}/metrics", operator.metrics)).await;
     let text = answer.unwrap().text().await.unwrap();
     let version = env!("CARGO_PKG_VERSION");

@@ -61,6 +61,9 @@ concurrency: 16
 guards:
   # DNS names that tenants may expose; each allows itself and every name below it. Any when empty.
   allowedHostnameSuffixes: []
+  # Allow a bucket only the hostnames at or below the domains in its Namespace's labels
+  # `hostnames.routewright.dev/<domain>=true`. The operator checks this, not the admission policy.
+  requireHostnameLabels: false
   # What the key of an annotation on an Ingress may begin with, e.g. `cert-manager.io/`. Anything when empty.
   allowedIngressAnnotationPrefixes: []
   # What the key of an annotation on an HTTPRoute may begin with. Anything when empty.

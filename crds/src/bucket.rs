@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{ClusterReference, Open, Quantity, conditions};
+use crate::rules::{BucketCors, BucketLifecycle, LifecycleRuleStatus};
 
 /// Desired state of a GarageBucket.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -110,9 +111,16 @@ pub struct GarageBucketSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub bucket_id: Option<String>,
-    /// Lifecycle rules of objects. Carried only: they have no effect, and an event says so.
+    /// Rules that delete old objects and unfinished uploads. Removing the field removes its rules from Garage. Needs
+    /// Garage 2.3 or newer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<BucketLifecycle>")]
     pub lifecycle: Option<Open>,
+    /// CORS rules for the website and the S3 API. Removing the field removes its rules from Garage. Needs Garage 2.3 or
+    /// newer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<BucketCors>")]
+    pub cors: Option<Open>,
     /// What happens to the bucket in Garage when this object is deleted. Delete removes it if it is empty and waits
     /// otherwise; Retain leaves it alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -341,6 +349,9 @@ pub struct GarageBucketStatus {
     /// Documents of the website that Garage has recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website_config: Option<Box<WebsiteConfigStatus>>,
+    /// The rules of spec.lifecycle that Garage has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lifecycle_rules: Option<Vec<LifecycleRuleStatus>>,
     /// Use of the quotas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_usage: Option<Box<QuotaUsage>>,

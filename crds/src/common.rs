@@ -51,6 +51,13 @@ pub struct SecretKeyReference {
 #[serde(from = "Value", into = "Value")]
 pub struct Open(Box<str>);
 
+impl Open {
+    /// Returns the number of bytes of the value as JSON.
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+}
+
 impl From<Value> for Open {
     fn from(value: Value) -> Self {
         Self(value.to_string().into())

@@ -27,6 +27,7 @@ pub mod grant;
 pub mod key;
 mod object;
 pub mod reference;
+pub mod rules;
 pub mod tyk;
 
 pub use bucket::{

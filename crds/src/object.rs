@@ -24,6 +24,7 @@ impl Object for GarageBucket {
             "websiteEnabled" => status.website_enabled.map(Value::from),
             "createdAt" => serde_json::to_value(status.created_at.as_ref()?).ok(),
             "websiteConfig" => serde_json::to_value(status.website_config.as_ref()?).ok(),
+            "lifecycleRules" => serde_json::to_value(status.lifecycle_rules.as_ref()?).ok(),
             "quotaUsage" => serde_json::to_value(status.quota_usage.as_ref()?).ok(),
             "websiteExposure" => serde_json::to_value(status.website_exposure.as_ref()?).ok(),
             _ => None,

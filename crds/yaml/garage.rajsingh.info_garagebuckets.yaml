@@ -104,6 +104,66 @@ spec:
                   rule: >-
                     self.name == oldSelf.name && has(self.__namespace__) ==
                     has(oldSelf.__namespace__) && (!has(self.__namespace__) || self.__namespace__ == oldSelf.__namespace__)
+              cors:
+                description: >-
+                  CORS rules for the website and the S3 API. Removing the field removes its rules
+                  from Garage. Needs Garage 2.3 or newer.
+                properties:
+                  rules:
+                    description: >-
+                      The rules, which replace all CORS rules in Garage. The first matching rule
+                      applies. An empty list removes them all.
+                    items:
+                      description: One CORS rule.
+                      properties:
+                        allowedHeaders:
+                          description: Request headers that a script may send, each with at most one `*`.
+                          items:
+                            type: string
+                          type: array
+                        allowedMethods:
+                          description: "Allowed methods: GET, HEAD, PUT, POST, DELETE."
+                          items:
+                            enum:
+                            - GET
+                            - HEAD
+                            - PUT
+                            - POST
+                            - DELETE
+                            type: string
+                          minItems: 1
+                          type: array
+                        allowedOrigins:
+                          description: >-
+                            Origins such as `https://app.example.com`, each with at most one `*`; or `*`
+                            for every origin.
+                          items:
+                            type: string
+                          minItems: 1
+                          type: array
+                        exposeHeaders:
+                          description: Response headers that a script may read.
+                          items:
+                            type: string
+                          type: array
+                        id:
+                          description: Name of the rule.
+                          type: string
+                        maxAgeSeconds:
+                          description: >-
+                            How long a browser may cache the answer to a preflight request. Garage 2.5
+                            stores the value and does not send it.
+                          format: int32
+                          minimum: 0
+                          type: integer
+                      required:
+                      - allowedMethods
+                      - allowedOrigins
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               deletionPolicy:
                 default: Delete
                 description: What happens to the bucket in Garage when its GarageBucket is deleted.
@@ -122,7 +182,66 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               lifecycle:
-                description: "Lifecycle rules of objects. Carried only: they have no effect, and an event says so."
+                description: >-
+                  Rules that delete old objects and unfinished uploads. Removing the field
+                  removes its rules from Garage. Needs Garage 2.3 or newer.
+                properties:
+                  rules:
+                    description: >-
+                      The rules, which replace all lifecycle rules in Garage. An empty list removes
+                      them all.
+                    items:
+                      description: One lifecycle rule. It needs at least one action.
+                      properties:
+                        abortIncompleteMultipartUploadDays:
+                          description: Aborts unfinished multipart uploads this many days after they began.
+                          format: int32
+                          minimum: 1
+                          type: integer
+                        expirationDate:
+                          description: >-
+                            Deletes objects from this date on, which must be midnight UTC. Not together
+                            with expirationDays.
+                          format: date-time
+                          type: string
+                        expirationDays:
+                          description: Deletes objects this many days after they were written.
+                          format: int32
+                          minimum: 1
+                          type: integer
+                        filter:
+                          description: "Limits the rule to the objects that meet all conditions. Left out: every object."
+                          properties:
+                            objectSizeGreaterThan:
+                              description: The object has more bytes than this.
+                              format: int64
+                              minimum: 0
+                              type: integer
+                            objectSizeLessThan:
+                              description: The object has fewer bytes than this.
+                              format: int64
+                              minimum: 1
+                              type: integer
+                            prefix:
+                              description: The object's key begins with this text.
+                              type: string
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        id:
+                          description: Name of the rule, unique in the bucket.
+                          minLength: 1
+                          type: string
+                        status:
+                          description: Whether Garage applies the rule; Enabled when left out.
+                          enum:
+                          - Enabled
+                          - Disabled
+                          type: string
+                      required:
+                      - id
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               localAliases:
@@ -372,6 +491,22 @@ spec:
               globalAlias:
                 description: Global alias that Garage has recorded.
                 type: string
+              lifecycleRules:
+                description: The rules of spec.lifecycle that Garage has.
+                items:
+                  description: A lifecycle rule that Garage has.
+                  properties:
+                    id:
+                      description: Name of the rule.
+                      type: string
+                    status:
+                      description: Enabled or Disabled.
+                      type: string
+                  required:
+                  - id
+                  - status
+                  type: object
+                type: array
               observedGeneration:
                 description: metadata.generation that the bucket controller has acted on.
                 format: int64

@@ -168,6 +168,12 @@ async fn every_sample_becomes_what_its_table_says() {
                     let said = stage.reason("blog", "Exposed").await?;
                     assert_eq!(said["message"], format!("HTTPRoute {NAMESPACE}/blog-website"));
                 }
+                "bucket-rules.yaml" => {
+                    let applied = |o: &Value| (o.pointer("/status/phase")? == "Ready").then_some(());
+                    stage.until("Ready", "GarageBucket", "uploads", applied).await?;
+                    stage.delete("GarageBucket", "uploads").await?;
+                    stage.gone("GarageBucket", "uploads").await?;
+                }
                 "reference-grant.yaml" => {
                     granted(&s, "team-a", json!({})).await?;
                     granted(&s, &format!("gold-{}", std::process::id()), json!({"tenant": "gold"})).await?;

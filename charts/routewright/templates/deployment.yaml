@@ -16,6 +16,7 @@
 {{- end }}
 - {name: WATCH_NAMESPACES, value: {{ join "," .Values.watchNamespaces | quote }}}
 - {name: ALLOWED_HOSTNAME_SUFFIXES, value: {{ join "," .Values.guards.allowedHostnameSuffixes | quote }}}
+- {name: REQUIRE_HOSTNAME_LABELS, value: {{ .Values.guards.requireHostnameLabels | quote }}}
 - {name: ALLOWED_INGRESS_ANNOTATION_PREFIXES, value: {{ join "," .Values.guards.allowedIngressAnnotationPrefixes | quote }}}
 - {name: ALLOWED_HTTPROUTE_ANNOTATION_PREFIXES, value: {{ join "," .Values.guards.allowedHTTPRouteAnnotationPrefixes | quote }}}
 - {name: ALLOWED_LABEL_PREFIXES, value: {{ join "," .Values.guards.allowedLabelPrefixes | quote }}}

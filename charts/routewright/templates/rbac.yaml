@@ -38,7 +38,7 @@ rules:
   {{- end }}
   verbs: [list, watch]
 {{- if or (include "routewright.garage" .) .Values.tyk.enabled }}
-# Labels, while a grant or a listener selects namespaces by them.
+# Labels, while a grant, a listener or guards.requireHostnameLabels needs them.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]

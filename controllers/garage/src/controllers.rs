@@ -116,7 +116,7 @@ fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> 
         .status(connect_only::CONTRACT)
 }
 
-/// Watches the labels of namespaces only while a grant selects by them.
+/// Watches the labels of namespaces only while a grant or the guard of hostnames needs them.
 async fn follow_namespaces(caches: Caches) {
     let changed = Arc::new(Notify::new());
     let notify = Arc::clone(&changed);

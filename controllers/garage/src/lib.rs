@@ -15,6 +15,7 @@ pub mod controllers;
 pub mod exposure;
 pub mod facts;
 pub mod key;
+mod pause;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

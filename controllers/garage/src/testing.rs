@@ -55,6 +55,7 @@ struct FakeBucket {
     aliases: BTreeSet<String>,
     website: Option<WebsiteDocuments>,
     quotas: BucketQuotas,
+    rules: rules::FakeRules,
     objects: u64,
     bytes: u64,
 }
@@ -68,6 +69,7 @@ struct FakeState {
     log: Vec<(Call, String)>,
     faults: Vec<(Call, Fault)>,
     health: Option<ClusterHealth>,
+    is_ignoring_rules: bool,
 }
 
 /// A Garage in memory. Clones share it.
@@ -205,6 +207,8 @@ impl FakeState {
             global_aliases: bucket.aliases.iter().cloned().collect(),
             website_access: bucket.website.is_some(),
             website_config: bucket.website.clone(),
+            lifecycle_rules: bucket.rules.lifecycle.clone(),
+            cors_rules: bucket.rules.cors.clone(),
             objects: bucket.objects,
             bytes: bucket.bytes,
             quotas: bucket.quotas,
@@ -289,6 +293,9 @@ impl GarageAdmin for FakeGarage {
             let Some(bucket) = s.buckets.get_mut(id) else {
                 return refuse(AdminErrorClass::NotFound, Call::UpdateBucket, "404 NoSuchBucket");
             };
+            if !s.is_ignoring_rules {
+                bucket.rules.apply(update)?;
+            }
             match &update.website {
                 None => {}
                 Some(WebsiteUpdate::Enable(documents)) => bucket.website = Some(documents.clone()),
@@ -418,6 +425,7 @@ impl FakeOwner {
                 .get(ALIASES_ANNOTATION)
                 .map(|a| parse_aliases(a))
                 .unwrap_or_default(),
+            rules: crate::bucket::RuleRecord::parse(state.annotations.get(crate::bucket::RULES_ANNOTATION)),
             ..Known::default()
         }
     }
@@ -778,7 +786,7 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
             index_document: index.to_owned(),
             error_document: error.map(str::to_owned),
         })),
-        quotas: None,
+        ..BucketUpdate::default()
     };
     let quotas = |max_size, max_objects| BucketQuotas {
         max_size,
@@ -813,8 +821,8 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
         "quotas changed unasked".into()
     })?;
     let only_quotas = BucketUpdate {
-        website: None,
         quotas: Some(quotas(None, Some(0))),
+        ..BucketUpdate::default()
     };
     let info = ok(
         admin.update_bucket(&one.id, &only_quotas).await,
@@ -827,6 +835,7 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
     let none = BucketUpdate {
         website: Some(WebsiteUpdate::Disable),
         quotas: Some(quotas(None, None)),
+        ..BucketUpdate::default()
     };
     for what in ["switch off", "switch off twice"] {
         let info = ok(admin.update_bucket(&one.id, &none).await, what)?;
@@ -835,6 +844,8 @@ pub async fn garage_contract(world: &dyn GarageWorld, tag: &str) -> Suite {
         })?;
         expect(info.quotas == quotas(None, None), || format!("{what}: {info:?}"))?;
     }
+
+    rules::check_rules_contract(admin, &name("rules")).await?;
 
     // Deleting.
     world.put_object(&one.id).await;
@@ -1150,5 +1161,7 @@ pub async fn drive_until(
 }
 
 mod keys;
+mod rules;
+pub use rules::build_rules_update;
 #[cfg(test)]
 mod tests;

@@ -479,12 +479,7 @@ impl Site<'_> {
                 "BackendNotFound",
                 "edit spec.websiteExposure of the bucket",
             ),
-            unreported(needs(
-                vec![paused],
-                "Paused",
-                "Remove the annotation",
-                Step::RunCommand,
-            )),
+            needs(vec![paused], "Paused", "Resume the bucket", Step::RunCommand),
         ]
     }
 }

@@ -19,7 +19,7 @@ pub trait GarageAdmin: Send + Sync {
     async fn bucket_by_alias(&self, alias: &str) -> Result<BucketInfo, AdminError>;
     /// Makes a bucket with one global alias.
     async fn create_bucket(&self, alias: &str) -> Result<BucketInfo, AdminError>;
-    /// Changes website and quotas.
+    /// Changes website, quotas and rules.
     async fn update_bucket(&self, id: &BucketId, update: &BucketUpdate) -> Result<BucketInfo, AdminError>;
     /// Gives a bucket a further global alias. Nothing happens if it has it already.
     async fn add_alias(&self, id: &BucketId, alias: &str) -> Result<BucketInfo, AdminError>;

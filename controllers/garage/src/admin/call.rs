@@ -49,7 +49,7 @@ impl Call {
                 "every bucket: find it and compare it; the probe, where GetClusterHealth is refused"
             }
             Self::CreateBucket => "a bucket without `spec.bucketId`",
-            Self::UpdateBucket => "website and quotas",
+            Self::UpdateBucket => "website, quotas, lifecycle and CORS rules",
             Self::AddBucketAlias => "the wanted alias",
             Self::RemoveBucketAlias => {
                 "an alias that is no longer wanted, and the alias that a creation begins with"

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeMap as _};
 
+use super::rules::{CorsRule, LifecycleRule};
+
 /// The most global aliases of one bucket: as a list they take eight times the memory of their text.
 const ALIASES_CAP: usize = 4096;
 
@@ -93,6 +95,12 @@ pub struct BucketInfo {
     /// The website's documents; absent while it is not a website.
     #[serde(default)]
     pub website_config: Option<WebsiteDocuments>,
+    /// Its lifecycle rules; absent if it has none, and before Garage 2.3.
+    #[serde(default)]
+    pub lifecycle_rules: Option<Vec<LifecycleRule>>,
+    /// Its CORS rules; absent if it has none, and before Garage 2.3.
+    #[serde(default)]
+    pub cors_rules: Option<Vec<CorsRule>>,
     /// Objects in it.
     #[serde(default)]
     pub objects: u64,
@@ -141,6 +149,12 @@ pub struct BucketUpdate {
     /// Both quotas; Garage replaces them as a pair.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quotas: Option<BucketQuotas>,
+    /// All lifecycle rules; an empty list removes them.
+    #[serde(rename = "lifecycleRules", skip_serializing_if = "Option::is_none")]
+    pub lifecycle_rules: Option<Vec<LifecycleRule>>,
+    /// All CORS rules; an empty list removes them.
+    #[serde(rename = "corsRules", skip_serializing_if = "Option::is_none")]
+    pub cors_rules: Option<Vec<CorsRule>>,
 }
 
 impl Serialize for WebsiteUpdate {

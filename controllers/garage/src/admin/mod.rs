@@ -8,6 +8,7 @@ mod documents;
 mod endpoint;
 mod error;
 mod keys;
+mod rules;
 mod token;
 
 pub use api::{Fenced, GarageAdmin};
@@ -23,6 +24,7 @@ pub use keys::{
     Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedKey,
     Permissions, SecretKey,
 };
+pub use rules::{CorsRule, Expiration, LifecycleRule, RuleFilter, UploadExpiration};
 pub use token::{Token, TokenError};
 
 #[cfg(test)]

@@ -195,10 +195,11 @@ async fn each_call_is_one_request_as_garage_wants_it() {
             max_size: Some(5),
             max_objects: None,
         }),
+        ..BucketUpdate::default()
     };
     let disable = BucketUpdate {
         website: Some(WebsiteUpdate::Disable),
-        quotas: None,
+        ..BucketUpdate::default()
     };
 
     client.health().await.unwrap();

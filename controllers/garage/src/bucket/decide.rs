@@ -3,6 +3,7 @@
 use super::{
     Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage,
     WantedBucket,
+    rules::{RuleStep, pick_rule_step},
     step::{Lookup, Observed, Question, Step},
     values::{compute_update, reservation_alias, wanted_alias, wanted_quotas, website_url},
 };
@@ -193,6 +194,11 @@ fn next_recorded(
     if let Some(update) = compute_update(info, wanted.website.as_ref(), quotas) {
         return Ok(Step::Update(id, update));
     }
+    let rules = match pick_rule_step(&wanted.rules, known.rules, info, observed.has_written_rules) {
+        RuleStep::Persist(kinds) => return Ok(Step::PersistRuleKinds(kinds)),
+        RuleStep::Write(update) => return Ok(Step::UpdateRules(id, update)),
+        RuleStep::End(outcome) => outcome,
+    };
     if known.creation == Creation::Late {
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::Reservation(own))),
@@ -206,7 +212,8 @@ fn next_recorded(
     Ok(Step::End(End::Done(Box::new(StatusProjection {
         bucket_id: id,
         global_alias: alias.to_owned(),
-        phase: Phase::Ready,
+        phase: rules.problem.as_ref().map_or(Phase::Ready, |_| Phase::Failed),
+        rules,
         website_enabled: info.website_access,
         website_url: website_url(info, alias, wanted.web_root.as_deref()),
         website_config: info.website_config.clone().filter(|_| info.website_access),

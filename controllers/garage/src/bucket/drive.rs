@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use reconcile_kit::ReconcileError;
 
 use super::{
-    ALIASES_ANNOTATION, End, Known, RESERVATION_ANNOTATION, WantedBucket,
+    ALIASES_ANNOTATION, End, Known, RESERVATION_ANNOTATION, RULES_ANNOTATION, WantedBucket,
     decide::next_step,
     step::{Lookup, Observed, Question, Step},
 };
@@ -144,6 +144,15 @@ async fn perform_step(
         }
         Step::Update(id, update) => {
             observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
+        }
+        Step::PersistRuleKinds(kinds) => {
+            let value = kinds.to_annotation();
+            owner.persist_annotation(RULES_ANNOTATION, value).await?;
+            known.rules.annotated = kinds;
+        }
+        Step::UpdateRules(id, update) => {
+            observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
+            observed.has_written_rules = true;
         }
         Step::DiscardReserved(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,

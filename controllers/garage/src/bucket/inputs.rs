@@ -3,6 +3,7 @@
 use kube::ResourceExt as _;
 use routewright_crds::{DeletionPolicy, GarageBucket, GarageBucketSpec, Quantity};
 
+use super::rules::{RuleRecord, WantedRules};
 use crate::admin::WebsiteDocuments;
 
 /// Annotation that records the reservation alias before the bucket is created.
@@ -30,6 +31,8 @@ pub struct WantedBucket {
     pub max_size: Option<Size>,
     /// spec.quotas.maxObjects
     pub max_objects: Option<i64>,
+    /// spec.lifecycle and spec.cors
+    pub rules: WantedRules,
     /// The cluster's effective web root domain; `None` while its web API is off.
     pub web_root: Option<String>,
     /// An unsupported field, which blocks all changes.
@@ -93,6 +96,8 @@ pub struct Known {
     pub reservation: Option<String>,
     /// [`ALIASES_ANNOTATION`]
     pub aliases: Vec<String>,
+    /// The managed kinds of rules.
+    pub rules: RuleRecord,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
     pub claimed_by: Option<String>,
     /// Creations for this object that were not answered.
@@ -137,6 +142,7 @@ impl WantedBucket {
                 .map(|w| website_documents(w.index_document.as_deref(), w.error_document.as_deref())),
             max_size: quotas.max_size.as_ref().map(Size::of),
             max_objects: quotas.max_objects,
+            rules: WantedRules::of(spec),
             web_root: web_root.map(str::to_owned),
             unsupported: Unsupported::of(spec),
             deletion,
@@ -163,6 +169,7 @@ impl Known {
             aliases: annotation(ALIASES_ANNOTATION)
                 .map(|a| parse_aliases(a))
                 .unwrap_or_default(),
+            rules: RuleRecord::of(bucket),
             claimed_by: None,
             creation: Creation::Settled,
         }

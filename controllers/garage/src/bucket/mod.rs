@@ -13,6 +13,8 @@ pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
 mod report;
+mod rule_values;
+mod rules;
 mod status;
 mod step;
 mod values;
@@ -28,6 +30,7 @@ pub use plan::{BlockReason, BucketPlan, FOREIGN_FINALIZER, Work, plan};
 pub use report::{
     BucketState, CONTRACT, DRIFT, FAILED_REASON, READY_REASON, UNAVAILABLE_REASON, report, report_error,
 };
+pub use rules::{RULES_ANNOTATION, RuleRecord, RulesOutcome, WantedRules};
 pub use status::{Phase, StatusProjection, Usage};
 pub use step::{End, Refusal, RefusalReason};
 pub use values::{check_alias, reservation_alias};

@@ -15,6 +15,7 @@ use crate::{
         cluster::{self, Unavailable},
         reference::{build_grant_reference, cluster_of, find_missing_grant},
     },
+    pause::find_pause,
 };
 
 /// The finalizer of another operator for this API group. That operator manages each object that carries it.
@@ -49,6 +50,8 @@ reconcile_kit::named_enum! {
         ClusterNotReady,
         /// The cluster may exist, and this installation cannot see it.
         ClusterNotVisible,
+        /// An annotation pauses the object.
+        Paused,
     }
 }
 
@@ -57,9 +60,9 @@ impl BlockReason {
     pub(super) fn phase(self, recorded: bool) -> Option<Phase> {
         match self {
             Self::InvalidSpec | Self::GrantDenied => Some(Phase::Failed),
-            // An outage does not change the bucket in Garage.
-            Self::ClusterNotReady | Self::ClusterNotVisible if recorded => None,
-            Self::ClusterNotReady | Self::ClusterNotVisible => Some(Phase::Pending),
+            // An outage or a pause does not change the bucket in Garage.
+            Self::ClusterNotReady | Self::ClusterNotVisible | Self::Paused if recorded => None,
+            Self::ClusterNotReady | Self::ClusterNotVisible | Self::Paused => Some(Phase::Pending),
         }
     }
 }
@@ -103,7 +106,10 @@ pub fn plan(
     {
         return Ok(BucketPlan::Release);
     }
-    if !deleting && let Some(message) = find_spec_problem(bucket, facts) {
+    if let Some(message) = find_pause(bucket) {
+        return Ok(BucketPlan::Blocked(BlockReason::Paused, message));
+    }
+    if !deleting && let Some(message) = find_spec_problem(bucket, facts)? {
         return Ok(BucketPlan::Blocked(BlockReason::InvalidSpec, message));
     }
     let meanwhile = match (deleting, &known.bucket_id) {
@@ -170,21 +176,34 @@ fn find_web_root(cluster: &GarageCluster) -> Option<String> {
     cluster::web_enabled(&cluster.spec).then(|| root.as_str().to_owned())
 }
 
-fn find_spec_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Option<String> {
+fn find_spec_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<String>, NotReady> {
     if bucket.spec.cluster_ref.kube_config_secret_ref.is_some() {
-        return Some("spec.clusterRef.kubeConfigSecretRef: is not supported; remove it".to_owned());
+        return Ok(Some(
+            "spec.clusterRef.kubeConfigSecretRef: is not supported; remove it".to_owned(),
+        ));
     }
     let (field, alias) = match bucket.spec.global_alias.as_deref() {
         None | Some("") => ("metadata.name", bucket.name_any()),
         Some(alias) => ("spec.globalAlias", alias.to_owned()),
     };
-    (!facts.guards().allows_alias(&alias)).then(|| {
-        format!(
+    if !facts.guards().allows_alias(&alias) {
+        return Ok(Some(format!(
             "{field}: the alias {alias:?} is a hostname for Garage's web API and is not allowed here: set a \
              spec.globalAlias without '.', or {} or a name below",
             facts.guards().hostname_suffixes.join(" or ")
-        )
-    })
+        )));
+    }
+    if !alias.contains('.') {
+        return Ok(None);
+    }
+    let namespace = bucket.namespace().unwrap_or_default();
+    let refusal = facts
+        .namespace_limit(&namespace)?
+        .find_refusal(&namespace, &alias);
+    Ok(
+        refusal
+            .map(|why| format!("{field}: an alias with '.' is a hostname for Garage's web API, and {why}")),
+    )
 }
 
 /// Repeats the phase and the reason of a cluster, but not its message, which may vary.

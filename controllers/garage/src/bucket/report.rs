@@ -12,6 +12,7 @@ use super::{
     pending_creates::GRACE,
     plan::{READY, is_foreign},
 };
+use crate::pause::PAUSED_OUTCOME;
 
 /// The parts of a bucket's status that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {
@@ -25,6 +26,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "websiteEnabled",
         "websiteUrl",
         "websiteConfig",
+        "lifecycleRules",
         "quotaUsage",
         "size",
     ],
@@ -99,7 +101,11 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
     let waiting = |reason, retry| Outcome::Waiting { reason, retry };
     match state {
         BucketState::Unmanaged => Report::untouched(Outcome::Done),
-        BucketState::Ready(status) => report_ready(bucket, status),
+        BucketState::Ready(status) => report_ready(status),
+        BucketState::Blocked(reason @ BlockReason::Paused, message) => {
+            let phase = reason.phase(recorded_id(bucket).is_some());
+            report_not_ready(bucket, PAUSED_OUTCOME, phase, reason.as_str(), message)
+        }
         BucketState::Blocked(reason, message) => {
             let phase = reason.phase(recorded_id(bucket).is_some());
             let outcome = waiting("cluster", SHORT_RETRY);
@@ -125,16 +131,19 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
     }
 }
 
-fn report_ready(bucket: &GarageBucket, status: &StatusProjection) -> Report {
-    let ready = Condition::new(READY, true, READY_REASON, "Garage holds what is wanted");
+fn report_ready(status: &StatusProjection) -> Report {
+    let rules = &status.rules;
+    let ready = match &rules.problem {
+        None => Condition::new(READY, true, READY_REASON, "Garage holds what is wanted"),
+        Some(Refusal { reason, message, .. }) => Condition::new(READY, false, reason.as_str(), message),
+    };
     let mut report = Report::new(Outcome::RequeueAfter(DRIFT)).condition(ready);
     for (name, value) in status.fields() {
         report = report.field(name, value);
     }
-    if bucket.spec.lifecycle.is_none() {
-        return report;
+    match rules.lifecycle.as_slice() {
+        _ if rules.is_lifecycle_pending => report,
+        [] => report.field("lifecycleRules", StatusField::Clear),
+        listed => report.field("lifecycleRules", StatusField::Set(serde_json::json!(listed))),
     }
-    let message = "spec.lifecycle: rules of objects are not managed and have no effect; set them with an S3 \
-                   client, or remove the field";
-    report.note(true, "FieldNotManaged", message)
 }

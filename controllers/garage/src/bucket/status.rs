@@ -6,6 +6,7 @@ use reconcile_kit::StatusField;
 use routewright_crds::{WebsiteConfigStatus, bucket::QuotaUsage};
 use serde_json::Value;
 
+use super::rules::RulesOutcome;
 use crate::admin::{BucketId, BucketInfo, WebsiteDocuments};
 
 reconcile_kit::named_enum! {
@@ -40,6 +41,8 @@ pub struct StatusProjection {
     pub website_url: String,
     /// status.websiteConfig
     pub website_config: Option<WebsiteDocuments>,
+    /// status.lifecycleRules, and the problem of the rules
+    pub rules: RulesOutcome,
     /// status.quotaUsage
     pub usage: Usage,
     /// status.createdAt, RFC 3339

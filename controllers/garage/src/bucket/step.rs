@@ -1,10 +1,11 @@
 //! The observations, steps and ends of the state machine. Data only.
 
-use super::StatusProjection;
+use super::{StatusProjection, rules::RuleKinds};
 use crate::admin::{BucketId, BucketInfo, BucketUpdate};
 
 /// The answer to a [`Question`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "a run holds three lookups")]
 pub(super) enum Lookup {
     /// Not asked yet.
     #[default]
@@ -25,6 +26,8 @@ pub(super) struct Observed {
     pub by_alias: Lookup,
     /// Garage refused the wanted alias because another bucket has it.
     pub alias_taken: bool,
+    /// This run wrote the lifecycle or CORS rules.
+    pub has_written_rules: bool,
     /// Garage refused to delete because the bucket holds objects.
     pub not_empty: bool,
 }
@@ -62,6 +65,10 @@ pub(super) enum Step {
     RemoveOldAlias(BucketId, String),
     /// Change the website and the quotas where they differ.
     Update(BucketId, BucketUpdate),
+    /// Write the managed kinds of rules into their annotation.
+    PersistRuleKinds(RuleKinds),
+    /// Replace the lifecycle and CORS rules where they differ.
+    UpdateRules(BucketId, BucketUpdate),
     Delete(BucketId),
     End(End),
 }
@@ -120,6 +127,10 @@ reconcile_kit::named_enum! {
         BucketClaimed,
         /// A quota that is no size or is negative.
         InvalidQuota,
+        /// A lifecycle or CORS rule is unusable.
+        InvalidRules,
+        /// Garage accepts the lifecycle or CORS rules and does not return them.
+        RulesNotKept,
         /// The bucket still holds objects.
         BucketNotEmpty,
         /// A creation was not answered, and its bucket may still appear.

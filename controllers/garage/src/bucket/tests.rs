@@ -35,6 +35,8 @@ fn info(aliases: &[&str]) -> BucketInfo {
         global_aliases: aliases.iter().map(|a| (*a).to_owned()).collect(),
         website_access: false,
         website_config: None,
+        lifecycle_rules: None,
+        cors_rules: None,
         objects: 0,
         bytes: 0,
         quotas: BucketQuotas::default(),
@@ -504,7 +506,11 @@ fn website_and_quotas_travel_in_one_update_and_only_when_they_differ() {
         let step = next_step(wanted, &recorded(&["site"]), &seen(Lookup::Found(info.clone())));
         match expected {
             Some((website, quotas)) => {
-                let update = BucketUpdate { website, quotas };
+                let update = BucketUpdate {
+                    website,
+                    quotas,
+                    ..BucketUpdate::default()
+                };
                 assert_eq!(step, Step::Update(id(ID), update), "{info:?}");
             }
             None => drop(done(step)),

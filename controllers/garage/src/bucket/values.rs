@@ -98,7 +98,11 @@ pub(super) fn compute_update(
             .then(|| WebsiteUpdate::Enable(documents.clone())),
     };
     let quotas = (info.quotas != quotas).then_some(quotas);
-    (website.is_some() || quotas.is_some()).then_some(BucketUpdate { website, quotas })
+    (website.is_some() || quotas.is_some()).then_some(BucketUpdate {
+        website,
+        quotas,
+        ..BucketUpdate::default()
+    })
 }
 
 /// The website's address in Garage's own naming, without port. Empty if the bucket has no such address.

@@ -11,11 +11,11 @@ use crate::facts::{
     reference::{name_of, namespace_of},
 };
 
-/// Annotation on a bucket that stops every write for its exposure when it is [`RECONCILE_PAUSED`].
-pub(super) const RECONCILE_ANNOTATION: &str = "routewright.dev/reconcile";
+/// Annotation that stops every write for an object when it is [`RECONCILE_PAUSED`].
+pub(crate) const RECONCILE_ANNOTATION: &str = "routewright.dev/reconcile";
 
 /// Value of [`RECONCILE_ANNOTATION`] that pauses.
-pub(super) const RECONCILE_PAUSED: &str = "paused";
+pub(crate) const RECONCILE_PAUSED: &str = "paused";
 
 /// A field with an unusable value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

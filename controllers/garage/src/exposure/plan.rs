@@ -15,6 +15,7 @@ use super::{
     resolved::Resolved,
     selection::{Selection, WantedExposure},
     sharing::SharedHostname,
+    validate::check_namespace_limit,
 };
 use crate::facts::{Facts, NotReady, grant, reference::build_grant_reference};
 
@@ -119,7 +120,12 @@ fn look_up_and_resolve(
         namespace_labels: labels.as_ref(),
         guards: facts.guards(),
     };
-    Ok(resolve(wanted, &inputs))
+    let resolved = match resolve(wanted, &inputs) {
+        Ok(resolved) => resolved,
+        blocked => return Ok(blocked),
+    };
+    let limit = facts.namespace_limit(reference.from_namespace)?;
+    Ok(check_namespace_limit(bucket, wanted, &resolved.hostnames, &limit).map(|()| resolved))
 }
 
 fn plan_exposed(bucket: &GarageBucket, resolved: Resolved, facts: &dyn ExposureFacts) -> Plan<ExposurePlan> {

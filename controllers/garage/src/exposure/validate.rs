@@ -15,6 +15,7 @@ use super::{
 use crate::facts::{
     cluster,
     guards::Guards,
+    hostname_labels::NamespaceLimit,
     reference::{cluster_of, name_of, namespace_of, non_empty},
 };
 
@@ -106,6 +107,30 @@ pub(super) fn check_default_hostname(
     let problem = describe_disallowed(&host.name, guards);
     let reason = format!("is not set, and the default hostname {problem}");
     Err(blame_bucket(bucket, "spec.websiteExposure.hostnames", reason))
+}
+
+/// Checks the hostnames that the child would serve against the labels of the bucket's Namespace.
+pub(super) fn check_namespace_limit(
+    bucket: &GarageBucket,
+    wanted: &WantedExposure<'_>,
+    hostnames: &[String],
+    limit: &NamespaceLimit,
+) -> Result<(), Blocked> {
+    const FIELD: &str = "spec.websiteExposure.hostnames";
+    for host in hostnames {
+        let Some(why) = limit.find_refusal(namespace_of(&bucket.metadata), host) else {
+            continue;
+        };
+        return Err(match wanted.hostnames.iter().position(|listed| listed == host) {
+            Some(index) => blame_bucket(bucket, &format!("{FIELD}[{index}]"), why),
+            None => blame_bucket(
+                bucket,
+                FIELD,
+                format!("is not set, and the default hostname {why}"),
+            ),
+        });
+    }
+    Ok(())
 }
 
 fn describe_disallowed(host: &str, guards: &Guards) -> String {

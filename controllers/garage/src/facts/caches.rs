@@ -17,6 +17,7 @@ use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant}
 use super::{
     grant::has_selector,
     guards::Guards,
+    hostname_labels::NamespaceLimit,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
 };
 
@@ -41,7 +42,7 @@ pub struct Caches {
     pub clusters: Handle<GarageCluster>,
     /// Consent across namespaces.
     pub grants: Handle<GarageReferenceGrant>,
-    /// Labels of namespaces; runs only while a grant selects by them.
+    /// Labels of namespaces; runs only while a grant or the guard of hostnames needs them.
     pub namespaces: Handle<PartialObjectMeta<Namespace>>,
     guards: Arc<Guards>,
     presence: Arc<dyn PresenceSnapshot>,
@@ -88,9 +89,9 @@ impl Caches {
         }
     }
 
-    /// Whether some grant selects namespaces by label.
+    /// Whether the guard of hostnames or some grant needs the labels of namespaces.
     pub fn wants_namespaces(&self) -> bool {
-        !self.grants.store().filter(has_selector).is_empty()
+        self.guards.requires_hostname_labels || !self.grants.store().filter(has_selector).is_empty()
     }
 }
 
@@ -150,6 +151,20 @@ impl Facts for Caches {
 
     fn guards(&self) -> &Guards {
         &self.guards
+    }
+
+    fn namespace_limit(&self, namespace: &str) -> Result<NamespaceLimit, NotReady> {
+        if !self.guards.requires_hostname_labels {
+            return Ok(NamespaceLimit::Unlimited);
+        }
+        match self.namespaces.find_cluster(namespace).or_last() {
+            Found::Present(found) => Ok(NamespaceLimit::from_labels(found.labels())),
+            // The Namespace of an existing bucket is absent only while its cache lags.
+            Found::Unknown | Found::Absent => Err(NotReady("Namespace")),
+            Found::NotWatched | Found::NotPermitted(_) | Found::NotDecodable { .. } => {
+                Ok(NamespaceLimit::Unreadable)
+            }
+        }
     }
 }
 

@@ -12,6 +12,8 @@ use super::{
 pub struct Guards {
     /// DNS names; each allows itself and every name below it.
     pub hostname_suffixes: Vec<String>,
+    /// `--require-hostname-labels`: a label of the bucket's Namespace must allow a hostname too.
+    pub requires_hostname_labels: bool,
     /// Allowed prefixes of annotation keys on an Ingress.
     pub ingress_annotation_prefixes: Vec<String>,
     /// Allowed prefixes of annotation keys on an HTTPRoute.
@@ -23,6 +25,7 @@ pub struct Guards {
 /// No limits.
 pub static UNLIMITED: Guards = Guards {
     hostname_suffixes: Vec::new(),
+    requires_hostname_labels: false,
     ingress_annotation_prefixes: Vec::new(),
     httproute_annotation_prefixes: Vec::new(),
     label_prefixes: Vec::new(),
@@ -32,12 +35,7 @@ impl Guards {
     /// Whether this hostname may be exposed. By whole labels: `example.com` allows `www.example.com` and never
     /// `badexample.com`.
     pub fn allows_hostname(&self, host: &str) -> bool {
-        let host = host.to_ascii_lowercase();
-        let below = |suffix: &String| match host.strip_suffix(suffix.as_str()) {
-            Some(rest) => rest.is_empty() || rest.ends_with('.'),
-            None => false,
-        };
-        self.hostname_suffixes.is_empty() || self.hostname_suffixes.iter().any(below)
+        self.hostname_suffixes.is_empty() || is_at_or_below(host, &self.hostname_suffixes)
     }
 
     /// Whether a bucket may have this global alias. One with a dot is a hostname for Garage's web API, whatever the root
@@ -65,6 +63,15 @@ impl Guards {
         let prefixes = self.annotation_prefixes(kind);
         prefixes.is_empty() || prefixes.iter().any(|prefix| key.starts_with(prefix))
     }
+}
+
+/// Whether a hostname ends with one of the lower-case suffixes, by whole labels.
+pub(super) fn is_at_or_below(host: &str, suffixes: &[String]) -> bool {
+    let host = host.to_ascii_lowercase();
+    let mut rests = suffixes
+        .iter()
+        .filter_map(|suffix| host.strip_suffix(suffix.as_str()));
+    rests.any(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 /// The entries of a list flag, without blanks around them and without empty ones.

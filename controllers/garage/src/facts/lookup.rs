@@ -9,6 +9,7 @@ use routewright_crds::{GarageCluster, GarageReferenceGrant};
 use super::{
     cluster::{Unavailable, check_available, phase},
     guards::{Guards, UNLIMITED},
+    hostname_labels::NamespaceLimit,
 };
 
 /// Looks up the objects around a bucket. The operator answers from caches; tests and `translate` use plain values.
@@ -31,6 +32,10 @@ pub trait Facts: Send + Sync + 'static {
     /// The limits that the installation sets for tenants.
     fn guards(&self) -> &Guards {
         &UNLIMITED
+    }
+    /// The hostnames that the labels of a namespace allow.
+    fn namespace_limit(&self, _: &str) -> Result<NamespaceLimit, NotReady> {
+        Ok(NamespaceLimit::Unlimited)
     }
 }
 

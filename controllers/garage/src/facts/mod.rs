@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod dns_name;
 pub(crate) mod grant;
 pub mod guards;
+pub mod hostname_labels;
 pub(crate) mod kind;
 mod lookup;
 pub mod reference;

@@ -6,6 +6,7 @@ use reconcile_kit::{Controller, cache::Change, operator::ControllerBuilder};
 use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
 
 use super::{
+    Facts as _,
     caches::Caches,
     reference::{cluster_of, name_of, namespace_of},
 };
@@ -23,13 +24,16 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
         |grant, bucket| is_abroad(bucket) && cluster_of(bucket).0 == namespace_of(&grant.metadata),
     );
     let (buckets, queue) = (caches.buckets.clone(), builder.queue());
+    let is_guarded = caches.guards().requires_hostname_labels;
     let on_namespace = move |change: &Change<PartialObjectMeta<Namespace>>| {
         let Some(concerned) = find_relabelled(change) else {
             return;
         };
         let is_there =
             |bucket: &GarageBucket| concerned.is_none_or(|name| name == namespace_of(&bucket.metadata));
-        queue.push_matching(&buckets.store(), |bucket| is_abroad(bucket) && is_there(bucket));
+        queue.push_matching(&buckets.store(), |bucket| {
+            (is_guarded || is_abroad(bucket)) && is_there(bucket)
+        });
     };
     builder
         .watches_cache(&caches.clusters, on_cluster)

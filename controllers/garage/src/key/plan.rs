@@ -22,6 +22,7 @@ use crate::{
         grant::Reference,
         reference::{cluster_of_key, find_missing_grant, namespace_of},
     },
+    pause::find_pause,
 };
 
 /// The finalizer of another operator for this API group. That operator manages each object that carries it.
@@ -77,6 +78,9 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     let is_deleted = wanted.goal != Goal::Serve;
     if is_deleted && is_retained(key) {
         return Ok(KeyPlan::Release);
+    }
+    if let Some(message) = find_pause(key) {
+        return Ok(KeyPlan::Blocked(KeyReason::Paused.because(message)));
     }
     // A revoked grant must not block a deletion.
     if !is_deleted {

@@ -18,6 +18,8 @@ reconcile_kit::named_enum! {
         ClusterNotReady,
         /// The cluster may exist, and this installation cannot see it.
         ClusterNotVisible,
+        /// An annotation pauses the object.
+        Paused,
         /// A bucket does not exist.
         BucketNotFound,
         /// A GarageBucket has no bucket yet, or cannot be seen.

@@ -15,7 +15,7 @@ use super::{
     problem::{KeyProblem, KeyReason},
     step::ServedKey,
 };
-use crate::bucket::DRIFT;
+use crate::{bucket::DRIFT, pause::PAUSED_OUTCOME};
 
 pub(super) const READY: &str = "Ready";
 
@@ -68,6 +68,7 @@ fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {
         .is_none_or(|status| status.secret_ref.is_none());
     let (mut phase, outcome) = match problem.reason {
         R::ClusterNotReady | R::ClusterNotVisible => (is_new.then_some("Pending"), waiting),
+        R::Paused => (is_new.then_some("Pending"), PAUSED_OUTCOME),
         R::GarageUnavailable | R::ReconcileFailed => (is_new.then_some("Creating"), Outcome::Done),
         R::BucketNotFound | R::BucketNotReady | R::CreationUnanswered => (Some("Pending"), waiting),
         R::ImportFailed => (Some("Failed"), Outcome::RequeueAfter(SHORT_RETRY)),

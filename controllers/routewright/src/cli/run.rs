@@ -132,6 +132,11 @@ pub struct RunArgs {
     )]
     pub allowed_hostname_suffixes: Vec<String>,
 
+    /// Allow a bucket only the hostnames at or below the domains in its Namespace's labels
+    /// `hostnames.routewright.dev/<domain>=true`.
+    #[arg(long, env = "REQUIRE_HOSTNAME_LABELS", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub require_hostname_labels: bool,
+
     /// What the key of an annotation on an Ingress may begin with, separated by commas. Empty: anything.
     #[arg(
         long,
@@ -270,6 +275,7 @@ impl RunArgs {
                 "allowed-hostname-suffixes",
                 guards::hostname_suffixes(&self.allowed_hostname_suffixes),
             )?,
+            requires_hostname_labels: self.require_hostname_labels,
             ingress_annotation_prefixes: flag(
                 "allowed-ingress-annotation-prefixes",
                 guards::key_prefixes(&self.allowed_ingress_annotation_prefixes),

@@ -157,3 +157,109 @@ async fn two_buckets_with_one_hostname_are_told_once_on_the_younger_one() {
     assert!(!message.contains("also exposed"), "{message}");
     assert_eq!(told(&story).len(), 1);
 }
+
+fn require_labels() -> Options {
+    let mut options = both();
+    options.guards.requires_hostname_labels = true;
+    options
+}
+
+async fn set_label(story: &mut Story, suffix: &str, value: Option<&str>) {
+    let labels = json!({format!("hostnames.routewright.dev/{suffix}"): value});
+    (story.server).edit("Namespace", "", "web", json!({"metadata": {"labels": labels}}));
+    story.settle().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_labels_of_a_namespace_decide_its_hostnames_also_in_a_scoped_installation() {
+    use reconcile_kit::cache::Scope;
+    for scope in [Scope::All, Scope::Namespaces(vec!["web".into()])] {
+        // A label on the bucket, which the tenant can write, allows nothing.
+        let mut bucket = bucket(by_route());
+        bucket["metadata"]["labels"] = json!({"hostnames.routewright.dev/site.test": "true"});
+        let mut story = Story::begin(
+            true,
+            &Options {
+                scope,
+                ..require_labels()
+            },
+            [cluster(), bucket],
+        )
+        .await;
+        story.settle().await;
+        assert_eq!(
+            story.says(),
+            "False/ReconcileFailed: GarageBucket web/blog: spec.websiteExposure.hostnames is not set, and the default \
+             hostname \"blog.site.test\" is not allowed here: ask an administrator for the label \
+             hostnames.routewright.dev/<domain>=true on Namespace web"
+        );
+        assert!(story.route().is_none());
+        let hosts = |story: &Story| story.route().unwrap()["spec"]["hostnames"].clone();
+        set_label(&mut story, "site.test", Some("true")).await;
+        assert_eq!(hosts(&story), json!(["blog.site.test"]));
+
+        story.edit(json!({"spec": {"websiteExposure": {"hostnames": ["a.site.test", "www.bank.test"]}}}));
+        story.settle().await;
+        let refusal = "hostnames[1] \"www.bank.test\" is not allowed here: use site.test or a name below";
+        assert!(story.says().contains(refusal), "{}", story.says());
+        assert_eq!(hosts(&story), json!(["blog.site.test"]));
+        set_label(&mut story, "bank.test", Some("true")).await;
+        assert_eq!(hosts(&story), json!(["a.site.test", "www.bank.test"]));
+
+        // A withdrawn label keeps the route, and a deleted route does not come back.
+        set_label(&mut story, "bank.test", None).await;
+        assert!(
+            story
+                .says()
+                .ends_with("goes on serving a.site.test, www.bank.test"),
+            "{}",
+            story.says()
+        );
+        story.server.delete("HTTPRoute", "web", "blog-website");
+        story.settle().await;
+        assert!(story.route().is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_label_cannot_widen_the_limit_of_the_installation() {
+    let mut options = only("example.org");
+    options.guards.requires_hostname_labels = true;
+    let mut story = Story::begin(true, &options, [cluster(), bucket(by_ingress())]).await;
+    set_label(&mut story, "site.test", Some("true")).await;
+    assert!(story.says().contains("use example.org") && story.ingress().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_right_on_namespaces_the_guard_allows_nothing_and_names_the_right() {
+    let server = server(true);
+    put(&server, cluster());
+    put(&server, bucket(by_ingress()));
+    let denials = ["list", "watch"].map(|verb| server.deny(OPERATOR, verb, "namespaces"));
+    let mut story = Story::on(server, &require_labels()).await;
+    set_label(&mut story, "site.test", Some("true")).await;
+    story.pass(std::time::Duration::from_secs(20)).await;
+    assert!(
+        story
+            .says()
+            .ends_with("needs the right to list and watch namespaces"),
+        "{}",
+        story.says()
+    );
+    assert!(story.ingress().is_none());
+    for denial in denials {
+        story.server.undeny(denial);
+    }
+    story.pass(std::time::Duration::from_secs(120)).await;
+    assert_eq!(story.hosts(), ["blog.site.test"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn namespaces_are_watched_only_while_the_guard_is_on() {
+    for (options, is_watched) in [(both(), false), (require_labels(), true)] {
+        let mut story = Story::begin(true, &options, [cluster(), bucket(by_ingress())]).await;
+        story.settle().await;
+        let calls = story.pass(std::time::Duration::from_secs(900)).await;
+        assert_eq!(calls.iter().any(|call| call.resource == "namespaces"), is_watched);
+    }
+}

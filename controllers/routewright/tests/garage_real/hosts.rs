@@ -34,7 +34,7 @@ async fn hosts_resolve_as_the_exposure_rules_assume() {
             let website = Some(WebsiteUpdate::Enable(website_documents(None, None)));
             let update = BucketUpdate {
                 website,
-                quotas: None,
+                ..BucketUpdate::default()
             };
             garage.admin.update_bucket(&id, &update).await.unwrap();
             garage.put_object(&id).await;
@@ -103,7 +103,7 @@ async fn generated_hosts_resolve_as_the_exposure_rules_say() {
     }
     let update = BucketUpdate {
         website: Some(WebsiteUpdate::Enable(website_documents(None, None))),
-        quotas: None,
+        ..BucketUpdate::default()
     };
     garage.admin.update_bucket(&id, &update).await.unwrap();
     garage.put_object(&id).await;

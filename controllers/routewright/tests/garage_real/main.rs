@@ -21,4 +21,5 @@ mod hosts;
 mod keys;
 mod proxy;
 mod real;
+mod rules;
 mod sweep;

@@ -208,6 +208,19 @@ impl RealGarage {
             .unwrap_or_else(|| panic!("{host}: no HTTP answer: {answer:?}"))
     }
 
+    /// Begins a request for `/` on the web port.
+    pub(crate) fn build_web_request(&self, method: Method, host: &str) -> reqwest::RequestBuilder {
+        let request = self.http.request(method, format!("http://{}/", self.web_address));
+        request.header("host", host)
+    }
+
+    /// Lets [`Self::s3`] configure a bucket.
+    pub(crate) async fn allow_owner(&self, id: &BucketId) {
+        let (key, _) = self.key.as_ref().expect("a key");
+        let allow = json!({"bucketId": id.as_str(), "accessKeyId": key, "permissions": {"owner": true}});
+        self.call("AllowBucketKey", allow).await;
+    }
+
     /// A request to the S3 API for one object, signed with AWS Signature Version 4. `query` is empty, or `name=`.
     pub(crate) async fn s3(&self, method: Method, id: &BucketId, object: &str, query: &str, body: &str) {
         let (key, secret) = self.key.clone().expect("a key");

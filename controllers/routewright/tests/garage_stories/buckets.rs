@@ -157,7 +157,7 @@ async fn what_is_changed_in_garage_is_set_back_at_the_next_look() {
     let id = world.only().await.id;
     let off = BucketUpdate {
         website: Some(WebsiteUpdate::Disable),
-        quotas: None,
+        ..BucketUpdate::default()
     };
     world.garage.update_bucket(&id, &off).await.unwrap();
     world.calls();
@@ -631,23 +631,6 @@ async fn what_the_spec_asks_for_and_nobody_does_is_refused_before_anything_is_do
 }
 
 #[tokio::test(start_paused = true)]
-async fn rules_of_objects_are_passed_over_in_the_open() {
-    let world = World::new();
-    let rules = json!({"lifecycle": {"rules": [{"id": "old", "expirationDays": 3}]}});
-    let mut story = world.story([token(TOKEN), handle(), blog_with(rules)]).await;
-    let calls = story.settle().await;
-    assert_eq!(phase(&story), "Ready");
-    let said = |calls: &[String]| {
-        calls
-            .iter()
-            .filter(|c| *c == "EVENT Warning FieldNotManaged")
-            .count()
-    };
-    assert_eq!(said(&calls), 1, "{calls:#?}");
-    assert_eq!(after(&mut story, 1200).await, NOTHING, "and once only");
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_creation_that_takes_effect_late_leaves_nothing_behind() {
     use routewright_garage::{
         admin::{AdminErrorClass, Call, GarageAdmin},
@@ -931,4 +914,26 @@ async fn a_grant_that_goes_matters_only_if_no_other_one_is_left() {
         );
     }
     assert_eq!(world.buckets().await, [["blog"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alias_that_is_a_hostname_needs_a_label_on_the_namespace() {
+    let world = World::new();
+    let mut story = world.ready(blog()).await;
+    let mut guarded = flags();
+    guarded.guards.requires_hostname_labels = true;
+    story.restart(&guarded).await;
+    assert_eq!(phase(&story), "Ready");
+    story.edit(json!({"spec": {"globalAlias": "www.bank.test"}}));
+    story.settle().await;
+    let says = ready(&story);
+    assert!(
+        says.starts_with("False/InvalidSpec: spec.globalAlias: ") && says.ends_with("on Namespace web"),
+        "{says}"
+    );
+    assert_eq!(world.buckets().await, [["blog"]]);
+    let labels = json!({"hostnames.routewright.dev/bank.test": "true"});
+    (story.server).edit("Namespace", "", "web", json!({"metadata": {"labels": labels}}));
+    story.settle().await;
+    assert_eq!(world.buckets().await, [["www.bank.test"]]);
 }

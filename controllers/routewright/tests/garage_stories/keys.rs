@@ -1005,6 +1005,34 @@ async fn a_thousand_keys_cost_a_bounded_number_of_requests() {
     assert_eq!(keys.world.garage.writes(), []);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_paused_key_changes_neither_garage_nor_its_secret_and_its_deletion_waits() {
+    use super::pause::pause;
+    let mut keys = Keys::with([key(json!({}))]).await;
+    let first = keys.published("web");
+    keys.edit("web", pause(true)).await;
+    keys.assert_reason("web", "Paused");
+    keys.world.calls();
+    keys.edit("web", rotation_request("1")).await;
+    keys.delete("Secret", "web", "app").await;
+    assert_eq!(after(&mut keys.story, 7200).await, NOTHING);
+    assert_eq!(published(&keys.story.server, "web"), None);
+    assert_eq!(keys.world.garage.writes(), []);
+
+    keys.edit("web", pause(false)).await;
+    keys.assert_reason("web", "KeyReady");
+    assert_ne!(keys.published("web"), first);
+
+    keys.edit("web", pause(true)).await;
+    keys.world.calls();
+    keys.delete("GarageKey", "web", "app").await;
+    after(&mut keys.story, 7200).await;
+    assert!(keys.ready("web").contains("the deletion waits"));
+    assert_eq!(keys.world.garage.writes(), []);
+    keys.edit("web", pause(false)).await;
+    assert_eq!((keys.object("web"), keys.world.garage.all_keys()), (None, vec![]));
+}
+
 #[test]
 fn every_reason_of_keys_is_explained_and_played() {
     let (page, stories) = (

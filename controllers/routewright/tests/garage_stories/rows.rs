@@ -584,6 +584,7 @@ fn a_bucket_that_is_done_shows_everything_that_is_ours_and_the_chosen_figures() 
             website_enabled: false,
             website_url: String::new(),
             website_config: None,
+            rules: Default::default(),
             usage,
             created_at: Some("2026-01-01T00:00:00.123Z".into()),
         }))
@@ -622,6 +623,7 @@ fn every_field_of_the_contract_is_read_back_as_it_is_written() {
         "bucketId": ID, "phase": "Ready", "globalAlias": "blog", "createdAt": "2026-01-01T00:00:00Z",
         "websiteEnabled": true, "websiteUrl": "http://blog.site.test",
         "websiteConfig": {"indexDocument": "index.html"},
+        "lifecycleRules": [{"id": "old", "status": "Enabled"}],
         "quotaUsage": {"sizeBytes": 1, "objectCount": 1}, "size": "1 B",
     });
     let shown = blog(json!({}), json!({"status": status}));

@@ -38,6 +38,9 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
     chain.explain_waiting(Needed::Buckets(namespace));
     let subject = format!("Website of {}", bucket.key());
     if bucket.annotation(PAUSE_ANNOTATION) == "paused" {
+        if own.iter().any(|c| c.text("reason") == "Paused") {
+            return;
+        }
         let link = Link::broken(
             &subject,
             "Paused",

@@ -32,9 +32,11 @@ pub const CONNECTION: &str = "OperatorContext";
 
 const GRANT: &str = "Create a GarageReferenceGrant in the cluster's namespace, or ask its owner to.";
 const CLUSTER: &str = "Make the GarageCluster ready, or ask its owner to.";
+const NAMESPACES: &str = "Let the operator's ServiceAccount list and watch namespaces.";
 const FIELD: &str = "Correct the field that the message names.";
 const LISTENERS: &str = "Correct the listeners that are not valid.";
 const CLASS: &str = "Repair the OperatorContext of the GatewayClass, or ask the owner of the class to.";
+const RESUME: &str = r#"{"metadata":{"annotations":{"routewright.dev/reconcile":null}}}"#;
 const RETAIN: &str = r#"{"spec":{"deletionPolicy":"Retain"}}"#;
 
 #[rustfmt::skip]
@@ -42,6 +44,8 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("ClusterNotReady", "", Symptom, CLUSTER),
     ("ClusterNotVisible", "", Plain, "Let the operator see the GarageCluster, as the message says."),
     ("GrantDenied", "", Plain, GRANT),
+    ("Paused", "", Patch(RESUME), "Resume the bucket: remove the annotation routewright.dev/reconcile."),
+    ("InvalidSpec", "--require-hostname-labels", Plain, NAMESPACES),
     ("InvalidSpec", "", Edit, FIELD),
     ("Unsupported", "", Edit, "Remove the field that the message names."),
     ("InvalidAlias", "", Edit, "Set spec.globalAlias to 3 to 63 lower-case letters, digits, dots and hyphens."),
@@ -52,6 +56,8 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("BucketLost", "", Plain, "Restore Garage from a backup. For a new, empty bucket, delete the GarageBucket and create it again."),
     ("BucketClaimed", "", Plain, "Delete this GarageBucket, which leaves the bucket in Garage to the other one."),
     ("InvalidQuota", "", Edit, "Set the quota to a size such as 10Gi, or remove it."),
+    ("InvalidRules", "", Edit, "Correct the lifecycle or CORS rule that the message names."),
+    ("RulesNotKept", "", Plain, "Upgrade Garage to 2.3 or newer, or remove spec.lifecycle and spec.cors."),
     ("BucketNotEmpty", "", Patch(RETAIN), "Empty the bucket, or keep it in Garage with spec.deletionPolicy: Retain."),
     ("CreationUnanswered", "", Plain, "Wait a minute: Routewright looks for the bucket once more and then finishes the deletion."),
     ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
@@ -66,6 +72,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("ReconcileFailed", "spec.website.enabled", Patch(r#"{"spec":{"website":{"enabled":true}}}"#), "Set spec.website.enabled to true."),
     ("ReconcileFailed", "spec.webApi.", Plain, "Correct spec.webApi of the GarageCluster, as the message says."),
     ("ReconcileFailed", "is not this bucket's", Plain, "Delete or rename the object that has the name, or let the bucket adopt it."),
+    ("ReconcileFailed", "--require-hostname-labels", Plain, NAMESPACES),
     ("ReconcileFailed", "is not allowed here", Edit, "Use a name that the message allows, or ask the operator's administrator."),
     ("ReconcileFailed", "spec.websiteExposure", Edit, "Correct the field of spec.websiteExposure that the message names."),
     ("ReconcileFailed", "forbidden", Plain, "Give the operator's ServiceAccount the permission that the message names."),
@@ -75,6 +82,7 @@ const BUCKET_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const KEY_STEPS: &[StepRow] = &[
+    ("Paused", "", Patch(RESUME), "Resume the key: remove the annotation routewright.dev/reconcile."),
     ("InvalidSpec", "", Edit, FIELD),
     ("Unsupported", "", Edit, "Change the field that the message names: list the buckets, and import credentials with importKey.secretRef."),
     ("NotPermitted", "", Edit, "Name each bucket with bucketRef, and remove the field that the message names."),
@@ -208,7 +216,6 @@ const EVENT_STEPS: &[StepRow] = &[
     ("HostnameShared", "", Edit, "Give one of the two buckets another hostname."),
     ("LeftBehind", "", Plain, "Delete the Ingress or HTTPRoute that the message names."),
     ("CleanupFailed", "", Plain, "Remove the cause of the refusal that the message quotes. Routewright retries."),
-    ("FieldNotManaged", "", Edit, "Remove the field, which has no effect."),
     ("ReservedPath", "", Edit, "Use another path, or set control_api_port on the Tyk gateway."),
     ("TooManyMatches", "", Edit, "Add a rule without conditions for the host and path."),
     ("IsolationIncomplete", "", Edit, "Give the route hostnames."),

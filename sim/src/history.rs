@@ -495,11 +495,12 @@ pub fn write(seed: u64) -> History {
             },
         );
     }
-    extensions::extend(History {
+    let history = extensions::extend(History {
         seed,
         installations,
         steps,
-    })
+    });
+    crate::bucket_steps::extend(history)
 }
 
 /// Draws a fault that waits for the next requests.
@@ -558,6 +559,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         buckets: random.chance(3, 4),
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
         extensions: false,
+        hostname_labels: false,
         namespaces,
     };
     let mut all = vec![(first, replicas(random))];
@@ -570,6 +572,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             buckets: false,
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
             extensions: false,
+            hostname_labels: false,
             namespaces: None,
         };
         all.push((second, replicas(random)));

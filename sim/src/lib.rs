@@ -10,6 +10,7 @@
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
 //! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
+//! bucket_steps  rules of buckets, pauses, labels that allow hostnames
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
 //! ```
 #![allow(
@@ -20,6 +21,7 @@
 )] // test code: a panic is a failed test
 #![allow(clippy::explicit_auto_deref)] // without the star, `pick` would be inferred to give a `str`
 
+pub mod bucket_steps;
 pub mod cluster;
 pub mod coverage;
 pub mod determinism;

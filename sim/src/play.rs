@@ -6,7 +6,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster,
+    bucket_steps, cluster,
     coverage::Coverage,
     determinism,
     history::{Action, BucketEdit, History, Step, Target},
@@ -44,6 +44,8 @@ const LIMIT: Duration = Duration::from_secs(45 * 60);
 const RECOVERY: Duration = Duration::from_secs(60);
 /// The time after the last write in which no other write may follow.
 const REST: Duration = Duration::from_secs(3_600);
+/// Every bucket is compared with Garage within this time.
+const DRIFT_CHECK: Duration = Duration::from_secs(400);
 /// Requests of all replicas in a minute while everything goes wrong: more is a hot loop.
 const REQUESTS: u64 = 3_000;
 
@@ -95,6 +97,7 @@ fn run(history: &History) -> Verdict {
         if cuts_buckets_off(&step.action) {
             world.abandon_creations();
         }
+        world.has_lost_records |= bucket_steps::may_lose_record(&step.action);
         act(&mut world, &step.action, &mut later, &mut old);
     }
     // Everything that is to pass has passed; whatever was broken works again.
@@ -242,7 +245,7 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     world.judge.tell("* the world is quiet".to_owned());
     world.check_outside();
     cluster::judge_leaders(world);
-    let judgement = oracle::judge(&world.snapshot());
+    let mut judgement = oracle::judge(&world.snapshot());
     for found in &judgement.violations {
         world.judge.violated(found.rule, found.to_string());
     }
@@ -256,7 +259,28 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
             .judge
             .violated("nothing is written while nothing changes", detail);
     }
+    if judgement.violations.is_empty() && world.installations.iter().any(|one| one.flags.buckets) {
+        judge_client_rules(world, &mut judgement);
+    }
     judgement
+}
+
+/// Lets an S3 client replace all lifecycle and CORS rules, and judges the world after the next check for drift.
+fn judge_client_rules(world: &mut World, judgement: &mut oracle::Judgement) {
+    world
+        .judge
+        .tell("* an S3 client replaces the rules of every bucket".to_owned());
+    bucket_steps::overwrite_rules(world);
+    walk(world, world.now() + DRIFT_CHECK);
+    let mut snapshot = world.snapshot();
+    snapshot.has_client_rules = true;
+    let again = oracle::judge(&snapshot);
+    for found in &again.violations {
+        world.judge.violated(found.rule, found.to_string());
+    }
+    for (rule, count) in again.judged {
+        judgement.judged.entry(rule).or_insert(count);
+    }
 }
 
 fn act(

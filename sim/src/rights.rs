@@ -269,6 +269,7 @@ mod tests {
             buckets: false,
             tyk: None,
             extensions: false,
+            hostname_labels: false,
             namespaces: None,
         }
     }

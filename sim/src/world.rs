@@ -53,6 +53,8 @@ pub struct Flags {
     pub tyk: Option<String>,
     /// `--tyk-extensions all`
     pub extensions: bool,
+    /// `--require-hostname-labels`
+    pub hostname_labels: bool,
     /// `--watch-namespaces`
     pub namespaces: Option<Vec<String>>,
 }
@@ -111,6 +113,8 @@ pub struct World {
     pub unrecorded: BTreeSet<String>,
     /// See [`oracle::Snapshot::abandoned`].
     abandoned: BTreeSet<String>,
+    /// See [`oracle::Snapshot::has_lost_records`].
+    pub has_lost_records: bool,
     /// Mutating webhooks of the cluster.
     pub hooks: Hooks,
     /// Namespaces whose Role has gone with them.
@@ -184,6 +188,7 @@ impl World {
             is_resting: false,
             unrecorded: BTreeSet::new(),
             abandoned: BTreeSet::new(),
+            has_lost_records: false,
             hooks: Hooks::default(),
             roleless: [universe::DELETED_NAMESPACE.to_owned()].into(),
         };
@@ -665,6 +670,11 @@ impl World {
             (group.to_owned(), kind.kind.to_owned())
         };
         let bucket = |info: BucketInfo| oracle::GarageBucket {
+            rules: [
+                serde_json::json!(info.lifecycle_rules),
+                serde_json::json!(info.cors_rules),
+            ]
+            .map(|rules| rules.as_array().cloned().unwrap_or_default()),
             id: info.id.to_string(),
             aliases: info.global_aliases,
             website: info.website_config.map(|documents| oracle::Website {
@@ -691,6 +701,7 @@ impl World {
             }),
             namespaces: one.flags.namespaces.clone(),
             cluster_domain: DOMAIN.to_owned(),
+            require_hostname_labels: one.flags.hostname_labels,
         };
         let login = |(url, site): (String, Arc<crate::outside::TykSite>)| {
             let is_open_source = site.handle.mode() != routewright_tyk_double::Mode::Dashboard;
@@ -709,6 +720,8 @@ impl World {
                 .collect(),
             tyk_logins: self.sites.tyks().into_iter().map(login).collect(),
             installations: self.installations.iter().map(flags).collect(),
+            has_client_rules: false,
+            has_lost_records: self.has_lost_records,
             gone: Vec::new(),
             unrecorded: self.unrecorded.clone(),
             abandoned: self.abandoned.clone(),
@@ -790,7 +803,10 @@ fn options(flags: &Flags) -> Options {
         instance: flags.instance.clone(),
         pod: Some("pod".into()),
         extra_ca: None,
-        guards: Guards::default(),
+        guards: Guards {
+            requires_hostname_labels: flags.hostname_labels,
+            ..Guards::default()
+        },
         tyk: controllers::Options {
             enabled: flags.tyk.is_some(),
             definitions: flags.tyk.is_some(),

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     Judgement,
     exposure::{cluster_of, is_granted, usable_cluster},
+    rules,
     snapshot::{Flags, GARAGE, GarageBucket, Object, Quotas, Website, World, at, list, secret_value, text},
 };
 
@@ -35,6 +36,7 @@ pub(crate) fn judge(world: &World<'_>, judgement: &mut Judgement) {
         if let Some(flags) = manager_of(world, bucket, judgement) {
             match forbidden(flags, bucket) {
                 Some(reason) => judgement.skip(reason),
+                None if rules::is_paused(bucket) => judge_paused(world, bucket, judgement),
                 None if bucket.is_deleting() => judge_deleted(world, flags, bucket, judgement),
                 None => judge_bucket(world, flags, bucket, judgement),
             }
@@ -72,9 +74,6 @@ fn forbidden(flags: &Flags, bucket: Object<'_>) -> Option<&'static str> {
         Some("buckets: another operator's finalizer")
     } else if is_written_by_another(bucket) {
         Some("buckets: another manager owns the condition")
-    } else if bucket.annotation("routewright.dev/reconcile") == Some("paused") {
-        // Lenient: whether a pause holds for the bucket in Garage is left open.
-        Some("buckets: paused")
     } else if bucket.is_deleting() && !flags.watches(cluster_of(bucket).0) {
         Some("buckets: being deleted, and the cluster's namespace is not watched")
     } else {
@@ -269,9 +268,46 @@ fn normal_url(flags: &Flags, url: &str) -> String {
 const FAILED: &[&str] = &["Failed"];
 const ANY: &[&str] = &[];
 
+/// A paused bucket says so and keeps its bucket in Garage. A deletion with Retain does not wait.
+fn judge_paused(world: &World<'_>, bucket: Object<'_>, judgement: &mut Judgement) {
+    if bucket.is_deleting() {
+        if !bucket.finalizers().iter().any(|finalizer| finalizer == FINALIZER) {
+            return judgement.skip("buckets: being deleted, and released by us");
+        }
+        let policy = text(bucket.spec(), "/deletionPolicy").unwrap_or("Delete");
+        judgement.check(
+            "buckets.release",
+            bucket,
+            policy == "Delete",
+            "released",
+            "our finalizer",
+        );
+    }
+    judge_said(
+        "buckets.paused",
+        bucket,
+        &[said("False", "Paused", ANY)],
+        judgement,
+    );
+    rules::judge_paused(world, bucket, judgement);
+}
+
 /// A living bucket: one of the reasons that hold, or Ready with Garage as wanted.
 fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement: &mut Judgement) {
     let mut must = spec_faults(bucket);
+    if rules::has_invalid_rules(bucket.spec()) {
+        must.push(said("False", "InvalidRules", FAILED));
+    }
+    if wanted_alias(bucket).contains('.')
+        && !rules::is_host_allowed(world, flags, bucket, wanted_alias(bucket))
+    {
+        return judge_said(
+            "buckets.guard",
+            bucket,
+            &[said("False", "InvalidSpec", FAILED)],
+            judgement,
+        );
+    }
     let recorded = text(bucket.status(), "/bucketId");
     if !flags.watches(cluster_of(bucket).0) {
         // Decision 30: a cluster that the operator cannot see is not a missing one.
@@ -319,6 +355,9 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
             let ready = bucket.condition("Ready").and_then(|ready| text(ready, "/status")) == Some("True");
             if ready || !open {
                 judge_held(bucket, held, judgement);
+                if let Some(found) = held.iter().find(|found| Some(found.id.as_str()) == recorded) {
+                    rules::judge_rules(world, bucket, found, judgement);
+                }
             }
         }
     }

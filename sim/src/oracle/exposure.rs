@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Judgement,
     children::{self, Readiness},
-    hosts,
+    hosts, rules,
     snapshot::{
         Flags, GARAGE, GATEWAY, NETWORKING, Object, World, at, either, list, selects, text, text_map, texts,
     },
@@ -465,7 +465,12 @@ fn resolve<'a>(
     let Some(alias) = alias else {
         return Err(NotWanted::Refused(rows));
     };
+    let is_allowed = |host: &String| rules::is_host_allowed(world, flags, bucket, host);
     match site.hosts(bucket, kind, alias) {
+        Ok((hostnames, _)) if rows.is_empty() && !hostnames.iter().all(is_allowed) => {
+            let said = Said::failed(&["hostnames.routewright.dev/"]);
+            Err(NotWanted::Refused(vec![Refusal::kept(said)]))
+        }
         Ok((hostnames, rewrite)) if rows.is_empty() => Ok(Wanted {
             kind,
             bucket,

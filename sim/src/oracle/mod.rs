@@ -9,6 +9,7 @@
 //! snapshot   what is judged, and reading it          hosts    names of hosts: canonical, valid, in common
 //! exposure   GarageBucket -> condition, block, child  children what the generated Ingress or HTTPRoute must be
 //! buckets    handles and buckets in Garage            tyk      GatewayClass, Gateway, HTTPRoute, documents in Tyk
+//! rules      lifecycle and CORS rules, pauses, labels that allow hostnames
 //! ```
 //!
 //! Where the contract leaves something open, the oracle accepts each reading and marks the place with `Lenient:`.
@@ -18,6 +19,7 @@ pub mod buckets;
 pub mod children;
 pub mod exposure;
 pub mod hosts;
+pub mod rules;
 pub mod snapshot;
 #[cfg(test)]
 mod tests;

@@ -20,6 +20,10 @@ pub struct Snapshot {
     pub tyk_logins: BTreeMap<String, (bool, String)>,
     /// The operators that run.
     pub installations: Vec<Flags>,
+    /// An S3 client has replaced the rules of every bucket, and the operator has checked each bucket since.
+    pub has_client_rules: bool,
+    /// A user may have removed an object's record of its lifecycle or CORS rules.
+    pub has_lost_records: bool,
     /// GarageBuckets that were deleted and released by the operator, for the rules about what stays in Garage. May be
     /// left empty.
     pub gone: Vec<Gone>,
@@ -38,6 +42,8 @@ pub struct GarageBucket {
     pub aliases: Vec<String>,
     /// Website documents; `None` while website access is off.
     pub website: Option<Website>,
+    /// Lifecycle rules and CORS rules, as the Admin API spells them.
+    pub rules: [Vec<Value>; 2],
     /// Limits.
     pub quotas: Quotas,
     /// Number of objects.
@@ -92,6 +98,8 @@ pub struct Flags {
     pub namespaces: Option<Vec<String>>,
     /// `--cluster-domain`
     pub cluster_domain: String,
+    /// `--require-hostname-labels`
+    pub require_hostname_labels: bool,
 }
 
 impl Flags {

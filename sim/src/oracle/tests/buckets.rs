@@ -46,7 +46,7 @@ fn standing() -> Snapshot {
             max_size: Some(1536),
             max_objects: Some(5),
         },
-        objects: 0,
+        ..GarageBucket::default()
     };
     snapshot.garage.insert(URL.to_owned(), vec![held]);
     snapshot
@@ -275,4 +275,51 @@ fn a_deleted_bucket_with_objects_waits_and_a_foreign_one_is_skipped() {
     );
     let skipped = right(&snapshot, &[]).skipped;
     assert_eq!(skipped.get("buckets: another operator's finalizer"), Some(&1));
+}
+
+#[test]
+fn wrong_rules_pauses_and_guards_are_found() {
+    use super::super::rules::build_client_rules;
+    fn set_spec(snapshot: &mut Snapshot, field: &str, value: Value) {
+        set(snapshot, "GarageBucket", "blog", &format!("/spec/{field}"), value);
+    }
+    fn pause(snapshot: &mut Snapshot) {
+        let paused = json!({"routewright.dev/reconcile": "paused"});
+        set(snapshot, "GarageBucket", "blog", "/metadata/annotations", paused);
+    }
+    each_is_found(
+        standing,
+        &[
+            ("garage.rules", |s| {
+                set_spec(
+                    s,
+                    "lifecycle",
+                    json!({"rules": [{"id": "a", "expirationDays": 1}]}),
+                )
+            }),
+            ("garage.rules", |s| {
+                set_spec(
+                    s,
+                    "cors",
+                    json!({"rules": [{"allowedOrigins": ["*"], "allowedMethods": ["GET"]}]}),
+                )
+            }),
+            ("buckets.ready", |s| {
+                set_spec(s, "lifecycle", json!({"rules": [{"id": "no action"}]}))
+            }),
+            ("garage.rules.removed", |s| {
+                held(s).rules[1] = vec![build_client_rules()[1][0].clone()]
+            }),
+            ("garage.rules.client", |s| s.has_client_rules = true),
+            ("buckets.paused", pause),
+            ("garage.paused", |s| {
+                pause(s);
+                s.has_client_rules = true;
+            }),
+            ("buckets.guard", |s| {
+                set_spec(s, "globalAlias", json!("www.bank.test"));
+                s.installations[0].require_hostname_labels = true;
+            }),
+        ],
+    );
 }

@@ -37,6 +37,14 @@ pub fn extend(mut history: History) -> History {
     first.hostname_labels = is_guarded;
     let steps = &mut history.steps;
     for step in steps.iter_mut() {
+        if let Action::Create { object, .. } = &mut step.action
+            && object["kind"] == "GarageBucket"
+            && random.chance(2, 3)
+        {
+            object["spec"]["lifecycle"] = json!({"rules": [{"id": "first", "expirationDays": 30}]});
+            object["spec"]["cors"] =
+                json!({"rules": [{"allowedOrigins": ["*"], "allowedMethods": ["HEAD"]}]});
+        }
         if let Action::Cluster(cluster::Event::Upgrade {
             installation: 0,
             flags,

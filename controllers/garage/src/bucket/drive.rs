@@ -6,9 +6,10 @@ use reconcile_kit::ReconcileError;
 use super::{
     ALIASES_ANNOTATION, End, Known, RESERVATION_ANNOTATION, RULES_ANNOTATION, WantedBucket,
     decide::next_step,
+    rules::RuleKinds,
     step::{Lookup, Observed, Question, Step},
 };
-use crate::admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin};
+use crate::admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, GarageAdmin};
 
 /// More steps than any way through [`next`] has.
 const STEP_LIMIT: usize = 32;
@@ -145,15 +146,8 @@ async fn perform_step(
         Step::Update(id, update) => {
             observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
         }
-        Step::PersistRuleKinds(kinds) => {
-            let value = kinds.to_annotation();
-            owner.persist_annotation(RULES_ANNOTATION, value).await?;
-            known.rules.annotated = kinds;
-        }
-        Step::UpdateRules(id, update) => {
-            observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
-            observed.has_written_rules = true;
-        }
+        Step::PersistRuleKinds(kinds) => persist_rule_kinds(owner, kinds, known).await?,
+        Step::UpdateRules(id, update) => write_rules(admin, &id, &update, observed).await?,
         Step::DiscardReserved(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
             answer => observed.by_reservation = classify_deletion(answer)?,
@@ -171,6 +165,28 @@ async fn perform_step(
         },
     }
     Ok(None)
+}
+
+async fn persist_rule_kinds(
+    owner: &dyn Recorder,
+    kinds: RuleKinds,
+    known: &mut Known,
+) -> Result<(), ReconcileError> {
+    let value = kinds.to_annotation();
+    owner.persist_annotation(RULES_ANNOTATION, value).await?;
+    known.rules.annotated = kinds;
+    Ok(())
+}
+
+async fn write_rules(
+    admin: &dyn GarageAdmin,
+    id: &BucketId,
+    update: &BucketUpdate,
+    observed: &mut Observed,
+) -> Result<(), AdminError> {
+    observed.by_id = classify_lookup(admin.update_bucket(id, update).await)?;
+    observed.has_written_rules = true;
+    Ok(())
 }
 
 fn classify_lookup(answer: Result<BucketInfo, AdminError>) -> Result<Lookup, AdminError> {

@@ -106,11 +106,8 @@ pub fn plan(
     {
         return Ok(BucketPlan::Release);
     }
-    if let Some(message) = find_pause(bucket) {
-        return Ok(BucketPlan::Blocked(BlockReason::Paused, message));
-    }
-    if !deleting && let Some(message) = find_spec_problem(bucket, facts)? {
-        return Ok(BucketPlan::Blocked(BlockReason::InvalidSpec, message));
+    if let Some(blocked) = check_object(bucket, facts)? {
+        return Ok(blocked);
     }
     let meanwhile = match (deleting, &known.bucket_id) {
         (true, _) => {
@@ -174,6 +171,18 @@ pub fn plan(
 fn find_web_root(cluster: &GarageCluster) -> Option<String> {
     let root = cluster::root_domain(cluster).ok()??;
     cluster::web_enabled(&cluster.spec).then(|| root.as_str().to_owned())
+}
+
+/// Returns the plan of an object that is paused or has an unusable spec. The spec does not block a deletion.
+fn check_object(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<BucketPlan>, NotReady> {
+    if let Some(message) = find_pause(bucket) {
+        return Ok(Some(BucketPlan::Blocked(BlockReason::Paused, message)));
+    }
+    if bucket.metadata.deletion_timestamp.is_some() {
+        return Ok(None);
+    }
+    let problem = find_spec_problem(bucket, facts)?;
+    Ok(problem.map(|message| BucketPlan::Blocked(BlockReason::InvalidSpec, message)))
 }
 
 fn find_spec_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<String>, NotReady> {

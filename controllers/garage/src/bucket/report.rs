@@ -11,6 +11,7 @@ use super::{
     inputs::recorded_id,
     pending_creates::GRACE,
     plan::{READY, is_foreign},
+    rules::RuleProblem,
 };
 use crate::pause::PAUSED_OUTCOME;
 
@@ -133,9 +134,11 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
 
 fn report_ready(status: &StatusProjection) -> Report {
     let rules = &status.rules;
+    let refuse = |reason: RefusalReason, message| Condition::new(READY, false, reason.as_str(), message);
     let ready = match &rules.problem {
         None => Condition::new(READY, true, READY_REASON, "Garage holds what is wanted"),
-        Some(Refusal { reason, message, .. }) => Condition::new(READY, false, reason.as_str(), message),
+        Some(RuleProblem::Invalid(message)) => refuse(RefusalReason::InvalidRules, message),
+        Some(RuleProblem::NotKept(message)) => refuse(RefusalReason::RulesNotKept, message),
     };
     let mut report = Report::new(Outcome::RequeueAfter(DRIFT)).condition(ready);
     for (name, value) in status.fields() {

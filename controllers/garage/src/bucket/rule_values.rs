@@ -11,7 +11,6 @@ use routewright_crds::{
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Refusal, RefusalReason};
 use crate::admin::{CorsRule, Expiration, LifecycleRule, RuleFilter, UploadExpiration};
 
 pub(super) const LIFECYCLE_FIELD: &str = "spec.lifecycle";
@@ -30,8 +29,8 @@ pub(super) enum RuleList<T> {
     Unnamed,
     /// Garage must have exactly these rules.
     Named(Vec<T>),
-    /// The list is unusable, so the rules in Garage stay.
-    Invalid(Refusal),
+    /// The list is unusable, so the rules in Garage stay. The text names field, cause and remedy.
+    Invalid(String),
 }
 
 /// A value, or the path of an unusable field followed by cause and remedy.
@@ -66,11 +65,9 @@ fn read_list<Part: DeserializeOwned, Rule, T>(
     };
     let refuse = |detail: String| {
         let detail: String = detail.chars().take(DETAIL_LIMIT).collect();
-        RuleList::Invalid(Refusal {
-            reason: RefusalReason::InvalidRules,
-            field,
-            message: format!("{field}{detail}. Until then these rules stay unchanged in Garage"),
-        })
+        RuleList::Invalid(format!(
+            "{field}{detail}. Until then these rules stay unchanged in Garage"
+        ))
     };
     converted.map_or_else(refuse, RuleList::Named)
 }

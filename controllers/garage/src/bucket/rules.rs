@@ -6,10 +6,7 @@
 use kube::ResourceExt as _;
 use routewright_crds::{GarageBucket, GarageBucketSpec, rules::LifecycleRuleStatus};
 
-use super::{
-    Refusal, RefusalReason,
-    rule_values::{CORS_FIELD, LIFECYCLE_FIELD, RuleList, read_cors, read_lifecycle},
-};
+use super::rule_values::{CORS_FIELD, LIFECYCLE_FIELD, RuleList, read_cors, read_lifecycle};
 use crate::admin::{BucketInfo, BucketUpdate, CorsRule, LifecycleRule};
 
 /// Annotation that lists the managed kinds of rules: `lifecycle`, `cors`, or both with a comma between them.
@@ -90,11 +87,18 @@ pub(super) enum RuleStep {
     End(RulesOutcome),
 }
 
+/// Why Garage does not have the wanted rules, with the message for the user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum RuleProblem {
+    Invalid(String),
+    NotKept(String),
+}
+
 /// The state of the rules after a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RulesOutcome {
-    /// Why Garage does not have the wanted rules. The rest of the bucket matches the spec.
-    pub(super) problem: Option<Refusal>,
+    /// The rest of the bucket matches the spec despite a problem.
+    pub(super) problem: Option<RuleProblem>,
     /// status.lifecycleRules
     pub(super) lifecycle: Vec<LifecycleRuleStatus>,
     /// The lifecycle rules are not applied, so status.lifecycleRules stays.
@@ -128,14 +132,14 @@ impl<T: Clone + PartialEq> RuleComparison<'_, T> {
     }
 
     /// Judges the rules after the write. Garage before 2.3 answers with success and drops the rules.
-    fn find_problem(&self) -> Option<Refusal> {
-        if let RuleList::Invalid(refusal) = self.wanted {
-            return Some(refusal.clone());
+    fn find_problem(&self) -> Option<RuleProblem> {
+        if let RuleList::Invalid(message) = self.wanted {
+            return Some(RuleProblem::Invalid(message.clone()));
         }
         let detail = "Garage accepted the rules and does not return them; upgrade Garage to 2.3 or newer, or remove \
                       the field and set the rules with an S3 client";
         self.compute_update()
-            .map(|_| Refusal::new(RefusalReason::RulesNotKept, self.field, detail))
+            .map(|_| RuleProblem::NotKept(format!("{}: {detail}", self.field)))
     }
 }
 

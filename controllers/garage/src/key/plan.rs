@@ -68,6 +68,14 @@ fn is_retained(key: &GarageKey) -> bool {
     )
 }
 
+/// A deletion with `Retain` writes nothing in Garage, so a pause does not hold it.
+fn plan_retained_or_paused(key: &GarageKey, is_deleted: bool) -> Option<KeyPlan> {
+    if is_deleted && is_retained(key) {
+        return Some(KeyPlan::Release);
+    }
+    find_pause(key).map(|message| KeyPlan::Blocked(KeyReason::Paused.because(message)))
+}
+
 pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<KeyPlan, NotReady> {
     let (key, facts) = (judge.key, judge.caches);
     if is_foreign(key) {
@@ -76,11 +84,8 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     let (mut wanted, record) = (WantedKey::of(key), KeyRecord::of(key.status.as_ref()));
     let (mut problem, mut alias) = (None, None);
     let is_deleted = wanted.goal != Goal::Serve;
-    if is_deleted && is_retained(key) {
-        return Ok(KeyPlan::Release);
-    }
-    if let Some(message) = find_pause(key) {
-        return Ok(KeyPlan::Blocked(KeyReason::Paused.because(message)));
+    if let Some(plan) = plan_retained_or_paused(key, is_deleted) {
+        return Ok(plan);
     }
     // A revoked grant must not block a deletion.
     if !is_deleted {

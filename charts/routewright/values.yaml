@@ -61,6 +61,9 @@ concurrency: 16
 guards:
   # DNS names that tenants may expose; each allows itself and every name below it. Any when empty.
   allowedHostnameSuffixes: []
+  # Allow a bucket only the hostnames at or below the domains in its Namespace's labels
+  # `hostnames.routewright.dev/<domain>=true`. The operator checks this, not the admission policy.
+  requireHostnameLabels: false
   # Allowed prefixes of the annotation keys on an Ingress, e.g. `cert-manager.io/`. Anything when empty.
   allowedIngressAnnotationPrefixes: []
   # Allowed prefixes of the annotation keys on an HTTPRoute. Anything when empty.

@@ -88,10 +88,10 @@ pub struct GarageBucketSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub global_alias: Option<String>,
-    /// Aliases that hold for one key only. Not managed: the bucket controller of Routewright refuses a bucket that asks for
-    /// them; another operator may act upon them.
+    /// Names of the bucket that hold for one GarageKey only; at most four per key. Needs the controller of keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub local_aliases: Option<Vec<Open>>,
+    #[schemars(length(max = 256))]
+    pub local_aliases: Option<Vec<crate::access::LocalAlias>>,
     /// Limits of the bucket. Left out: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quotas: Option<Box<BucketQuotas>>,
@@ -102,10 +102,10 @@ pub struct GarageBucketSpec {
     /// Needs website.enabled: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website_exposure: Option<WebsiteExposure>,
-    /// Rights of keys on the bucket. Not managed: the bucket controller of Routewright refuses a bucket that asks for them;
-    /// another operator may act upon them.
+    /// Permissions of GarageKeys on the bucket, in addition to their own bucketPermissions. Needs the controller of keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key_permissions: Option<Vec<Open>>,
+    #[schemars(length(max = 256))]
+    pub key_permissions: Option<Vec<crate::access::KeyPermission>>,
     /// ID of an existing bucket to adopt. Cannot change once status.bucketId is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]

@@ -9,7 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 
-use crate::common::{ClusterReference, Open, conditions};
+use crate::common::{ClusterReference, conditions};
 
 /// Desired state of a GarageKey.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -100,10 +100,10 @@ pub struct GarageKeySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub bucket_permissions: Option<Vec<BucketPermission>>,
-    /// Permissions on every bucket. Not managed: Routewright refuses a key that asks for them; another operator may act
-    /// upon them.
+    /// Permissions on every bucket in Garage, also on those without a GarageBucket. Allowed only in the namespace of the
+    /// GarageCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub all_buckets: Option<Open>,
+    pub all_buckets: Option<crate::access::AllBuckets>,
     /// Permissions that belong to no bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permissions: Option<GlobalPermissions>,
@@ -353,6 +353,17 @@ pub struct GarageKeyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub managed_permissions: Option<Vec<ManagedPermission>>,
+    /// The permissions that this object gave on every bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_all_buckets: Option<crate::access::AllBuckets>,
+    /// The local aliases that this object gave. Routewright removes no other alias.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub managed_aliases: Option<Vec<crate::access::ManagedAlias>>,
+    /// The GarageBuckets whose keyPermissions and localAliases for this key are in effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub served_requests: Option<Vec<crate::access::ServedRequest>>,
     /// Latest observations, one per type. `Ready` tells whether key, permissions and Secret match the spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]
@@ -365,7 +376,8 @@ pub struct GarageKeyStatus {
 pub struct ManagedPermission {
     /// ID of the bucket in Garage.
     pub bucket_id: String,
-    /// The bucket as the spec names it: `namespace/name`, a global alias or an ID.
+    /// The bucket as the spec names it: `namespace/name`, a global alias or an ID. `GarageBucket namespace/name` stands
+    /// for the keyPermissions of that object.
     pub bucket: String,
     /// Whether read was given.
     pub read: bool,

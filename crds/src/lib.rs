@@ -19,6 +19,7 @@
 // Columns of one table look like repeated attributes to clippy.
 #![allow(clippy::duplicated_attributes)]
 
+pub mod access;
 pub mod bucket;
 pub mod cluster;
 pub mod common;

@@ -54,6 +54,7 @@ impl Object for GarageKey {
         match field {
             "phase" => status.phase.clone().map(Value::from),
             "expiresAt" => serde_json::to_value(status.expires_at.as_ref()?).ok(),
+            "servedRequests" => serde_json::to_value(status.served_requests.as_ref()?).ok(),
             "secretRef" => serde_json::to_value(status.secret_ref.as_ref()?).ok(),
             _ => None,
         }

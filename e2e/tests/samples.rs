@@ -156,6 +156,17 @@ async fn every_sample_becomes_what_its_table_says() {
                     stage.delete("GarageKey", "author").await?;
                     stage.gone("GarageKey", "author").await?;
                 }
+                "bucket-for-key.yaml" => {
+                    let ready = |o: &Value| {
+                        let mut conditions = o.pointer("/status/conditions")?.as_array()?.iter();
+                        conditions.any(|c| c["reason"] == "BucketReady").then_some(())
+                    };
+                    stage.until("Ready", "GarageBucket", "uploads", ready).await?;
+                    for (kind, name) in [("GarageBucket", "uploads"), ("GarageKey", "uploader")] {
+                        stage.delete(kind, name).await?;
+                        stage.gone(kind, name).await?;
+                    }
+                }
                 "garage-cluster.yaml" => {
                     let running = |o: &Value| (o.pointer("/status/phase")? == "Running").then_some(());
                     stage.until("Running", "GarageCluster", "garage", running).await?;

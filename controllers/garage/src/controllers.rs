@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket::{self, BucketController, BucketEffects, ownership::Rivals},
+    bucket::{self, BucketController, BucketEffects, KeyCheck, ownership::Rivals},
     connect_only::{self, ClusterController, Probe, on_target},
     exposure,
     facts::{
@@ -90,7 +90,15 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let events = Arc::new(operator.context().events::<BucketController>());
     let rivals = Rivals::new(caches, &options.cluster_domain);
-    let builder = operator.controller(BucketController::new(Arc::new(caches.clone()), rivals.clone()));
+    let keys = options.keys.then(|| KeyCheck {
+        caches: caches.clone(),
+        keys: operator.context().cache(),
+    });
+    let controller = BucketController::new(Arc::new(caches.clone()), rivals.clone(), keys.clone());
+    let mut builder = operator.controller(controller);
+    if let Some(keys) = keys {
+        builder = keys.watch_keys(builder);
+    }
     let queue = builder.queue();
     watch_facts(builder, caches)
         .enabled_by(FEATURE, options.buckets)

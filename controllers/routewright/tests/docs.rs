@@ -66,7 +66,9 @@ fn every_reason_is_explained_and_no_other() {
 #[test]
 fn every_reason_of_buckets_and_handles_is_explained_and_no_other() {
     use routewright_garage::{
-        bucket::{BlockReason, FAILED_REASON, READY_REASON, RefusalReason, UNAVAILABLE_REASON},
+        bucket::{
+            BlockReason, FAILED_REASON, READY_REASON, RefusalReason, UNAVAILABLE_REASON, UnservedReason,
+        },
         connect_only::HandleReason,
     };
     let text = page("docs/src/reference/garage-conditions.md");
@@ -77,6 +79,7 @@ fn every_reason_of_buckets_and_handles_is_explained_and_no_other() {
     let owned = |words: Vec<&str>| words.into_iter().map(str::to_owned).collect::<BTreeSet<_>>();
     let mut buckets = vec![READY_REASON, UNAVAILABLE_REASON, FAILED_REASON];
     buckets.extend(RefusalReason::ALL.map(RefusalReason::as_str));
+    buckets.extend(UnservedReason::ALL.map(UnservedReason::as_str));
     buckets.extend(BlockReason::ALL.map(BlockReason::as_str));
     assert_eq!(explained("bucket-reasons"), owned(buckets));
     assert_eq!(

@@ -34,6 +34,8 @@ reconcile_kit::named_enum! {
         AllowBucketKey,
         /// `POST /v2/DenyBucketKey`
         DenyBucketKey,
+        /// `GET /v2/ListBuckets`
+        ListBuckets,
     }
 }
 
@@ -50,7 +52,7 @@ impl Call {
             }
             Self::CreateBucket => "a bucket without `spec.bucketId`",
             Self::UpdateBucket => "website and quotas",
-            Self::AddBucketAlias => "the wanted alias",
+            Self::AddBucketAlias => "the wanted alias, and local aliases",
             Self::RemoveBucketAlias => {
                 "an alias that is no longer wanted, and the alias that a creation begins with"
             }
@@ -63,6 +65,7 @@ impl Call {
             Self::DeleteKey => "the deletion of a GarageKey, and the end of a rotation",
             Self::AllowBucketKey => "a permission that a key lacks",
             Self::DenyBucketKey => "a permission that is no longer wanted",
+            Self::ListBuckets => "a GarageKey with `spec.allBuckets`",
         }
     }
 
@@ -77,7 +80,11 @@ impl Call {
     pub fn writes(self) -> bool {
         !matches!(
             self,
-            Self::GetClusterHealth | Self::GetBucketInfo | Self::GetKeyInfo | Self::ListKeys
+            Self::GetClusterHealth
+                | Self::GetBucketInfo
+                | Self::GetKeyInfo
+                | Self::ListKeys
+                | Self::ListBuckets
         )
     }
 }

@@ -24,7 +24,7 @@ pub const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// The largest answer that is read, in bytes. A longer one is refused, not cut. A tenant chooses the endpoint, and dozens of
 /// calls run concurrently; a bucket with 2 000 keys fits.
 const BODY_CAP: usize = 1024 * 1024;
-/// `ListKeys` may be this many times larger: 10 000 keys fit.
+/// A list may be this many times larger: 10 000 keys or buckets fit.
 const LIST_FACTOR: usize = 4;
 const NO_BODY: Option<()> = None;
 
@@ -158,7 +158,11 @@ impl AdminClient {
             );
             return Err(self.build_error(AdminErrorClass::Redirect, call, &detail));
         }
-        let factor = if call == Call::ListKeys { LIST_FACTOR } else { 1 };
+        let factor = if matches!(call, Call::ListKeys | Call::ListBuckets) {
+            LIST_FACTOR
+        } else {
+            1
+        };
         match LimitedBody::new(response, self.http.body_cap.saturating_mul(factor))
             .read_all()
             .await
@@ -292,6 +296,7 @@ impl GarageAdmin for AdminClient {
         let (call, query, body) = (request.call(), request.query(), request.body());
         match request {
             KeyRequest::List => self.read(call, &query, body).await.map(KeyAnswer::List),
+            KeyRequest::ListBuckets => self.read(call, &query, body).await.map(KeyAnswer::Buckets),
             KeyRequest::Get(_) | KeyRequest::Create(_) => {
                 let info: Box<KeyInfo> = self.read(call, &query, body).await?;
                 if request.key().is_some_and(|id| *id != info.access_key_id) {

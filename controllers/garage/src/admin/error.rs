@@ -154,7 +154,9 @@ pub(super) fn classify(call: Call, status: StatusCode, code: Option<&str>) -> Ad
         (404, Some("NoSuchBucket")) => AdminErrorClass::NotFound,
         (404, Some("NoSuchAccessKey")) => match call {
             // For these calls, not found means the bucket. The key vanished since the lookup.
-            Call::AllowBucketKey | Call::DenyBucketKey => AdminErrorClass::Conflict,
+            Call::AllowBucketKey | Call::DenyBucketKey | Call::AddBucketAlias | Call::RemoveBucketAlias => {
+                AdminErrorClass::Conflict
+            }
             _ if call.is_about_keys() => AdminErrorClass::NotFound,
             _ => AdminErrorClass::Invalid,
         },

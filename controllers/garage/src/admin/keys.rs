@@ -1,6 +1,7 @@
 //! The requests and answers about access keys. Data only; no `Debug` output here may show a secret access key.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     ops::{BitAnd, BitOr, Sub},
 };
@@ -120,6 +121,12 @@ impl Permissions {
         Self { read, write, owner }
     }
 
+    /// Creates a set from the fields of a spec, where a missing field means no.
+    #[must_use]
+    pub fn from_fields(read: Option<bool>, write: Option<bool>, owner: Option<bool>) -> Self {
+        Self::new(read == Some(true), write == Some(true), owner == Some(true))
+    }
+
     fn combine(self, other: Self, keep: fn(bool, bool) -> bool) -> Self {
         Self::new(
             keep(self.read, other.read),
@@ -150,13 +157,17 @@ impl Sub for Permissions {
     }
 }
 
-/// The permissions of a key on one bucket.
+/// The permissions and local aliases of a key on one bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct KeyBucket {
     /// The bucket.
     pub id: BucketId,
     /// The permissions.
     pub permissions: Permissions,
+    /// The names under which only this key reaches the bucket.
+    #[serde(default)]
+    pub local_aliases: BTreeSet<String>,
 }
 
 /// The permissions of a key that belong to no bucket.
@@ -219,14 +230,42 @@ impl KeyInfo {
         found.map_or(Permissions::NONE, |entry| entry.permissions)
     }
 
-    /// Replaces the permissions on one bucket. Like Garage, lists no bucket without permissions.
+    /// Returns the bucket that a local alias names.
+    #[must_use]
+    pub fn resolve_alias(&self, alias: &str) -> Option<&BucketId> {
+        let found = self
+            .buckets
+            .iter()
+            .find(|entry| entry.local_aliases.contains(alias));
+        found.map(|entry| &entry.id)
+    }
+
+    /// Replaces the permissions on one bucket.
     pub fn set_permissions(&mut self, bucket: &BucketId, permissions: Permissions) {
-        self.buckets.retain(|entry| entry.id != *bucket);
-        if permissions != Permissions::NONE {
-            self.buckets.push(KeyBucket {
+        self.edit_bucket(bucket, |entry| entry.permissions = permissions);
+    }
+
+    /// Adds or removes a local alias.
+    pub fn set_alias(&mut self, bucket: &BucketId, alias: &str, is_present: bool) {
+        self.edit_bucket(bucket, |entry| {
+            entry.local_aliases.remove(alias);
+            entry.local_aliases.extend(is_present.then(|| alias.to_owned()));
+        });
+    }
+
+    /// Like Garage, lists no bucket without a permission or an alias.
+    fn edit_bucket(&mut self, bucket: &BucketId, edit: impl FnOnce(&mut KeyBucket)) {
+        let mut entry = match self.buckets.iter().position(|entry| entry.id == *bucket) {
+            Some(index) => self.buckets.remove(index),
+            None => KeyBucket {
                 id: bucket.clone(),
-                permissions,
-            });
+                permissions: Permissions::NONE,
+                local_aliases: BTreeSet::new(),
+            },
+        };
+        edit(&mut entry);
+        if entry.permissions != Permissions::NONE || !entry.local_aliases.is_empty() {
+            self.buckets.push(entry);
         }
     }
 }
@@ -238,6 +277,13 @@ pub struct ListedKey {
     pub id: String,
     /// Its name.
     pub name: String,
+}
+
+/// One entry of `ListBuckets`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct ListedBucket {
+    /// Its id.
+    pub id: BucketId,
 }
 
 /// The properties of a key apart from its buckets.
@@ -280,6 +326,12 @@ pub enum KeyRequest {
     Allow(KeyId, BucketId, Permissions),
     /// Removes permissions.
     Deny(KeyId, BucketId, Permissions),
+    /// Adds a local alias. Garage refuses one that the key uses for another bucket.
+    AddAlias(KeyId, BucketId, String),
+    /// Removes a local alias. Garage refuses to remove the last name of a bucket.
+    RemoveAlias(KeyId, BucketId, String),
+    /// Lists all buckets. Answered by [`KeyAnswer::Buckets`].
+    ListBuckets,
 }
 
 /// The answer to a [`KeyRequest`].
@@ -289,6 +341,8 @@ pub enum KeyAnswer {
     Key(Box<KeyInfo>),
     /// All keys.
     List(Vec<ListedKey>),
+    /// All buckets.
+    Buckets(Vec<ListedBucket>),
     /// The change is made.
     Done,
 }
@@ -306,6 +360,9 @@ impl KeyRequest {
             Self::Delete(_) => Call::DeleteKey,
             Self::Allow(..) => Call::AllowBucketKey,
             Self::Deny(..) => Call::DenyBucketKey,
+            Self::AddAlias(..) => Call::AddBucketAlias,
+            Self::RemoveAlias(..) => Call::RemoveBucketAlias,
+            Self::ListBuckets => Call::ListBuckets,
         }
     }
 
@@ -313,13 +370,15 @@ impl KeyRequest {
     #[must_use]
     pub fn key(&self) -> Option<&KeyId> {
         match self {
-            Self::List | Self::Create(_) => None,
+            Self::List | Self::ListBuckets | Self::Create(_) => None,
             Self::Import(Credentials { id, .. }, _)
             | Self::Get(id)
             | Self::Update(id, _)
             | Self::Delete(id)
             | Self::Allow(id, ..)
-            | Self::Deny(id, ..) => Some(id),
+            | Self::Deny(id, ..)
+            | Self::AddAlias(id, ..)
+            | Self::RemoveAlias(id, ..) => Some(id),
         }
     }
 
@@ -333,7 +392,7 @@ impl KeyRequest {
 
     pub(super) fn body(&self) -> Option<Value> {
         Some(match self {
-            Self::Get(_) | Self::List | Self::Delete(_) => return None,
+            Self::Get(_) | Self::List | Self::ListBuckets | Self::Delete(_) => return None,
             Self::Create(settings) | Self::Update(_, settings) => json!({
                 "name": settings.name,
                 "expiration": settings.expiration,
@@ -346,6 +405,9 @@ impl KeyRequest {
             }
             Self::Allow(id, bucket, permissions) | Self::Deny(id, bucket, permissions) => {
                 json!({"accessKeyId": id.as_str(), "bucketId": bucket.as_str(), "permissions": permissions})
+            }
+            Self::AddAlias(id, bucket, alias) | Self::RemoveAlias(id, bucket, alias) => {
+                json!({"accessKeyId": id.as_str(), "bucketId": bucket.as_str(), "localAlias": alias})
             }
         })
     }

@@ -20,8 +20,8 @@ pub(crate) use endpoint::CanonicalEndpoint;
 pub use endpoint::{Endpoint, EndpointError};
 pub use error::{AdminError, AdminErrorClass};
 pub use keys::{
-    Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedKey,
-    Permissions, SecretKey,
+    Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedBucket,
+    ListedKey, Permissions, SecretKey,
 };
 pub use token::{Token, TokenError};
 

@@ -5,18 +5,19 @@ use std::sync::Arc;
 use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Request};
 use routewright_crds::GarageBucket;
 
-use super::{BucketPlan, BucketState, ownership::Rivals, plan, report, report_error};
+use super::{BucketPlan, BucketState, KeyCheck, ownership::Rivals, plan, report, report_error};
 use crate::facts::Facts;
 
 /// Reconciles GarageBuckets with the buckets in Garage.
 pub struct BucketController {
     facts: Arc<dyn Facts>,
     rivals: Rivals,
+    keys: Option<KeyCheck>,
 }
 
 impl BucketController {
-    pub(crate) fn new(facts: Arc<dyn Facts>, rivals: Rivals) -> Self {
-        Self { facts, rivals }
+    pub(crate) fn new(facts: Arc<dyn Facts>, rivals: Rivals, keys: Option<KeyCheck>) -> Self {
+        Self { facts, rivals, keys }
     }
 }
 
@@ -28,11 +29,27 @@ impl Controller for BucketController {
 
     async fn plan(&self, request: &Request<GarageBucket>) -> Result<Plan<BucketPlan>, ReconcileError> {
         let claimed_by = self.rivals.claimed_by(&request.object);
-        Ok(Plan::new(plan(&request.object, self.facts.as_ref(), claimed_by)?))
+        let mut planned = plan(&request.object, self.facts.as_ref(), claimed_by)?;
+        if let (BucketPlan::Work(work), Some(keys)) = (&mut planned, &self.keys)
+            && work.wanted.deletion.is_none()
+        {
+            // The controller of keys carries out the fields that a bucket alone must refuse.
+            work.wanted.unsupported = None;
+            work.unserved = keys.find_unserved(&request.object)?;
+        }
+        Ok(Plan::new(planned))
     }
 
     fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
         match end {
+            End::Settled {
+                plan: BucketPlan::Work(work),
+                done: done @ BucketState::Ready(_),
+                ..
+            } => match &work.unserved {
+                Some(unserved) => unserved.amend_report(report(bucket, done)),
+                None => report(bucket, done),
+            },
             End::Settled { done, .. } => report(bucket, done),
             End::Held(_) => Report::untouched(Outcome::Done),
             End::Failed(error) => report_error(bucket, error),

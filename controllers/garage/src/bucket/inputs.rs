@@ -48,20 +48,19 @@ pub struct Unsupported {
 }
 
 impl Unsupported {
+    /// Returns the first field that needs the controller of keys.
     pub(super) fn of(spec: &GarageBucketSpec) -> Option<Self> {
-        let some =
-            |list: &Option<Vec<routewright_crds::Open>>| list.as_ref().is_some_and(|list| !list.is_empty());
-        if some(&spec.local_aliases) {
-            return Some(Self {
-                field: "spec.localAliases",
-                why: "local aliases are not managed: one changes what a name means to the owner of a key, and there is no \
-                      way to ask that owner. Remove the field; give the alias with Garage's own tools",
-            });
-        }
-        some(&spec.key_permissions).then_some(Self {
-            field: "spec.keyPermissions",
-            why: "rights of keys are not managed here. Remove the field; list the bucket in spec.bucketPermissions of a \
-                  GarageKey, or use Garage's own tools (`garage bucket allow --read --write <bucket> --key <key>`)",
+        let field = if spec.local_aliases.as_ref().is_some_and(|list| !list.is_empty()) {
+            "spec.localAliases"
+        } else if spec.key_permissions.as_ref().is_some_and(|list| !list.is_empty()) {
+            "spec.keyPermissions"
+        } else {
+            return None;
+        };
+        Some(Self {
+            field,
+            why: "needs the controller of keys, which is disabled. Remove the field, or set the chart value \
+                  garageKeys.enabled=true (--enable-garage-keys)",
         })
     }
 }

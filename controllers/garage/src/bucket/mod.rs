@@ -9,6 +9,8 @@ mod decide;
 mod drive;
 mod effects;
 mod inputs;
+mod key_check;
+pub(crate) mod key_requests;
 pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
@@ -24,6 +26,8 @@ pub use inputs::{
     ALIASES_ANNOTATION, Creation, Deletion, Known, RESERVATION_ANNOTATION, Size, Unsupported, WantedBucket,
     parse_aliases, website_documents,
 };
+pub(crate) use key_check::KeyCheck;
+pub use key_check::{UnservedEntry, UnservedReason};
 pub use plan::{BlockReason, BucketPlan, FOREIGN_FINALIZER, Work, plan};
 pub use report::{
     BucketState, CONTRACT, DRIFT, FAILED_REASON, READY_REASON, UNAVAILABLE_REASON, report, report_error,

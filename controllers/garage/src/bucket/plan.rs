@@ -73,6 +73,8 @@ pub struct Work {
     pub wanted: WantedBucket,
     /// The records of earlier runs.
     pub known: Known,
+    /// The first entry about a key that is not in effect. The controller adds it.
+    pub unserved: Option<super::UnservedEntry>,
 }
 
 pub(super) fn is_foreign(bucket: &GarageBucket) -> bool {
@@ -161,6 +163,7 @@ pub fn plan(
         target,
         wanted,
         known,
+        unserved: None,
     })))
 }
 

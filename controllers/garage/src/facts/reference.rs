@@ -64,10 +64,18 @@ pub(crate) fn find_missing_grant(
 
 /// The reference of a bucket to its cluster, as grants see it.
 pub fn build_grant_reference(bucket: &GarageBucket) -> Reference<'_> {
-    let (to_namespace, to_name) = cluster_of(bucket);
+    build_cluster_reference("GarageBucket", &bucket.metadata, cluster_of(bucket))
+}
+
+/// The reference of an object to a cluster, as grants see it.
+pub(crate) fn build_cluster_reference<'a>(
+    from_kind: &'a str,
+    from: &'a ObjectMeta,
+    (to_namespace, to_name): (&'a str, &'a str),
+) -> Reference<'a> {
     Reference {
-        from_kind: "GarageBucket",
-        from_namespace: namespace_of(&bucket.metadata),
+        from_kind,
+        from_namespace: namespace_of(from),
         to_kind: "GarageCluster",
         to_namespace,
         to_name,

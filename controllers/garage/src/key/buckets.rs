@@ -36,7 +36,7 @@ pub(super) struct PermittedBuckets {
 }
 
 /// The verdict on one entry.
-enum EntryVerdict {
+pub(super) enum EntryVerdict {
     /// The bucket and its global alias.
     Usable(BucketLocator, Option<String>),
     /// Existing permissions stay.
@@ -73,12 +73,12 @@ impl BucketJudge<'_> {
                 EntryVerdict::Held(problem) => (Some(BucketLocator::Held), Some(problem)),
                 EntryVerdict::Refused(problem) => (None, Some(problem)),
             };
-            let [read, write, owner] = [entry.read, entry.write, entry.owner].map(|bit| bit == Some(true));
-            let permissions = Permissions::new(read, write, owner);
+            let permissions = Permissions::from_fields(entry.read, entry.write, entry.owner);
             permitted.access.extend(locator.map(|locator| WantedAccess {
                 bucket,
                 locator,
                 permissions,
+                is_requested: false,
             }));
             permitted.problem = permitted.problem.or(problem);
         }
@@ -159,7 +159,11 @@ impl BucketJudge<'_> {
         })
     }
 
-    fn judge_bucket(&self, subject: &str, bucket: &GarageBucket) -> Result<EntryVerdict, NotReady> {
+    pub(super) fn judge_bucket(
+        &self,
+        subject: &str,
+        bucket: &GarageBucket,
+    ) -> Result<EntryVerdict, NotReady> {
         let hold =
             |reason: KeyReason, why| Ok(EntryVerdict::Held(reason.because(format!("{subject} {why}"))));
         if cluster_of(bucket) != cluster_of_key(self.key) {

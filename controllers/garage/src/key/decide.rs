@@ -5,10 +5,11 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
+    aliases::{confirm_requests, remove_surplus_aliases},
     inputs::{BucketLocator, Goal, WantedKey, truncate_to_seconds},
-    permissions::{align_permissions, keep_recorded, persist_managed, revoke_surplus},
+    permissions::{align_access, keep_recorded, keep_wanted, persist_managed, revoke_surplus},
     problem::{KeyProblem, KeyReason},
-    record::{AccessMap, KeyRecord},
+    record::{KeyRecord, ManagedAccess},
     step::{Decided, KeyChange, KeyEnd, KeyObservations, KeyStep, ServedKey},
 };
 use crate::admin::{CALL_TIMEOUT, Credentials, KeyId, KeyInfo, KeyRequest};
@@ -38,7 +39,7 @@ impl KeySituation<'_> {
             },
             Goal::Restrict(problem) => self.restrict().map(|()| KeyEnd::Refused(problem.clone())),
             Goal::Release => self
-                .revoke(&AccessMap::new())
+                .revoke(&ManagedAccess::default())
                 .map(|unverified| KeyEnd::Gone { unverified }),
             Goal::Delete => self.delete(),
         };
@@ -71,11 +72,12 @@ impl KeySituation<'_> {
             credentials: current.credentials(),
             expires_at: current.expiration,
             problem: self.find_settings_problem(current).or(missing),
+            requests: confirm_requests(wanted, self.observed, current),
             due_in: next.map(|time| time.duration_since(self.now).unsigned_abs()),
         })
     }
 
-    /// Gives the current and the previous key their settings and permissions. Returns the first bucket that Garage lacks.
+    /// Gives the current and the previous key their settings and permissions. Returns the first unfulfilled field.
     fn align_keys(&self, current: Option<&KeyInfo>) -> Decided<Option<KeyProblem>> {
         let wanted = self.wanted;
         let keys: Vec<_> = current.into_iter().chain(self.find_previous()?).collect();
@@ -87,7 +89,7 @@ impl KeySituation<'_> {
                 )));
             }
         }
-        align_permissions(wanted, self.record, self.observed, &keys)
+        align_access(wanted, self.record, self.observed, &keys)
     }
 
     fn find_settings_problem(&self, key: &KeyInfo) -> Option<KeyProblem> {
@@ -231,7 +233,10 @@ impl KeySituation<'_> {
         // A new key would lack the permissions that are held.
         let is_held = keep_recorded(
             record,
-            wanted.access.iter().filter(|e| e.locator == BucketLocator::Held),
+            wanted
+                .access
+                .iter()
+                .filter(|e| e.locator == BucketLocator::Held && !e.is_requested),
         );
         let is_expired = wanted.settings.expiration.is_some_and(|time| time <= self.now);
         (is_requested || self.find_rotation_time().is_some_and(|time| time <= self.now))
@@ -312,12 +317,15 @@ impl KeySituation<'_> {
             || (wanted.is_imported && known.any(|known| *known == key.credentials()))
     }
 
-    /// Revokes the recorded permissions beyond `kept`. Returns a key that could not be verified.
-    fn revoke(&self, kept: &AccessMap) -> Decided<Option<KeyId>> {
+    /// Revokes the recorded permissions and aliases beyond `kept`. Returns a key that could not be verified.
+    fn revoke(&self, kept: &ManagedAccess) -> Decided<Option<KeyId>> {
         let mut unverified = None;
         for id in self.record.keys().filter(|_| *kept != self.record.managed) {
             match self.observed.find_key(id)? {
-                Some(key) if self.is_verified(key) => revoke_surplus(self.wanted, self.record, key, kept)?,
+                Some(key) if self.is_verified(key) => {
+                    revoke_surplus(self.wanted, self.record, key, kept)?;
+                    remove_surplus_aliases(self.record, key, &kept.aliases)?;
+                }
                 Some(_) => unverified = Some(id.clone()),
                 None => {}
             }
@@ -327,7 +335,7 @@ impl KeySituation<'_> {
 
     /// Runs for refused objects too, so that a tenant cannot keep a permission by making the spec invalid.
     fn restrict(&self) -> Decided {
-        let kept = keep_recorded(self.record, self.wanted.access.iter());
+        let kept = keep_wanted(self.wanted, self.record);
         if self.revoke(&kept)?.is_none() {
             persist_managed(self.record, kept)?;
         }
@@ -346,7 +354,7 @@ impl KeySituation<'_> {
                 return Err(KeyStep::Send(KeyRequest::Delete(id.clone())));
             }
         }
-        let unverified = self.revoke(&AccessMap::new())?;
+        let unverified = self.revoke(&ManagedAccess::default())?;
         self.delete_strays()?;
         if self.record.sweep_after.is_some_and(|time| self.now < time) {
             return Ok(KeyEnd::Refused(KeyReason::CreationUnanswered.because(

@@ -13,7 +13,7 @@ use super::{
 use crate::admin::{AdminErrorClass, GarageAdmin, KeyAnswer, KeyRequest};
 
 /// More steps than two keys with the most buckets need. A hostile Garage could otherwise list strays without end.
-const STEP_LIMIT: usize = 2048;
+const STEP_LIMIT: usize = 8192;
 
 /// Writes the record of a run to the status.
 #[async_trait]
@@ -87,8 +87,8 @@ async fn send_request(
     request: KeyRequest,
     observed: &mut KeyObservations,
 ) -> Result<(), ReconcileError> {
-    use AdminErrorClass::{Conflict, NotFound};
-    use KeyRequest::{Allow, Create, Delete, Deny, Get, Import, Update};
+    use AdminErrorClass::{AliasTaken, Conflict, Invalid, NotFound};
+    use KeyRequest::{AddAlias, Allow, Create, Delete, Deny, Get, Import, RemoveAlias, Update};
     let answer = admin.send_key_request(&request).await;
     let failure = answer.as_ref().err().map(|error| error.class());
     let key = request.key().and_then(|id| observed.keys.get_mut(id)?.as_mut());
@@ -107,15 +107,24 @@ async fn send_request(
             key.name.clone_from(&settings.name);
             (key.expiration, key.permissions.create_bucket) = (settings.expiration, settings.create_bucket);
         }
-        (Allow(_, bucket, _), Some(NotFound), _) => drop(observed.missing_buckets.insert(bucket.clone())),
+        (Allow(_, bucket, _) | AddAlias(_, bucket, _), Some(NotFound), _) => {
+            observed.missing_buckets.insert(bucket.clone());
+        }
         (Allow(_, bucket, added), None, Some(key)) => {
             key.set_permissions(bucket, key.permissions_on(bucket) | *added)
         }
         (Deny(_, bucket, removed), None | Some(NotFound), Some(key)) => {
             key.set_permissions(bucket, key.permissions_on(bucket) - *removed);
         }
+        (AddAlias(.., alias), Some(AliasTaken), _) => drop(observed.refused_aliases.insert(alias.clone())),
+        (AddAlias(_, bucket, alias), None, Some(key)) => key.set_alias(bucket, alias, true),
+        // Garage keeps the last name of a bucket. That alias stays, and must not block the key.
+        (RemoveAlias(_, bucket, alias), None | Some(NotFound | Invalid), Some(key)) => {
+            key.set_alias(bucket, alias, false);
+        }
         _ => match answer.map_err(|error| ReconcileError::from(&error))? {
             KeyAnswer::List(listed) => observed.listed = Some(listed),
+            KeyAnswer::Buckets(listed) => observed.buckets = Some(listed),
             KeyAnswer::Key(key) => {
                 if matches!(request, Create(_)) {
                     observed.created = Some(key.access_key_id.clone());

@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use super::problem::KeyProblem;
 use crate::{
     admin::{BucketId, Credentials, KeySettings, Permissions},
+    bucket::key_requests::BucketRequest,
     facts::reference::non_empty,
 };
 
@@ -37,13 +38,45 @@ pub(super) enum BucketLocator {
     Held,
 }
 
-/// One permitted entry of `spec.bucketPermissions`.
+/// One permitted entry of `spec.bucketPermissions`, or the permissions of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WantedAccess {
     /// The spec's name for the bucket.
     pub bucket: String,
     pub locator: BucketLocator,
     pub permissions: Permissions,
+    /// The entry comes from a bucket's `spec.keyPermissions`. Its failure must neither fail nor delay the key.
+    pub is_requested: bool,
+}
+
+/// The permitted request of one GarageBucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct WantedRequest {
+    /// `namespace/name`
+    pub bucket: String,
+    /// `None` holds the request, like [`BucketLocator::Held`].
+    pub id: Option<BucketId>,
+    pub request: BucketRequest,
+}
+
+/// The start of the name under which the record lists a request. No name in a key's spec has a space.
+pub(super) const REQUEST_PREFIX: &str = "GarageBucket ";
+
+impl WantedRequest {
+    /// Returns the name of the request in the record.
+    pub(super) fn name_source(&self) -> String {
+        format!("{REQUEST_PREFIX}{}", self.bucket)
+    }
+
+    /// Returns the permissions, in the form of an entry of the key's own spec.
+    pub(super) fn to_access(&self) -> Option<WantedAccess> {
+        Some(WantedAccess {
+            permissions: self.request.permissions?,
+            bucket: self.name_source(),
+            locator: self.id.clone().map_or(BucketLocator::Held, BucketLocator::Id),
+            is_requested: true,
+        })
+    }
 }
 
 /// The triggers and the overlap of rotations.
@@ -63,6 +96,10 @@ pub(super) struct WantedKey {
     pub marker: String,
     pub settings: KeySettings,
     pub access: Vec<WantedAccess>,
+    /// The requests of buckets, the oldest bucket first.
+    pub requests: Vec<WantedRequest>,
+    /// The permitted part of `spec.allBuckets`.
+    pub all_buckets: Permissions,
     pub rotation: RotationSchedule,
     pub is_imported: bool,
     /// The credentials to import. The effects read them.
@@ -97,6 +134,8 @@ impl WantedKey {
             },
             marker,
             access: Vec::new(),
+            requests: Vec::new(),
+            all_buckets: Permissions::NONE,
             rotation: RotationSchedule::default(),
             is_imported,
             import: None,

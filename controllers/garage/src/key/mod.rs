@@ -3,9 +3,12 @@
 //! `plan` checks the preconditions, `decide` picks each step, `drive` performs it, and `report` describes the result. The
 //! framework applies the Secret before the effects, so new credentials reach the Secret in the following reconcile.
 //!
+//! This controller alone writes permissions and local aliases, also those that a GarageBucket asks for (`requests`).
+//!
 //! The name of a key in Garage ends with the uid of its object. Only that marker permits changing or deleting the key:
 //! the status merely says where to look. The process may stop between any two steps.
 
+mod aliases;
 mod buckets;
 mod controller;
 mod decide;
@@ -18,6 +21,7 @@ mod plan;
 mod problem;
 mod record;
 mod report;
+mod requests;
 mod secret;
 mod step;
 pub(crate) mod triggers;

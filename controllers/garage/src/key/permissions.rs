@@ -1,27 +1,40 @@
 //! Compares the permissions of keys with the spec. Pure. A permission is recorded before it is given, and stays recorded
 //! until it is revoked.
 
+use std::collections::BTreeMap;
+
 use super::{
+    aliases::{add_aliases, find_lacking_aliases, keep_aliases, remove_surplus_aliases},
     inputs::{BucketLocator, WantedAccess, WantedKey},
     problem::{KeyProblem, KeyReason},
-    record::{AccessMap, BucketAccess, KeyRecord},
+    record::{AccessMap, KeyRecord, ManagedAccess},
     step::{Decided, KeyObservations, KeyStep},
 };
 use crate::admin::{BucketId, KeyInfo, KeyRequest, Permissions};
 
+/// The most buckets for `spec.allBuckets`. Garage lists them all in each answer about the key, and that answer has a limit.
+const MOST_BUCKETS: usize = 2000;
+
 fn find_permissions(map: &AccessMap, id: &BucketId) -> Permissions {
-    map.get(id).map_or(Permissions::NONE, |access| access.permissions)
+    let named = map.get(id).into_iter().flat_map(BTreeMap::values);
+    named.fold(Permissions::NONE, |all, one| all | *one)
 }
 
 fn add_access(map: &mut AccessMap, id: &BucketId, bucket: &str, permissions: Permissions) {
-    let permissions = permissions | find_permissions(map, id);
-    map.insert(
-        id.clone(),
-        BucketAccess {
-            bucket: bucket.to_owned(),
-            permissions,
-        },
-    );
+    let named = map
+        .entry(id.clone())
+        .or_default()
+        .entry(bucket.to_owned())
+        .or_default();
+    *named = *named | permissions;
+}
+
+fn list_access(map: &AccessMap) -> impl Iterator<Item = (&BucketId, &str, Permissions)> {
+    map.iter().flat_map(|(id, names)| {
+        names
+            .iter()
+            .map(move |(name, permissions)| (id, name.as_str(), *permissions))
+    })
 }
 
 /// Returns the recorded permissions that these entries still ask for.
@@ -29,15 +42,17 @@ pub(super) fn keep_recorded<'a>(
     record: &KeyRecord,
     entries: impl Iterator<Item = &'a WantedAccess>,
 ) -> AccessMap {
-    let mut kept = AccessMap::new();
+    let (mut kept, recorded) = (AccessMap::new(), &record.managed.buckets);
     for entry in entries {
-        for (id, access) in &record.managed {
-            if access.bucket == entry.bucket || entry.locator == BucketLocator::Id(id.clone()) {
+        for (id, names) in recorded {
+            if names.contains_key(&entry.bucket)
+                || matches!(&entry.locator, BucketLocator::Id(own) if own == id)
+            {
                 add_access(
                     &mut kept,
                     id,
                     &entry.bucket,
-                    access.permissions & entry.permissions,
+                    find_permissions(recorded, id) & entry.permissions,
                 );
             }
         }
@@ -45,21 +60,32 @@ pub(super) fn keep_recorded<'a>(
     kept
 }
 
-/// Revokes the permissions beyond `kept`. A key of this object keeps nothing else on a managed bucket; any other key
-/// loses only the recorded permissions.
+/// Returns the part of the record that is still wanted and permitted. Needs no lookup.
+pub(super) fn keep_wanted(wanted: &WantedKey, record: &KeyRecord) -> ManagedAccess {
+    ManagedAccess {
+        buckets: keep_recorded(record, wanted.access.iter()),
+        all_buckets: record.managed.all_buckets & wanted.all_buckets,
+        aliases: keep_aliases(wanted, record),
+    }
+}
+
+/// Revokes the permissions beyond `kept`. A key of this object keeps nothing else on a named bucket; on any other bucket,
+/// and for any other key, only the recorded permissions go.
 pub(super) fn revoke_surplus(
     wanted: &WantedKey,
     record: &KeyRecord,
     key: &KeyInfo,
-    kept: &AccessMap,
+    kept: &ManagedAccess,
 ) -> Decided {
+    let (managed, is_own) = (&record.managed, wanted.owns(&key.name));
     for bucket in &key.buckets {
-        let is_managed = kept.contains_key(&bucket.id) || record.managed.contains_key(&bucket.id);
-        let revocable = match wanted.owns(&key.name) && is_managed {
-            true => Permissions::ALL,
-            false => find_permissions(&record.managed, &bucket.id),
+        let is_named = kept.buckets.contains_key(&bucket.id) || managed.buckets.contains_key(&bucket.id);
+        let revocable = match (is_own, is_named) {
+            (true, true) => Permissions::ALL - kept.all_buckets,
+            (true, false) => managed.all_buckets - kept.all_buckets,
+            (false, _) => find_permissions(&managed.buckets, &bucket.id),
         };
-        let surplus = (bucket.permissions & revocable) - find_permissions(kept, &bucket.id);
+        let surplus = (bucket.permissions & revocable) - find_permissions(&kept.buckets, &bucket.id);
         if surplus != Permissions::NONE {
             let request = KeyRequest::Deny(key.access_key_id.clone(), bucket.id.clone(), surplus);
             return Err(KeyStep::Send(request));
@@ -68,8 +94,11 @@ pub(super) fn revoke_surplus(
     Ok(())
 }
 
-pub(super) fn persist_managed(record: &KeyRecord, mut managed: AccessMap) -> Decided {
-    managed.retain(|_, access| access.permissions != Permissions::NONE);
+pub(super) fn persist_managed(record: &KeyRecord, mut managed: ManagedAccess) -> Decided {
+    managed.buckets.retain(|_, names| {
+        names.retain(|_, permissions| *permissions != Permissions::NONE);
+        !names.is_empty()
+    });
     match managed == record.managed {
         true => Ok(()),
         false => Err(KeyStep::persist(KeyRecord {
@@ -97,7 +126,10 @@ fn locate_buckets(
         if let Some(id) = id {
             add_access(&mut located, id, &entry.bucket, entry.permissions);
         }
-        if missing.is_none() && id.is_none_or(|id| observed.missing_buckets.contains(id)) {
+        if missing.is_none()
+            && !entry.is_requested
+            && id.is_none_or(|id| observed.missing_buckets.contains(id))
+        {
             missing = Some(KeyReason::BucketNotFound.because(format!(
                 "spec.bucketPermissions: Garage has no bucket {}; create the bucket or correct the entry",
                 entry.bucket
@@ -107,8 +139,9 @@ fn locate_buckets(
     Ok((located, missing))
 }
 
-/// Gives the keys, the current one first, the wanted permissions. Returns the first bucket that Garage lacks.
-pub(super) fn align_permissions(
+/// Gives the keys, the current one first, the wanted permissions and aliases. Returns the first part of the key's own spec
+/// that Garage cannot fulfil.
+pub(super) fn align_access(
     wanted: &WantedKey,
     record: &KeyRecord,
     observed: &KeyObservations,
@@ -120,44 +153,101 @@ pub(super) fn align_permissions(
         .iter()
         .filter(|entry| entry.locator == BucketLocator::Held);
     let held = keep_recorded(record, held);
-    let (mut kept, mut managed) = (held.clone(), held.clone());
-    for (id, BucketAccess { bucket, permissions }) in &located {
-        add_access(&mut kept, id, bucket, *permissions);
+    let foreign = keys.iter().find(|key| !wanted.owns(&key.name));
+    let mut kept = ManagedAccess {
+        buckets: held.clone(),
+        all_buckets: foreign.map_or(wanted.all_buckets, |_| Permissions::NONE),
+        aliases: keep_aliases(wanted, record),
+    };
+    let mut managed = kept.clone();
+    for (id, name, permissions) in list_access(&located) {
+        add_access(&mut kept.buckets, id, name, permissions);
         // The earlier permissions of a key without our marker belong to its creator.
-        let foreign = keys.iter().find(|key| !wanted.owns(&key.name));
         let earlier = foreign.map_or(Permissions::NONE, |key| key.permissions_on(id));
-        let earlier = earlier - find_permissions(&record.managed, id);
-        add_access(&mut managed, id, bucket, *permissions - earlier);
+        let earlier = earlier - find_permissions(&record.managed.buckets, id);
+        add_access(&mut managed.buckets, id, name, permissions - earlier);
     }
     for key in keys {
         revoke_surplus(wanted, record, key, &kept)?;
     }
+    for key in keys {
+        remove_surplus_aliases(record, key, &kept.aliases)?;
+    }
+    let aliases = find_lacking_aliases(wanted, record, keys);
+    managed.aliases.extend(aliases.values().cloned());
     persist_managed(record, managed)?;
     let mut given = located;
     // A rotation may have stopped halfway. The record proves nothing, so only what the previous key has moves over.
     if let [current, previous] = keys
         && wanted.owns(&current.name)
     {
-        for (id, access) in &held {
-            add_access(
-                &mut given,
-                id,
-                &access.bucket,
-                access.permissions & previous.permissions_on(id),
-            );
+        for (id, name, permissions) in list_access(&held) {
+            add_access(&mut given, id, name, permissions & previous.permissions_on(id));
         }
     }
+    allow_lacking(
+        given.keys().map(|id| (id, find_permissions(&given, id))),
+        observed,
+        keys,
+    )?;
+    add_aliases(&aliases, observed, keys)?;
+    Ok(missing.or(allow_everywhere(wanted, observed, keys)?))
+}
+
+fn allow_lacking<'a>(
+    given: impl Iterator<Item = (&'a BucketId, Permissions)> + Clone,
+    observed: &KeyObservations,
+    keys: &[&KeyInfo],
+) -> Decided {
     for key in keys {
-        for (id, access) in &given {
-            let lacking = access.permissions - key.permissions_on(id);
+        let present: BTreeMap<_, _> = key
+            .buckets
+            .iter()
+            .map(|bucket| (&bucket.id, bucket.permissions))
+            .collect();
+        for (id, permissions) in given.clone() {
+            let lacking = permissions - present.get(id).copied().unwrap_or_default();
             if lacking != Permissions::NONE && !observed.missing_buckets.contains(id) {
-                return Err(KeyStep::Send(KeyRequest::Allow(
-                    key.access_key_id.clone(),
-                    id.clone(),
-                    lacking,
-                )));
+                let request = KeyRequest::Allow(key.access_key_id.clone(), id.clone(), lacking);
+                return Err(KeyStep::Send(request));
             }
         }
     }
-    Ok(missing)
+    Ok(())
+}
+
+/// Gives the permissions of `spec.allBuckets`. Returns the reason if it must not.
+fn allow_everywhere(
+    wanted: &WantedKey,
+    observed: &KeyObservations,
+    keys: &[&KeyInfo],
+) -> Decided<Option<KeyProblem>> {
+    if wanted.all_buckets == Permissions::NONE || keys.is_empty() {
+        return Ok(None);
+    }
+    let refuse = |why: &str| {
+        let message = format!(
+            "spec.allBuckets: {why}; remove the field and list the buckets in spec.bucketPermissions"
+        );
+        Ok(Some(KeyReason::Unsupported.because(message)))
+    };
+    // One record for all buckets could not tell the earlier permissions of such a key from the added ones.
+    if keys.iter().any(|key| !wanted.owns(&key.name)) {
+        return refuse("does not apply to a key that existed before its import");
+    }
+    let buckets = observed
+        .buckets
+        .as_ref()
+        .ok_or(KeyStep::Send(KeyRequest::ListBuckets))?;
+    if buckets.len() > MOST_BUCKETS {
+        return refuse(&format!(
+            "Garage has more than {MOST_BUCKETS} buckets, so the key gets no further one"
+        ));
+    }
+    allow_lacking(
+        buckets.iter().map(|bucket| (&bucket.id, wanted.all_buckets)),
+        observed,
+        keys,
+    )?;
+    Ok(None)
 }

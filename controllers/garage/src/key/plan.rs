@@ -7,20 +7,19 @@ use routewright_crds::{DeletionPolicy, GarageKey};
 use super::{
     buckets::BucketJudge,
     decide::KeySituation,
-    inputs::{Goal, WantedKey},
+    inputs::{Goal, WantedKey, WantedRequest},
     problem::{KeyProblem, KeyReason},
     record::KeyRecord,
     secret::{S3Location, locate_s3},
     step::{KeyEnd, KeyObservations, KeyStep},
-    validate::validate_spec,
+    validate::{read_all_buckets, validate_spec},
 };
 use crate::{
     admin::Credentials,
     connect_only::{Followed, follow},
     facts::{
         Facts, FoundCluster, NotReady,
-        grant::Reference,
-        reference::{cluster_of_key, find_missing_grant, namespace_of},
+        reference::{build_cluster_reference, cluster_of_key, find_missing_grant},
     },
 };
 
@@ -80,7 +79,8 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     }
     // A revoked grant must not block a deletion.
     if !is_deleted {
-        if let Some(missing) = find_missing_grant(build_cluster_reference(key), facts)? {
+        let reference = build_cluster_reference("GarageKey", &key.metadata, cluster_of_key(key));
+        if let Some(missing) = find_missing_grant(reference, facts)? {
             let denied = KeyReason::GrantDenied.because(missing.message);
             if !missing.is_certain {
                 return Ok(KeyPlan::Blocked(denied));
@@ -89,6 +89,7 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
         } else {
             let permitted = judge.judge_entries()?;
             (wanted.access, problem, alias) = (permitted.access, permitted.problem, permitted.alias);
+            add_other_access(judge, &record, &mut wanted)?;
             match validate_spec(key) {
                 Ok(rotation) => wanted.rotation = rotation,
                 Err(invalid) => wanted.goal = Goal::Restrict(invalid),
@@ -146,6 +147,20 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     })))
 }
 
+/// Adds the permitted requests of buckets and `spec.allBuckets`.
+fn add_other_access(
+    judge: &BucketJudge<'_>,
+    record: &KeyRecord,
+    wanted: &mut WantedKey,
+) -> Result<(), NotReady> {
+    wanted.requests = judge.judge_requests(&record.managed)?;
+    wanted
+        .access
+        .extend(wanted.requests.iter().filter_map(WantedRequest::to_access));
+    wanted.all_buckets = read_all_buckets(judge.key).unwrap_or_default();
+    Ok(())
+}
+
 /// An object with nothing to delete or revoke does not wait for a cluster or a token.
 fn plan_without_garage(wanted: &WantedKey, record: &KeyRecord, is_running: bool) -> Option<KeyPlan> {
     match wanted.goal {
@@ -174,15 +189,4 @@ fn plan_without_garage(wanted: &WantedKey, record: &KeyRecord, is_running: bool)
         KeyEnd::Refused(problem) => KeyPlan::Blocked(problem),
         _ => KeyPlan::Release,
     })
-}
-
-fn build_cluster_reference(key: &GarageKey) -> Reference<'_> {
-    let (to_namespace, to_name) = cluster_of_key(key);
-    Reference {
-        from_kind: "GarageKey",
-        from_namespace: namespace_of(&key.metadata),
-        to_kind: "GarageCluster",
-        to_namespace,
-        to_name,
-    }
 }

@@ -1,22 +1,61 @@
 //! The part of a key's status that a run writes before it acts. Proves nothing: a user may have edited the status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use routewright_crds::{GarageKeyStatus, key::ManagedPermission};
+use routewright_crds::{GarageKeyStatus, access::ManagedAlias, key::ManagedPermission};
 use serde_json::{Value, json};
 
 use crate::admin::{BucketId, KeyId, Permissions};
 
-/// Permissions on one bucket, and the spec's name for that bucket.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct BucketAccess {
-    pub bucket: String,
-    pub permissions: Permissions,
+/// Permissions by bucket, and then by the spec's name for that bucket. A spec may name one bucket in several ways, and
+/// each name keeps its own permissions while the bucket cannot be looked up.
+pub(super) type AccessMap = BTreeMap<BucketId, BTreeMap<String, Permissions>>;
+
+/// A local alias, and the name of the request that it comes from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct RecordedAlias {
+    pub id: BucketId,
+    pub source: String,
+    pub alias: String,
 }
 
-pub(super) type AccessMap = BTreeMap<BucketId, BucketAccess>;
+/// Everything that an object gave to its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct ManagedAccess {
+    pub buckets: AccessMap,
+    pub all_buckets: Permissions,
+    pub aliases: BTreeSet<RecordedAlias>,
+}
+
+impl ManagedAccess {
+    fn of(status: &GarageKeyStatus) -> Self {
+        let mut buckets = AccessMap::new();
+        for entry in status.managed_permissions.iter().flatten() {
+            if let Some(id) = BucketId::parse(&entry.bucket_id) {
+                let permissions = Permissions::new(entry.read, entry.write, entry.owner);
+                buckets
+                    .entry(id)
+                    .or_default()
+                    .insert(entry.bucket.clone(), permissions);
+            }
+        }
+        let aliases = status.managed_aliases.iter().flatten().filter_map(|entry| {
+            Some(RecordedAlias {
+                id: BucketId::parse(&entry.bucket_id)?,
+                source: entry.bucket.clone(),
+                alias: entry.alias.clone(),
+            })
+        });
+        let all = status.managed_all_buckets.unwrap_or_default();
+        Self {
+            buckets,
+            all_buckets: Permissions::from_fields(all.read, all.write, all.owner),
+            aliases: aliases.collect(),
+        }
+    }
+}
 
 /// The records of earlier runs. [`GarageKeyStatus`] documents the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,7 +68,7 @@ pub(super) struct KeyRecord {
     pub import_proof: Option<String>,
     pub rotation_request: Option<String>,
     pub sweep_after: Option<Timestamp>,
-    pub managed: AccessMap,
+    pub managed: ManagedAccess,
 }
 
 impl KeyRecord {
@@ -40,14 +79,6 @@ impl KeyRecord {
         };
         let id = |text: &Option<String>| text.as_deref().and_then(KeyId::parse);
         let time = |time: &Option<Time>| time.as_ref().map(|time| time.0);
-        let managed = status.managed_permissions.iter().flatten().filter_map(|entry| {
-            let permissions = Permissions::new(entry.read, entry.write, entry.owner);
-            let access = BucketAccess {
-                bucket: entry.bucket.clone(),
-                permissions,
-            };
-            Some((BucketId::parse(&entry.bucket_id)?, access))
-        });
         Self {
             current: id(&status.access_key_id),
             created_at: time(&status.created_at),
@@ -57,7 +88,7 @@ impl KeyRecord {
             import_proof: status.import_proof.clone(),
             rotation_request: status.rotation_request.clone(),
             sweep_after: time(&status.sweep_after),
-            managed: managed.collect(),
+            managed: ManagedAccess::of(status),
         }
     }
 
@@ -78,12 +109,24 @@ impl KeyRecord {
 
     /// Builds a merge patch of the status.
     pub(super) fn to_patch(&self) -> Value {
-        let managed = self.managed.iter().map(|(id, access)| ManagedPermission {
-            bucket_id: id.to_string(),
-            bucket: access.bucket.clone(),
-            read: access.permissions.read,
-            write: access.permissions.write,
-            owner: access.permissions.owner,
+        let ManagedAccess {
+            buckets,
+            all_buckets,
+            aliases,
+        } = &self.managed;
+        let managed = buckets.iter().flat_map(|(id, names)| {
+            names.iter().map(move |(name, permissions)| ManagedPermission {
+                bucket_id: id.to_string(),
+                bucket: name.clone(),
+                read: permissions.read,
+                write: permissions.write,
+                owner: permissions.owner,
+            })
+        });
+        let managed_aliases = aliases.iter().map(|recorded| ManagedAlias {
+            bucket_id: recorded.id.to_string(),
+            bucket: recorded.source.clone(),
+            alias: recorded.alias.clone(),
         });
         json!({
             "accessKeyId": self.current.as_ref().map(KeyId::as_str),
@@ -94,7 +137,9 @@ impl KeyRecord {
             "importProof": self.import_proof,
             "rotationRequest": self.rotation_request,
             "sweepAfter": self.sweep_after.map(Time),
-            "managedPermissions": (!self.managed.is_empty()).then(|| managed.collect::<Vec<_>>()),
+            "managedPermissions": (!buckets.is_empty()).then(|| managed.collect::<Vec<_>>()),
+            "managedAllBuckets": (*all_buckets != Permissions::NONE).then_some(all_buckets),
+            "managedAliases": (!aliases.is_empty()).then(|| managed_aliases.collect::<Vec<_>>()),
         })
     }
 }

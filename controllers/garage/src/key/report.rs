@@ -18,12 +18,13 @@ use super::{
 use crate::bucket::DRIFT;
 
 pub(super) const READY: &str = "Ready";
+const REQUESTS: &str = "servedRequests";
 
 /// The parts of a key's status that reports write. The effects write the record.
 pub(crate) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-key-status",
     conditions: &[READY],
-    fields: &["phase", "expiresAt", "secretRef"],
+    fields: &["phase", "expiresAt", "secretRef", REQUESTS],
     mode: StatusMode::Force,
 };
 
@@ -91,7 +92,9 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
     let served = match state {
         KeyState::Unmanaged => return Report::untouched(Outcome::Done),
         KeyState::Publishing => return Report::untouched(Outcome::RequeueAfter(PUBLISH_DELAY)),
-        KeyState::Refused(problem) => return report_problem(key, problem),
+        KeyState::Refused(problem) => {
+            return report_problem(key, problem).field(REQUESTS, StatusField::Clear);
+        }
         KeyState::Served(served) => served,
     };
     let unwritten = children.problem().map(|(_, why)| {
@@ -113,6 +116,8 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
         report = report.field("secretRef", StatusField::Set(reference));
     }
     report.outcome = report.outcome.no_later_than(served.due_in);
+    let requests = (!served.requests.is_empty()).then(|| StatusField::Set(json!(served.requests)));
+    report = report.field(REQUESTS, requests.unwrap_or(StatusField::Clear));
     let expires_at = served.expires_at.map(|time| StatusField::Set(json!(Time(time))));
     report.field("expiresAt", expires_at.unwrap_or(StatusField::Clear))
 }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use routewright_crds::access::ServedRequest;
 
 use super::{problem::KeyProblem, record::KeyRecord};
-use crate::admin::{BucketId, Credentials, KeyId, KeyInfo, KeyRequest, ListedKey};
+use crate::admin::{BucketId, Credentials, KeyId, KeyInfo, KeyRequest, ListedBucket, ListedKey};
 
 /// The answers during one run. A missing entry of a map means "not asked yet", and `None` means "does not exist".
 #[derive(Debug, Default)]
@@ -13,7 +14,10 @@ pub(super) struct KeyObservations {
     pub keys: BTreeMap<KeyId, Option<KeyInfo>>,
     pub aliases: BTreeMap<String, Option<BucketId>>,
     pub listed: Option<Vec<ListedKey>>,
+    pub buckets: Option<Vec<ListedBucket>>,
     pub missing_buckets: BTreeSet<BucketId>,
+    /// Local aliases that another client took since the lookup of the key.
+    pub refused_aliases: BTreeSet<String>,
     /// A write of the status succeeded, so the record is not from a stale cache.
     pub is_record_fresh: bool,
     /// A creation is announced. Holds the earlier `sweep_after`, which returns if Garage answers.
@@ -85,6 +89,7 @@ pub(crate) struct ServedKey {
     pub expires_at: Option<Timestamp>,
     /// The first part of the spec that Garage does not fulfil.
     pub problem: Option<KeyProblem>,
+    pub requests: Vec<ServedRequest>,
     /// The time until the next rotation, end of an overlap, sweep or expiry.
     pub due_in: Option<std::time::Duration>,
 }

@@ -1,14 +1,21 @@
 //! Maps a change of a cluster, bucket, grant, namespace or Secret to the keys that it affects. No decision lives here.
 
 use k8s_openapi::api::core::v1::Secret;
-use reconcile_kit::{cache::Handle, operator::ControllerBuilder};
+use reconcile_kit::{
+    cache::{Change, Handle, Listener},
+    operator::ControllerBuilder,
+    run::WorkQueue,
+};
 use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
 
 use super::{buckets::resolve_reference, controller::KeyController, record::KeyRecord};
-use crate::facts::{
-    caches::Caches,
-    reference::{cluster_of_key, name_of, namespace_of},
-    triggers::{find_relabelled, is_same_cluster},
+use crate::{
+    bucket::key_requests::list_named_keys,
+    facts::{
+        caches::Caches,
+        reference::{cluster_of, cluster_of_key, name_of, namespace_of},
+        triggers::{find_relabelled, is_same_cluster},
+    },
 };
 
 /// Lets the controller of keys follow everything that its plan reads.
@@ -22,18 +29,27 @@ pub(crate) fn watch_inputs(
     });
     let on_bucket = builder.enqueue_affected(is_same_bucket, |bucket, key| {
         list_buckets(key).any(|named| named == (namespace_of(&bucket.metadata), name_of(&bucket.metadata)))
+            || (key.spec.all_buckets.is_some() && cluster_of_key(key) == cluster_of(bucket))
     });
+    // A grant in the key's own namespace admits the requests of other namespaces.
     let on_grant = builder.enqueue_affected(
         |old: &GarageReferenceGrant, new| old.spec == new.spec,
-        |grant, key| list_foreign_namespaces(key).any(|namespace| namespace == namespace_of(&grant.metadata)),
+        |grant, key| {
+            let mut namespaces = list_foreign_namespaces(key).chain([namespace_of(&key.metadata)]);
+            namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
+        },
     );
-    let queue = builder.queue();
+    let on_request = follow_requests(builder.queue());
+    let (queue, buckets) = (builder.queue(), caches.buckets.clone());
     let on_namespace = move |change: &_| {
         if let Some(concerned) = find_relabelled(change) {
+            let is_there = |metadata: &_| concerned.is_none_or(|name| name == namespace_of(metadata));
             queue.push_matching(&keys.store(), |key| {
-                concerned.is_none_or(|name| name == namespace_of(&key.metadata))
-                    && list_foreign_namespaces(key).next().is_some()
+                is_there(&key.metadata) && list_foreign_namespaces(key).next().is_some()
             });
+            for bucket in buckets.store().filter(|bucket| is_there(&bucket.metadata)) {
+                enqueue_named_keys(&queue, &bucket);
+            }
         }
     };
     builder
@@ -42,8 +58,32 @@ pub(crate) fn watch_inputs(
         .predicate(|old, new| read_trigger(old) != read_trigger(new))
         .watches_cache(&caches.clusters, on_cluster)
         .watches_cache(&caches.buckets, on_bucket)
+        .listens(&caches.buckets, on_request)
         .watches_cache(&caches.grants, on_grant)
         .listens(&caches.namespaces, Box::new(on_namespace))
+}
+
+/// Enqueues the keys that a changed bucket names, or named before the change.
+fn follow_requests(queue: WorkQueue<GarageKey>) -> Listener<GarageBucket> {
+    Box::new(move |change| {
+        let is_same = |old: &GarageBucket, new: &GarageBucket| {
+            is_same_bucket(old, new)
+                && old.spec.key_permissions == new.spec.key_permissions
+                && old.spec.local_aliases == new.spec.local_aliases
+        };
+        if let Some(bucket) = change.find_changed(is_same) {
+            enqueue_named_keys(&queue, bucket);
+            if let Change::Applied { old: Some(old), .. } = change {
+                enqueue_named_keys(&queue, old);
+            }
+        }
+    })
+}
+
+fn enqueue_named_keys(queue: &WorkQueue<GarageKey>, bucket: &GarageBucket) {
+    for (.., (namespace, name)) in list_named_keys(bucket) {
+        queue.push_name(Some(namespace), name);
+    }
 }
 
 /// Leaves out `sweep_after`: each attempt at a creation writes it, and a failed attempt must wait for its back-off.

@@ -3,7 +3,6 @@
 use jiff::{SignedDuration, Span, SpanRelativeTo};
 use kube::ResourceExt as _;
 use routewright_crds::{GarageKey, key::KeyImport};
-use serde_json::Value;
 
 use super::{
     inputs::{ROTATE_ANNOTATION, RotationSchedule},
@@ -11,7 +10,7 @@ use super::{
     secret::SecretLayout,
 };
 use crate::{
-    admin::KeySettings,
+    admin::{KeySettings, Permissions},
     exposure::names::is_subdomain,
     facts::reference::{cluster_of_key, namespace_of, non_empty},
 };
@@ -37,20 +36,27 @@ pub(super) fn require_cluster_namespace(
     }
 }
 
+/// Returns the permissions on every bucket, if the key may ask for them. No grant can open buckets that have no object.
+pub(super) fn read_all_buckets(key: &GarageKey) -> Result<Permissions, KeyProblem> {
+    let all = key.spec.all_buckets.unwrap_or_default();
+    let permissions = Permissions::from_fields(all.read, all.write, all.owner);
+    if permissions != Permissions::NONE {
+        require_cluster_namespace(
+            key,
+            "spec.allBuckets",
+            "list each bucket in spec.bucketPermissions",
+        )?;
+    }
+    Ok(permissions)
+}
+
 /// Returns the schedule of rotations if the spec is valid.
 pub(super) fn validate_spec(key: &GarageKey) -> Result<RotationSchedule, KeyProblem> {
     let spec = &key.spec;
     if spec.cluster_ref.kube_config_secret_ref.is_some() {
         return invalid("spec.clusterRef.kubeConfigSecretRef: is not supported; remove it");
     }
-    let all = spec.all_buckets.clone().map(Value::from).unwrap_or_default();
-    if all
-        .as_object()
-        .is_some_and(|all| all.values().any(|value| *value == true))
-    {
-        let message = "spec.allBuckets: is not supported; list each bucket in spec.bucketPermissions";
-        return Err(KeyReason::Unsupported.because(message));
-    }
+    read_all_buckets(key)?;
     if spec
         .permissions
         .as_ref()

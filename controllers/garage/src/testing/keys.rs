@@ -3,10 +3,10 @@
 use reconcile_kit::hex::hex;
 use sha2::{Digest, Sha256};
 
-use super::{FakeGarage, FakeState, lock, refuse};
+use super::{FakeGarage, FakeState, garage_takes, lock, refuse};
 use crate::admin::{
-    AdminError, AdminErrorClass, Credentials, KeyAnswer, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings,
-    ListedKey, SecretKey,
+    AdminError, AdminErrorClass, BucketId, Credentials, KeyAnswer, KeyId, KeyInfo, KeyRequest, KeyRights,
+    KeySettings, ListedBucket, ListedKey, SecretKey,
 };
 
 impl FakeGarage {
@@ -49,8 +49,10 @@ impl FakeState {
     }
 
     pub(super) fn answer_key_request(&mut self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
-        use AdminErrorClass::{Conflict, Garbage, NotFound};
-        use KeyRequest::{Allow, Create, Delete, Deny, Get, Import, List, Update};
+        use AdminErrorClass::{AliasTaken, Conflict, Garbage, Invalid, NotFound, Unavailable};
+        use KeyRequest::{
+            AddAlias, Allow, Create, Delete, Deny, Get, Import, List, ListBuckets, RemoveAlias, Update,
+        };
         let call = request.call();
         let mut key = request.key().and_then(|id| self.keys.get_mut(id)?.as_mut());
         if let Some(key) = &mut key {
@@ -63,6 +65,13 @@ impl FakeState {
                     name: key.name.clone(),
                 };
                 return Ok(KeyAnswer::List(self.keys.values().flatten().map(list).collect()));
+            }
+            (ListBuckets, _) => {
+                let list = |id: &BucketId| ListedBucket { id: id.clone() };
+                return Ok(KeyAnswer::Buckets(self.buckets.keys().map(list).collect()));
+            }
+            (AddAlias(.., alias), _) if !garage_takes(alias) => {
+                return refuse(Invalid, call, "400 InvalidBucketName");
             }
             (Create(settings), _) => {
                 let Some(credentials) = self.generate_credentials() else {
@@ -85,9 +94,14 @@ impl FakeState {
                     Some(build_key(credentials.clone(), &settings)),
                 );
             }
-            (Allow(..) | Deny(..), None) => return refuse(Conflict, call, "404 NoSuchAccessKey"),
+            (Allow(..) | Deny(..) | AddAlias(..) | RemoveAlias(..), None) => {
+                return refuse(Conflict, call, "404 NoSuchAccessKey");
+            }
             (_, None) => return refuse(NotFound, call, "404 NoSuchAccessKey"),
-            (Allow(_, bucket, _) | Deny(_, bucket, _), _) if !self.buckets.contains_key(bucket) => {
+            (
+                Allow(_, bucket, _) | Deny(_, bucket, _) | AddAlias(_, bucket, _) | RemoveAlias(_, bucket, _),
+                _,
+            ) if !self.buckets.contains_key(bucket) => {
                 return refuse(NotFound, call, "404 NoSuchBucket");
             }
             (Get(_), Some(key)) => return Ok(KeyAnswer::Key(Box::new(key.clone()))),
@@ -97,6 +111,14 @@ impl FakeState {
                     ..build_key(key.credentials(), settings)
                 };
             }
+            (AddAlias(_, bucket, alias), Some(key)) => match key.resolve_alias(alias) {
+                Some(other) if other != bucket => return refuse(AliasTaken, call, "400 InvalidRequest"),
+                _ => key.set_alias(bucket, alias, true),
+            },
+            (RemoveAlias(_, bucket, alias), Some(key)) => match key.resolve_alias(alias) == Some(bucket) {
+                true => key.set_alias(bucket, alias, false),
+                false => return refuse(Unavailable, call, "500 InternalError"),
+            },
             (Delete(id), Some(_)) => drop(self.keys.insert(id.clone(), None)),
             (Allow(_, bucket, added), Some(key)) => {
                 key.set_permissions(bucket, key.permissions_on(bucket) | *added)

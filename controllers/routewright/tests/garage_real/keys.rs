@@ -30,11 +30,17 @@ const SOON: Duration = Duration::from_secs(120);
 
 /// Sends every kind of request, and returns the answers without the values that Garage chooses.
 async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
-    use KeyRequest::{Allow, Create, Delete, Deny, Get, Import, List, Update};
+    use KeyRequest::{
+        AddAlias, Allow, Create, Delete, Deny, Get, Import, List, ListBuckets, RemoveAlias, Update,
+    };
     let (bucket, nowhere) = (
         admin.create_bucket("files").await.unwrap().id,
         BucketId::parse(&"0".repeat(64)).unwrap(),
     );
+    let other = admin.create_bucket("other").await.unwrap().id;
+    let add = |bucket: &BucketId, alias: &str| AddAlias(credentials(1).id, bucket.clone(), alias.into());
+    let remove =
+        |bucket: &BucketId, alias: &str| RemoveAlias(credentials(1).id, bucket.clone(), alias.into());
     let settings = |name: &str, expiration: Option<&str>, create_bucket| KeySettings {
         name: name.into(),
         expiration: expiration.map(|time| time.parse().unwrap()),
@@ -51,8 +57,15 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
                 names.sort();
                 format!("{names:?}")
             }
+            Ok(KeyAnswer::Buckets(listed)) => {
+                format!("{} {}", listed.len(), listed.iter().any(|one| one.id == bucket))
+            }
             Ok(KeyAnswer::Key(key)) => {
-                let permissions: Vec<_> = key.buckets.iter().map(|bucket| bucket.permissions).collect();
+                let permissions = key
+                    .buckets
+                    .iter()
+                    .map(|one| (one.permissions, &one.local_aliases));
+                let permissions: Vec<_> = permissions.collect();
                 format!(
                     "{:?} {permissions:?} {}",
                     key.settings(),
@@ -65,6 +78,7 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
     let requests = [
         Get(id()), Delete(id()), Update(id(), settings("x", None, false)),
         Allow(id(), bucket.clone(), READ), Deny(id(), bucket.clone(), READ),
+        add(&bucket, "data"), remove(&bucket, "data"), ListBuckets,
         Create(settings("twin [a/b]", None, false)), Create(settings("twin [a/b]", Some("2020-01-01T00:00:00Z"), true)),
         Import(credentials(1), "imported".into()), Import(credentials(1), "again".into()), Get(id()), List,
         Get(KeyId::parse("GK000000000000").unwrap()),
@@ -72,9 +86,12 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
         Update(id(), settings("y", Some("9999-12-30T22:00:00Z"), true)), Get(id()),
         Update(id(), settings("y", Some("1970-01-01T00:00:00Z"), true)), Get(id()),
         Update(id(), settings("z", None, false)), Get(id()),
-        Allow(id(), nowhere.clone(), READ), Deny(id(), nowhere, READ),
+        Allow(id(), nowhere.clone(), READ), Deny(id(), nowhere.clone(), READ),
         Allow(id(), bucket.clone(), READ_WRITE), Allow(id(), bucket.clone(), READ), Get(id()),
         Deny(id(), bucket.clone(), READ), Get(id()), Deny(id(), bucket.clone(), Permissions::ALL), Get(id()),
+        add(&nowhere, "data"), remove(&nowhere, "data"), add(&bucket, "UPPER"), remove(&bucket, "data"),
+        add(&bucket, "data"), add(&bucket, "data"), add(&other, "data"), remove(&other, "data"), Get(id()),
+        remove(&bucket, "data"), Get(id()), add(&bucket, "other"), add(&bucket, "data"),
         Allow(id(), bucket.clone(), Permissions::ALL), Get(id()),
     ];
     for request in requests {
@@ -83,7 +100,11 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
     admin.delete_bucket(&bucket).await.unwrap();
     for request in [
         Get(id()),
-        Deny(id(), bucket, READ),
+        Deny(id(), bucket.clone(), READ),
+        remove(&bucket, "data"),
+        ListBuckets,
+        add(&other, "data"),
+        Get(id()),
         Delete(id()),
         Get(id()),
         Import(credentials(1), "back".into()),
@@ -194,6 +215,26 @@ impl Stand {
 
     fn edit(&self, change: Value) {
         self.server.edit("GarageKey", "web", "app", change);
+    }
+
+    /// Sets or removes a permission and an alias on the bucket `docs`, and `allBuckets` on the key.
+    fn widen(&self, is_wide: bool) {
+        let spec = json!({
+            "keyPermissions": is_wide.then(|| json!([{"keyRef": {"name": "app"}, "write": true}])),
+            "localAliases": is_wide.then(|| json!([{"keyRef": "app", "alias": "data"}])),
+        });
+        self.server
+            .edit("GarageBucket", "web", "docs", json!({"spec": spec}));
+        self.edit(json!({"spec": {"allBuckets": is_wide.then(|| json!({"read": true}))}}));
+    }
+
+    /// Whether the key's status shows all entries of [`Self::widen`], or none of them.
+    fn is_widened(&self, is_wide: bool) -> bool {
+        let key = self.object().unwrap();
+        let fields = ["servedRequests", "managedAliases", "managedAllBuckets"];
+        fields
+            .iter()
+            .all(|field| key["status"][field].is_null() != is_wide)
     }
 
     fn object(&self) -> Option<Value> {
@@ -438,6 +479,90 @@ async fn sweep(act: Act) -> usize {
         assert_eq!(stand.list_keys().await, bystanders, "{what}");
         points += 1;
     }
+}
+
+/// Like [`sweep`], for requests of a bucket and `allBuckets`. In the gap, the user changes the wish back every second time,
+/// so that only the record can tell the next process about the calls that took effect.
+async fn sweep_access(is_wide: bool) -> usize {
+    let Some(stand) = Stand::new().await else {
+        return usize::MAX;
+    };
+    let admin = &stand.garage.admin;
+    let docs = admin.create_bucket("docs").await.unwrap().id;
+    for request in [
+        KeyRequest::Import(credentials(0), "app".into()),
+        KeyRequest::Allow(credentials(0).id, docs.clone(), Permissions::ALL),
+        KeyRequest::AddAlias(credentials(0).id, docs.clone(), "data".into()),
+    ] {
+        admin.send_key_request(&request).await.unwrap();
+    }
+    // The finalizer of another operator keeps the calls of the bucket controller out of the count.
+    put(
+        &stand.server,
+        json!({
+            "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
+            "metadata": {"namespace": "web", "name": "docs", "finalizers": [routewright_garage::bucket::FOREIGN_FINALIZER]},
+            "spec": {"clusterRef": {"name": "garage"}}, "status": {"bucketId": docs.as_str(), "globalAlias": "docs"},
+        }),
+    );
+    let (bystanders, mut process) = (stand.list_keys().await, stand.start_mortal());
+    stand.create(json!({}));
+    let reach = async |is_wide: bool, what: &str| {
+        stand.widen(is_wide);
+        stand
+            .until(what, || stand.is_settled() && stand.is_widened(is_wide))
+            .await;
+    };
+    for round in 0.. {
+        let (point, is_wide_after) = (round / 2, is_wide == (round % 2 == 0));
+        let what = format!("towards {is_wide} in round {round}");
+        reach(!is_wide, &what).await;
+        // A new process sees both changes at once.
+        drop(process);
+        stand.widen(is_wide);
+        stand
+            .proxy
+            .arm(point / 2, [Cut::Hold, Cut::HoldAnswer][point % 2]);
+        process = stand.start_mortal();
+        tokio::select! {
+            biased;
+            () = stand.proxy.cut() => {}
+            () = stand.until(&what, || stand.is_settled() && stand.is_widened(is_wide)) => return point,
+        }
+        drop(process);
+        stand.widen(is_wide_after);
+        stand.edit(json!({"spec": {"name": what}}));
+        process = stand.start_mortal();
+        reach(is_wide_after, &what).await;
+        let (others, own): (Vec<_>, Vec<_>) = stand
+            .list_keys()
+            .await
+            .into_iter()
+            .partition(|key| key.name == "app");
+        let found: Vec<_> = own
+            .iter()
+            .map(|key| {
+                (
+                    key.permissions_on(&stand.blog),
+                    key.permissions_on(&docs),
+                    key.resolve_alias("data"),
+                )
+            })
+            .collect();
+        let expected = match is_wide_after {
+            true => (READ_WRITE, READ_WRITE, Some(&docs)),
+            false => (READ_WRITE, Permissions::NONE, None),
+        };
+        assert_eq!((found, &others), (vec![expected], &bystanders), "{what}");
+    }
+    unreachable!("an act has an end")
+}
+
+#[tokio::test]
+async fn a_kill_at_any_call_leaves_exactly_the_requested_permissions_and_aliases() {
+    let (widen, withdraw) = tokio::join!(sweep_access(true), sweep_access(false));
+    println!("Widen: killed at {widen} points; Withdraw: killed at {withdraw} points");
+    assert!(widen >= 2 * 6 && withdraw >= 2 * 4, "{widen} {withdraw}");
 }
 
 #[tokio::test]

@@ -208,7 +208,7 @@ const BUCKETS: [Row; 26] = [
         "spec.quotas.maxSize: \"10 apples\" ",
     ),
     row(
-        "`spec.keyPermissions` or `spec.localAliases` is set",
+        "`spec.keyPermissions` or `spec.localAliases` is set, and keys are disabled",
         "Unsupported",
         "Failed",
         Every(300),
@@ -434,7 +434,7 @@ async fn bucket_with(fault: &str) -> (World, Story) {
             ]
         }
         "`spec.quotas.maxSize` is no size" => with(json!({"quotas": {"maxSize": "10 apples"}})),
-        "`spec.keyPermissions` or `spec.localAliases` is set" => {
+        "`spec.keyPermissions` or `spec.localAliases` is set, and keys are disabled" => {
             with(json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}))
         }
         "deleted, and the creation was not answered" => {

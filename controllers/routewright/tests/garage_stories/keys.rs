@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 
 use super::{key_objects::*, support::*, world::*};
 
+mod access;
+
 /// The operator with the cluster `web/garage`, the ready bucket `web/blog`, and a tenant's namespace `team`.
 struct Keys {
     world: World,
@@ -301,6 +303,28 @@ async fn keys_and_buckets_combine_freely() {
     assert_eq!(found, [Permissions::new(true, false, true), READ, READ_WRITE]);
     keys.delete("GarageKey", "web", "app").await;
     assert_eq!(keys.access("team"), READ_WRITE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_names_one_bucket_twice_keeps_its_permissions_while_the_cluster_is_not_running() {
+    let twice = json!({"bucketPermissions": [
+        {"globalAlias": "blog", "write": true}, {"bucketRef": {"name": "blog"}, "read": true},
+    ]});
+    let mut keys = Keys::with([key(twice)]).await;
+    assert_eq!(keys.access("web"), READ_WRITE);
+    for _ in 0..1000 {
+        let fault = Fault::Before(AdminErrorClass::Connect);
+        keys.world.garage.fail(Call::GetClusterHealth, fault);
+    }
+    after(&mut keys.story, 400).await;
+    keys.assert_reason("web", "ClusterNotReady");
+    assert_eq!(keys.access("web"), READ_WRITE);
+    keys.edit(
+        "web",
+        json!({"spec": entries(json!({"globalAlias": "blog", "write": true}))}),
+    )
+    .await;
+    assert_eq!(keys.access("web"), READ_WRITE - READ);
 }
 
 #[tokio::test(start_paused = true)]
@@ -737,7 +761,7 @@ async fn bad_input_names_its_field_gives_no_secret_and_causes_no_further_write()
         ("team", entries(json!({"globalAlias": "blog", "read": true})), "NotPermitted", "[0].globalAlias"),
         ("team", entries(json!({"bucketId": zeros, "read": true})), "NotPermitted", "[0].bucketId"),
         ("team", json!({"permissions": {"createBucket": true}}), "NotPermitted", "createBucket"),
-        ("web", json!({"allBuckets": {"read": true}}), "Unsupported", "spec.allBuckets"),
+        ("team", json!({"allBuckets": {"read": true}}), "NotPermitted", "spec.allBuckets"),
         ("web", json!({"name": "a\nb"}), "InvalidSpec", "spec.name"),
         ("web", json!({"expiresAt": "2100-01-01T00:00:00Z", "neverExpires": true}), "InvalidSpec", "spec.neverExpires"),
         ("web", json!({"expiresAt": "2020-01-01T00:00:00Z", "bucketPermissions": []}), "KeyExpired", "spec.expiresAt"),

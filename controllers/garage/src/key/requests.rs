@@ -1,0 +1,105 @@
+//! Decides which requests of GarageBuckets a key serves. Reads caches and never calls Garage.
+
+use std::collections::BTreeMap;
+
+use reconcile_kit::cache::Found;
+use routewright_crds::GarageBucket;
+
+use super::{
+    buckets::{BucketJudge, EntryVerdict},
+    inputs::{BucketLocator, REQUEST_PREFIX, WantedRequest},
+    record::ManagedAccess,
+};
+use crate::{
+    bucket::key_requests::{
+        BucketRequest, KeyName, MOST_REQUESTS, build_key_reference, is_key_named, qualify_name,
+    },
+    facts::{
+        NotReady,
+        caches::BUCKETS,
+        reference::{find_missing_grant, name_of, namespace_of},
+    },
+};
+
+impl BucketJudge<'_> {
+    /// Returns the permitted requests, the oldest bucket first. A refused request is the bucket's problem, not the key's.
+    pub(super) fn judge_requests(&self, managed: &ManagedAccess) -> Result<Vec<WantedRequest>, NotReady> {
+        let key = self.name_key();
+        let mut buckets = self
+            .caches
+            .buckets
+            .store()
+            .filter(|bucket| is_key_named(bucket, key));
+        let mut requests = Vec::new();
+        // A bucket that cannot be seen keeps the recorded part of its request.
+        for (bucket, request) in list_recorded(managed) {
+            let (namespace, name) = bucket.split_once('/').unwrap_or_default();
+            match self.caches.buckets.find(namespace, name) {
+                Found::Present(_) | Found::Absent => {}
+                Found::Unknown if self.caches.is_served(&BUCKETS)? => return Err(NotReady(BUCKETS.kind)),
+                _ if self.judge_grant(namespace)? == Some(false) => {}
+                _ => requests.push(WantedRequest {
+                    bucket: bucket.to_owned(),
+                    id: None,
+                    request,
+                }),
+            }
+        }
+        buckets
+            .sort_by_cached_key(|bucket| (bucket.metadata.creation_timestamp.clone(), qualify_name(bucket)));
+        for bucket in &buckets {
+            if requests.len() >= MOST_REQUESTS {
+                break;
+            }
+            requests.extend(self.judge_request(bucket)?);
+        }
+        Ok(requests)
+    }
+
+    fn name_key(&self) -> KeyName<'_> {
+        (namespace_of(&self.key.metadata), name_of(&self.key.metadata))
+    }
+
+    /// Whether buckets of this namespace may name the key. `None`: a grant may exist and cannot be seen.
+    fn judge_grant(&self, namespace: &str) -> Result<Option<bool>, NotReady> {
+        let missing = find_missing_grant(build_key_reference(namespace, self.name_key()), self.caches)?;
+        Ok(missing.map_or(Some(true), |missing| missing.is_certain.then_some(false)))
+    }
+
+    fn judge_request(&self, bucket: &GarageBucket) -> Result<Option<WantedRequest>, NotReady> {
+        let id = match self.judge_grant(namespace_of(&bucket.metadata))? {
+            Some(false) => return Ok(None),
+            None => None,
+            Some(true) => match self.judge_bucket("", bucket)? {
+                EntryVerdict::Refused(_) => return Ok(None),
+                EntryVerdict::Usable(BucketLocator::Id(id), _) => Some(id),
+                _ => None,
+            },
+        };
+        Ok(Some(WantedRequest {
+            bucket: qualify_name(bucket),
+            id,
+            request: BucketRequest::of(bucket, self.name_key()),
+        }))
+    }
+}
+
+/// Rebuilds the requests from the record, by `namespace/name` of the bucket.
+fn list_recorded(managed: &ManagedAccess) -> BTreeMap<&str, BucketRequest> {
+    let mut requests = BTreeMap::<_, BucketRequest>::new();
+    for (source, permissions) in managed.buckets.values().flatten() {
+        if let Some(bucket) = source.strip_prefix(REQUEST_PREFIX) {
+            requests.entry(bucket).or_default().permissions = Some(*permissions);
+        }
+    }
+    for recorded in &managed.aliases {
+        if let Some(bucket) = recorded.source.strip_prefix(REQUEST_PREFIX) {
+            requests
+                .entry(bucket)
+                .or_default()
+                .aliases
+                .insert(recorded.alias.clone());
+        }
+    }
+    requests
+}

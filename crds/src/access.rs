@@ -1,0 +1,99 @@
+//! The fields that tie GarageBuckets to GarageKeys. Shapes only: the controller of keys acts on them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+use crate::key::{NamedReference, read_reference};
+
+/// Permissions of one key on the bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "required" = ["keyRef"]))]
+pub struct KeyPermission {
+    /// A GarageKey of the same GarageCluster. Another namespace needs a GarageReferenceGrant there that lists GarageKey.
+    #[serde(
+        default,
+        deserialize_with = "read_key_ref",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub key_ref: Option<NamedReference>,
+    /// Whether the key may list and read objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read: Option<bool>,
+    /// Whether the key may write and delete objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write: Option<bool>,
+    /// Whether the key may configure and delete the bucket through S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<bool>,
+}
+
+/// An earlier schema admitted any value here, and such a value must not make the whole bucket undecodable.
+fn read_key_ref<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<NamedReference>, D::Error> {
+    Ok(read_reference(Value::deserialize(deserializer)?).unwrap_or_default())
+}
+
+/// A name of the bucket for one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "required" = ["alias", "keyRef"]))]
+pub struct LocalAlias {
+    /// Name of a GarageKey of the same namespace and GarageCluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub key_ref: Option<String>,
+    /// The name under which that key reaches the bucket. Gives no permission.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub alias: Option<String>,
+}
+
+/// Permissions on every bucket of a Garage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+pub struct AllBuckets {
+    /// Whether the key may list and read objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read: Option<bool>,
+    /// Whether the key may write and delete objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write: Option<bool>,
+    /// Whether the key may configure and delete buckets through S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<bool>,
+}
+
+/// A local alias that Routewright gave to a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ManagedAlias {
+    /// ID of the bucket in Garage.
+    pub bucket_id: String,
+    /// The GarageBucket that asked, as `GarageBucket namespace/name`.
+    pub bucket: String,
+    /// The alias.
+    pub alias: String,
+}
+
+/// The entries of one GarageBucket about a key, as Garage has them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ServedRequest {
+    /// The GarageBucket, as `namespace/name`.
+    pub bucket: String,
+    /// ID of the bucket in Garage.
+    pub bucket_id: String,
+    /// Whether the bucket gives read.
+    pub read: bool,
+    /// Whether the bucket gives write.
+    pub write: bool,
+    /// Whether the bucket gives owner.
+    pub owner: bool,
+    /// The local aliases that the bucket asks for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub local_aliases: Option<Vec<String>>,
+    /// The first of those aliases that the key uses for another bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_alias: Option<String>,
+}

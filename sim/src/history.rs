@@ -265,6 +265,8 @@ pub enum Action {
     Cluster(cluster::Event),
     /// Other software, or people outside of the cluster, do something.
     Other(others::Event),
+    /// A user changes a key in Garage behind the operator's back.
+    KeyEdited(crate::keys::KeyEdit),
     /// A user edits a document in Tyk, counted among those that are there.
     TykEdited {
         /// Number of the site.
@@ -378,6 +380,9 @@ const WRITTEN: [&str; 9] = [
 
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
+    if seed >= crate::keys::FIRST_SEED {
+        return crate::keys::write(seed);
+    }
     let mut random = Random::seeded(seed);
     let mut installations = installations(&mut random);
     let mut templates = universe::templates();
@@ -556,6 +561,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         ingress: random.chance(4, 5),
         gateway_api: random.chance(4, 5),
         buckets: random.chance(3, 4),
+        keys: false,
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
         extensions: false,
         namespaces,
@@ -568,6 +574,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             ingress: false,
             gateway_api: false,
             buckets: false,
+            keys: false,
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
             extensions: false,
             namespaces: None,

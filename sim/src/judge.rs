@@ -2,7 +2,7 @@
 //! violation, whatever state the world is in. What the world must come to in the end is the oracle's matter.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
@@ -41,6 +41,8 @@ struct State {
     violations: Vec<Violation>,
     leaders: BTreeMap<String, BTreeMap<usize, Leadership>>,
     secrets: Vec<String>,
+    /// Secret access keys, as text and in base64.
+    access_keys: BTreeSet<String>,
     writes: u64,
     renewals: u64,
     tampered: bool,
@@ -81,6 +83,25 @@ impl Judge {
     /// These texts must be seen nowhere.
     pub fn keep_secret(&self, text: &str) {
         self.lock().secrets.push(text.to_owned());
+    }
+
+    /// This secret access key must be seen only in Secrets.
+    pub fn keep_in_secrets(&self, text: &str) {
+        let encoded = json!(k8s_openapi::ByteString(text.into()));
+        let forms = [text, encoded.as_str().unwrap_or(text)];
+        self.lock().access_keys.extend(forms.map(str::to_owned));
+    }
+
+    /// Checks that a text holds no secret access key.
+    pub fn check_access_keys(&self, place: &str, text: &str) {
+        let found = self
+            .lock()
+            .access_keys
+            .iter()
+            .any(|secret| text.contains(secret.as_str()));
+        if found {
+            self.violated("a secret leaves", format!("{place}: {}", short(text)));
+        }
     }
 
     /// A replica takes part in the election; `None`: it is gone.
@@ -213,6 +234,9 @@ impl Judge {
             let detail = format!("{who}: {} {}", call.call, call.about);
             self.violated("a resource of another owner in Garage or Tyk is changed", detail);
         }
+        if let Some(rule) = crate::keys::judge_call(call) {
+            self.violated(rule, format!("{who}: {} {}", call.call, call.about));
+        }
         let mut state = self.lock();
         state.writes += 1;
         state.coverage.count(&sort_of_call(&call.call), DONE, 1);
@@ -272,6 +296,7 @@ fn row_of(asked: &Asked) -> String {
 fn sort_of_call(call: &str) -> String {
     match call.split_once(' ') {
         Some((method, _)) => format!("tyk-httproute: Tyk {method}"),
+        None if call.ends_with("Key") => format!("garage-key: Garage {call}"),
         None => format!("garage-bucket: Garage {call}"),
     }
 }
@@ -382,6 +407,9 @@ impl Witness for Process {
         if asked.writes() {
             let place = format!("{} {}/{}", asked.method, asked.resource, asked.subresource);
             self.judge.check_secrets(&self.who, &place, &sent.to_string());
+            if asked.resource != "secrets" {
+                self.judge.check_access_keys(&place, &sent.to_string());
+            }
         }
     }
 
@@ -480,6 +508,9 @@ impl Witness for Process {
 /// What a write has changed that belongs to another owner.
 fn foreign(who: &Who, write: &Write<'_>) -> Vec<String> {
     let asked = write.asked;
+    if asked.resource == "secrets" {
+        return crate::keys::judge_secret(write);
+    }
     let child = matches!(asked.resource.as_str(), "ingresses" | "httproutes")
         && (asked.manager.contains("exposure") || asked.method == http::Method::DELETE);
     if child && asked.subresource.is_empty() {

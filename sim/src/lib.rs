@@ -11,6 +11,7 @@
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
 //! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
+//! keys          the histories with GarageKeys, and their oracle
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -28,6 +29,7 @@ pub mod extensions;
 pub mod history;
 pub mod host;
 pub mod judge;
+pub mod keys;
 pub mod net;
 pub mod oracle;
 pub mod others;

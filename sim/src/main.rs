@@ -30,7 +30,7 @@ struct Arguments {
     /// Number of histories.
     #[arg(long, default_value_t = 300)]
     seeds: u64,
-    /// Seed of the first one.
+    /// Seed of the first one. From 1000000000 on, the histories are about GarageKeys.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Play only the seeds whose histories have Tyk extensions.

@@ -76,6 +76,8 @@ pub trait Ear: Send + Sync {
     fn heard(&self, call: Outside);
     /// A call that would change something met this on its way.
     fn disturbed(&self, call: &str, fault: &'static str);
+    /// The process is about to learn this secret access key.
+    fn learned(&self, secret: &str);
     /// A change took effect. Whether the process dies before it hears of it.
     fn dies(&self) -> bool;
 }
@@ -569,10 +571,18 @@ impl GarageAdmin for GarageClient {
         .await
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
-        let about = request.key().map_or("", |id| id.as_str());
-        self.call(request.call(), about, async |garage: &FakeGarage| {
-            garage.send_key_request(request).await
-        })
+        let keys = self.site.iter().flat_map(|site| site.garage.all_keys());
+        self.call(
+            request.call(),
+            &crate::keys::describe_request(request, keys),
+            async |garage: &FakeGarage| {
+                let answer = garage.send_key_request(request).await;
+                if let Ok(KeyAnswer::Key(key)) = &answer {
+                    self.listener.learned(key.secret_access_key.expose());
+                }
+                answer
+            },
+        )
         .await
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     determinism,
     history::{Action, BucketEdit, History, Step, Target},
     judge::Violation,
-    oracle, others,
+    keys, oracle, others,
     outside::Mood,
     universe,
     world::World,
@@ -85,6 +85,7 @@ pub fn play(history: &History) -> Verdict {
 
 fn run(history: &History) -> Verdict {
     let mut world = World::begin(history.seed, history.installations.clone());
+    let _log = keys::watch_log(&world);
     let mut later: Vec<(Duration, Later)> = Vec::new();
     let mut old: BTreeMap<String, Value> = BTreeMap::new();
     let mut at = Duration::ZERO;
@@ -242,7 +243,10 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     world.judge.tell("* the world is quiet".to_owned());
     world.check_outside();
     cluster::judge_leaders(world);
-    let judgement = oracle::judge(&world.snapshot());
+    let judgement = match keys::has_keys(world) {
+        true => keys::judge_end(world),
+        false => oracle::judge(&world.snapshot()),
+    };
     for found in &judgement.violations {
         world.judge.violated(found.rule, found.to_string());
     }
@@ -437,6 +441,7 @@ fn act(
             let follows = others::act(world, event).into_iter();
             later.extend(follows.map(|(at, then)| (at, Later::Other(then))));
         }
+        Action::KeyEdited(edit) => edit.perform(world),
         Action::TykEdited { site, nth, removed } => {
             world.judge.tamper();
             if let Some(site) = world.sites.tyk(*site)

@@ -18,7 +18,6 @@ enum Switch {
     Ingress,
     GatewayApi,
     Buckets,
-    /// No history switches keys on.
     Keys,
     Tyk,
     Definitions,
@@ -28,10 +27,11 @@ enum Switch {
 
 impl Switch {
     /// Those that are features: each brings the rights that every feature needs.
-    const FEATURES: [Self; 5] = [
+    const FEATURES: [Self; 6] = [
         Self::Ingress,
         Self::GatewayApi,
         Self::Buckets,
+        Self::Keys,
         Self::Tyk,
         Self::Definitions,
     ];
@@ -55,7 +55,7 @@ impl Switch {
             Self::Ingress => flags.ingress,
             Self::GatewayApi => flags.gateway_api,
             Self::Buckets => flags.buckets,
-            Self::Keys => false,
+            Self::Keys => flags.keys,
             Self::Tyk | Self::Definitions => flags.tyk.is_some(),
             Self::Election => true,
             Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
@@ -267,6 +267,7 @@ mod tests {
             ingress: false,
             gateway_api: false,
             buckets: false,
+            keys: false,
             tyk: None,
             extensions: false,
             namespaces: None,

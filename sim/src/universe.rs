@@ -87,7 +87,7 @@ const fn kind(kind: &'static str, api_version: &'static str, plural: &'static st
 }
 
 /// Every kind of the world.
-pub const KINDS: [Kind; 18] = [
+pub const KINDS: [Kind; 19] = [
     kind(
         "GarageBucket",
         "garage.rajsingh.info/v1beta1",
@@ -106,6 +106,7 @@ pub const KINDS: [Kind; 18] = [
         "garagereferencegrants",
         true,
     ),
+    kind("GarageKey", "garage.rajsingh.info/v1beta1", "garagekeys", true),
     kind("Ingress", "networking.k8s.io/v1", "ingresses", true),
     kind("IngressClass", "networking.k8s.io/v1", "ingressclasses", false),
     kind("HTTPRoute", "gateway.networking.k8s.io/v1", "httproutes", true),
@@ -232,7 +233,7 @@ pub const DELETED_NAMESPACE: &str = "deleted";
 /// The CRDs that the operator brings.
 pub static CRDS: LazyLock<Vec<Value>> = LazyLock::new(|| {
     let all = routewright_crds::all().expect("the CRDs are generated");
-    // No history has keys, and one more CRD would shift the versions in every recorded history.
+    // Only the histories with keys install that CRD: one more object would shift the versions in every other history.
     let simulated = all.iter().filter(|crd| crd.spec.names.kind != "GarageKey");
     simulated.map(|crd| json!(crd)).collect()
 });
@@ -327,7 +328,7 @@ pub fn platform() -> Vec<Value> {
     ]
 }
 
-fn handle(namespace: &str, url: &str) -> Value {
+pub(crate) fn handle(namespace: &str, url: &str) -> Value {
     json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
            "metadata": {"namespace": namespace, "name": "garage"},
            "spec": {"connectTo": {"adminApiEndpoint": url, "adminTokenSecretRef": {"name": "garage-token", "key": "token"}},

@@ -49,6 +49,8 @@ pub struct Flags {
     pub gateway_api: bool,
     /// `--enable-garage-buckets`
     pub buckets: bool,
+    /// `--enable-garage-keys`
+    pub keys: bool,
     /// `--enable-tyk` with this controller name.
     pub tyk: Option<String>,
     /// `--tyk-extensions all`
@@ -157,6 +159,9 @@ impl World {
         }
         judge.keep_secret(universe::TYK_SECRET);
         universe::populate_outside(&sites, &mut platform);
+        if installations.iter().any(|(flags, _)| flags.keys) {
+            crate::keys::prepare(&server, &sites, &judge, &mut platform);
+        }
         let installations = installations
             .into_iter()
             .map(|(flags, replicas)| Installation {
@@ -587,6 +592,11 @@ impl World {
         })
     }
 
+    /// Does something as a person outside of the cluster. No time passes.
+    pub fn run_outside<T>(&mut self, work: impl Future<Output = T>) -> T {
+        self.platform.run(work)
+    }
+
     /// Sends a merge patch as a user, who is the field manager too.
     pub fn merge(&mut self, user: &str, path: &str, patch: &Value) {
         let path = format!("{path}?fieldManager={user}");
@@ -738,6 +748,10 @@ impl Ear for Ears {
         self.judge.disturbed_outside(call, fault);
     }
 
+    fn learned(&self, secret: &str) {
+        self.judge.keep_in_secrets(secret);
+    }
+
     fn dies(&self) -> bool {
         self.net.changed_outside()
     }
@@ -780,7 +794,7 @@ fn options(flags: &Flags) -> Options {
         enable_ingress: flags.ingress,
         enable_gateway_api: flags.gateway_api,
         enable_garage_buckets: flags.buckets,
-        enable_garage_keys: false,
+        enable_garage_keys: flags.keys,
         scope: match &flags.namespaces {
             None => Scope::All,
             Some(namespaces) => Scope::Namespaces(namespaces.clone()),

@@ -1,4 +1,4 @@
-//! A seed that is replayed tells the same history, to the last line.
+//! A seed that is replayed tells the same history, to the last line. Some histories with keys are played here too.
 #![allow(clippy::unwrap_used)] // test code: a panic is a failed test
 
 use std::process::{Child, Command, Stdio};
@@ -42,4 +42,18 @@ fn difference<'a>(
             differ => return Some(differ),
         }
     }
+}
+
+#[test]
+fn histories_with_keys_break_no_rule() {
+    let from = routewright_sim::keys::FIRST_SEED.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "8", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success() && told.contains("keys.permissions"),
+        "{told}"
+    );
 }

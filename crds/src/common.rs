@@ -28,6 +28,37 @@ pub struct ClusterReference {
     pub kube_config_secret_ref: Option<Open>,
 }
 
+/// Names an object.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedReference {
+    /// Name of the object.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Namespace of the object; the namespace of the referring object when left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub namespace: Option<String>,
+}
+
+/// Reads a reference that older objects store as a plain name.
+pub(crate) fn read_reference<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<NamedReference>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged)]
+    enum Stored {
+        Name(String),
+        Object(NamedReference),
+    }
+    Ok(Option::deserialize(deserializer)?.map(|stored| match stored {
+        Stored::Name(name) => NamedReference {
+            name,
+            namespace: None,
+        },
+        Stored::Object(reference) => reference,
+    }))
+}
+
 /// One key of a Secret in the namespace of the referring object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -9,7 +9,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 
-use crate::common::{ClusterReference, conditions};
+pub use crate::common::NamedReference;
+use crate::common::{ClusterReference, conditions, read_reference};
 
 /// Desired state of a GarageKey.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -159,37 +160,6 @@ impl<'de> Deserialize<'de> for Withheld {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         IgnoredAny::deserialize(deserializer).map(|_| Self)
     }
-}
-
-/// Names an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct NamedReference {
-    /// Name of the object.
-    #[schemars(length(min = 1, max = 253))]
-    pub name: String,
-    /// Namespace of the object; the namespace of the referring object when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    pub namespace: Option<String>,
-}
-
-/// Reads a reference that older objects store as a plain name.
-pub(crate) fn read_reference<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<NamedReference>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Stored {
-        Name(String),
-        Object(NamedReference),
-    }
-    Ok(Option::deserialize(deserializer)?.map(|stored| match stored {
-        Stored::Name(name) => NamedReference {
-            name,
-            namespace: None,
-        },
-        Stored::Object(reference) => reference,
-    }))
 }
 
 /// Name and layout of the Secret that holds the key.

@@ -58,7 +58,19 @@ spec:
             description: Desired state of a GarageKey.
             properties:
               allBuckets:
-                description: "Permissions on every bucket. Not managed: Routewright refuses a key that asks for them; another operator may act upon them."
+                description: >-
+                  Permissions on every bucket in Garage, also on those without a GarageBucket.
+                  Allowed only in the namespace of the GarageCluster.
+                properties:
+                  owner:
+                    description: Whether the key may configure and delete buckets through S3.
+                    type: boolean
+                  read:
+                    description: Whether the key may list and read objects.
+                    type: boolean
+                  write:
+                    description: Whether the key may write and delete objects.
+                    type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               bucketPermissions:
@@ -362,6 +374,41 @@ spec:
                   Salted digest of an imported key that Garage had before. Lets Routewright
                   revoke the permissions that it added.
                 type: string
+              managedAliases:
+                description: The local aliases that this object gave. Routewright removes no other alias.
+                items:
+                  description: A local alias that Routewright gave to a key.
+                  properties:
+                    alias:
+                      description: The alias.
+                      type: string
+                    bucket:
+                      description: The GarageBucket that asked, as `GarageBucket namespace/name`.
+                      type: string
+                    bucketId:
+                      description: ID of the bucket in Garage.
+                      type: string
+                  required:
+                  - alias
+                  - bucket
+                  - bucketId
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
+              managedAllBuckets:
+                description: The permissions that this object gave on every bucket.
+                properties:
+                  owner:
+                    description: Whether the key may configure and delete buckets through S3.
+                    type: boolean
+                  read:
+                    description: Whether the key may list and read objects.
+                    type: boolean
+                  write:
+                    description: Whether the key may write and delete objects.
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               managedPermissions:
                 description: >-
                   The permissions that this object gave. Routewright revokes permissions only on
@@ -370,7 +417,7 @@ spec:
                   description: The permissions that a GarageKey gave on one bucket.
                   properties:
                     bucket:
-                      description: "The bucket as the spec names it: `namespace/name`, a global alias or an ID."
+                      description: "The bucket as the spec names it: `namespace/name`, a global alias or an ID. `GarageBucket namespace/name` stands for the keyPermissions of that object."
                       type: string
                     bucketId:
                       description: ID of the bucket in Garage.
@@ -432,6 +479,45 @@ spec:
                 required:
                 - name
                 type: object
+              servedRequests:
+                description: >-
+                  The GarageBuckets whose keyPermissions and localAliases for this key are in
+                  effect.
+                items:
+                  description: The entries of one GarageBucket about a key, as Garage has them.
+                  properties:
+                    bucket:
+                      description: The GarageBucket, as `namespace/name`.
+                      type: string
+                    bucketId:
+                      description: ID of the bucket in Garage.
+                      type: string
+                    localAliases:
+                      description: The local aliases that the bucket asks for.
+                      items:
+                        type: string
+                      type: array
+                    owner:
+                      description: Whether the bucket gives owner.
+                      type: boolean
+                    read:
+                      description: Whether the bucket gives read.
+                      type: boolean
+                    takenAlias:
+                      description: The first of those aliases that the key uses for another bucket.
+                      type: string
+                    write:
+                      description: Whether the bucket gives write.
+                      type: boolean
+                  required:
+                  - bucket
+                  - bucketId
+                  - owner
+                  - read
+                  - write
+                  type: object
+                type: array
+                x-kubernetes-list-type: atomic
               sweepAfter:
                 description: >-
                   Set while Garage may hold a key whose creation got no answer. Routewright

@@ -90,15 +90,9 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let events = Arc::new(operator.context().events::<BucketController>());
     let rivals = Rivals::new(caches, &options.cluster_domain);
-    let keys = options.keys.then(|| KeyCheck {
-        caches: caches.clone(),
-        keys: operator.context().cache(),
-    });
+    let keys = options.keys.then(|| KeyCheck::new(&operator.context(), caches));
     let controller = BucketController::new(Arc::new(caches.clone()), rivals.clone(), keys.clone());
-    let mut builder = operator.controller(controller);
-    if let Some(keys) = keys {
-        builder = keys.watch_keys(builder);
-    }
+    let builder = KeyCheck::watch_keys(keys.as_ref(), operator.controller(controller));
     let queue = builder.queue();
     watch_facts(builder, caches)
         .enabled_by(FEATURE, options.buckets)

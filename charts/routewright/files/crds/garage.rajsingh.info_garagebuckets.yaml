@@ -116,20 +116,69 @@ spec:
                 maxLength: 63
                 type: string
               keyPermissions:
-                description: "Rights of keys on the bucket. Not managed: the bucket controller of Routewright refuses a bucket that asks for them; another operator may act upon them."
+                description: >-
+                  Permissions of GarageKeys on the bucket, in addition to their own
+                  bucketPermissions. Needs the controller of keys.
                 items:
+                  description: Permissions of one key on the bucket.
+                  properties:
+                    keyRef:
+                      description: >-
+                        A GarageKey of the same GarageCluster. Another namespace needs a
+                        GarageReferenceGrant there that lists GarageKey.
+                      properties:
+                        name:
+                          description: Name of the object.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        namespace:
+                          description: Namespace of the object; the namespace of the referring object when left out.
+                          maxLength: 63
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    owner:
+                      description: Whether the key may configure and delete the bucket through S3.
+                      type: boolean
+                    read:
+                      description: Whether the key may list and read objects.
+                      type: boolean
+                    write:
+                      description: Whether the key may write and delete objects.
+                      type: boolean
+                  required:
+                  - keyRef
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                maxItems: 256
                 type: array
               lifecycle:
                 description: "Lifecycle rules of objects. Carried only: they have no effect, and an event says so."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               localAliases:
-                description: "Aliases that hold for one key only. Not managed: the bucket controller of Routewright refuses a bucket that asks for them; another operator may act upon them."
+                description: >-
+                  Names of the bucket that hold for one GarageKey only; at most four per key.
+                  Needs the controller of keys.
                 items:
+                  description: A name of the bucket for one key.
+                  properties:
+                    alias:
+                      description: The name under which that key reaches the bucket. Gives no permission.
+                      maxLength: 63
+                      type: string
+                    keyRef:
+                      description: Name of a GarageKey of the same namespace and GarageCluster.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - alias
+                  - keyRef
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                maxItems: 256
                 type: array
               quotas:
                 description: "Limits of the bucket. Left out: no limit."

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use reconcile_kit::{
-    Condition, Outcome, Report,
+    Condition, Context, Outcome, Report,
     cache::{Found, Handle},
     operator::ControllerBuilder,
 };
@@ -16,7 +16,6 @@ use super::{
         BucketRequest, KeyName, MOST_ALIASES, MOST_REQUESTS, build_key_reference, is_key_named, list_aliases,
         list_named_keys, qualify_name, resolve_key,
     },
-    plan::READY,
 };
 use crate::facts::{
     NotReady,
@@ -53,7 +52,12 @@ pub struct UnservedEntry {
 impl UnservedEntry {
     /// Replaces the condition in the report of a working bucket. The other fields stay, because keys and exposure need them.
     pub(super) fn amend_report(&self, mut report: Report) -> Report {
-        report.conditions.clear();
+        report.conditions = vec![Condition::new(
+            "Ready",
+            false,
+            self.reason.as_str(),
+            self.message.clone(),
+        )];
         if matches!(
             self.reason,
             UnservedReason::KeyNotFound | UnservedReason::KeyNotReady
@@ -63,23 +67,25 @@ impl UnservedEntry {
                 retry: WAITING_RETRY,
             };
         }
-        report.condition(Condition::new(
-            READY,
-            false,
-            self.reason.as_str(),
-            self.message.clone(),
-        ))
+        report
     }
 }
 
 /// The caches behind the check. Exists only while the controller of keys is enabled.
 #[derive(Clone)]
 pub(crate) struct KeyCheck {
-    pub caches: Caches,
-    pub keys: Handle<GarageKey>,
+    caches: Caches,
+    keys: Handle<GarageKey>,
 }
 
 impl KeyCheck {
+    pub(crate) fn new(context: &Context, caches: &Caches) -> Self {
+        Self {
+            caches: caches.clone(),
+            keys: context.cache(),
+        }
+    }
+
     pub(super) fn find_unserved(&self, bucket: &GarageBucket) -> Result<Option<UnservedEntry>, NotReady> {
         if let Some(message) = find_invalid_entry(bucket) {
             let reason = UnservedReason::InvalidSpec;
@@ -160,9 +166,12 @@ impl KeyCheck {
 
     /// Lets the controller of buckets follow the keys that they name, and the grants next to those keys.
     pub(crate) fn watch_keys<C: reconcile_kit::Controller<Object = GarageBucket>>(
-        &self,
+        check: Option<&Self>,
         builder: ControllerBuilder<C>,
     ) -> ControllerBuilder<C> {
+        let Some(check) = check else {
+            return builder;
+        };
         let on_key = builder.enqueue_affected(is_same_key, |key, bucket| {
             is_key_named(bucket, (namespace_of(&key.metadata), name_of(&key.metadata)))
         });
@@ -175,8 +184,8 @@ impl KeyCheck {
             },
         );
         builder
-            .listens(&self.keys, on_key)
-            .listens(&self.caches.grants, on_grant)
+            .listens(&check.keys, on_key)
+            .listens(&check.caches.grants, on_grant)
     }
 }
 

@@ -159,12 +159,16 @@ pub fn plan(
         Err(broken) => return not_ready(&broken.message),
     };
     let wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
-    Ok(BucketPlan::Work(Box::new(Work {
+    Ok(plan_work(target, wanted, known))
+}
+
+fn plan_work(target: Followed, wanted: WantedBucket, known: Known) -> BucketPlan {
+    BucketPlan::Work(Box::new(Work {
         target,
         wanted,
         known,
         unserved: None,
-    })))
+    }))
 }
 
 /// The exposure controllers report an unusable root domain; here it only omits the website's URL.

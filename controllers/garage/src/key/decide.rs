@@ -241,6 +241,8 @@ impl KeySituation<'_> {
         let is_expired = wanted.settings.expiration.is_some_and(|time| time <= self.now);
         (is_requested || self.find_rotation_time().is_some_and(|time| time <= self.now))
             && record.previous.is_none()
+            // Without a Secret, the overlap could never start, and the old key would stay.
+            && wanted.published.is_some()
             && is_held.is_empty()
             && !is_expired
     }

@@ -362,6 +362,21 @@ async fn a_key_is_rotated_by_period_and_on_request_and_the_old_one_lasts_for_the
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rotation_waits_for_the_first_secret() {
+    let mut spec = entries(json!({"bucketRef": {"name": "none"}, "read": true}));
+    spec["rotation"] = json!({"overlap": "0s"});
+    let mut keys = Keys::with([key(spec)]).await;
+    let first = keys.world.garage.all_keys();
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 400).await;
+    assert_eq!(keys.world.garage.all_keys(), first);
+    keys.edit("web", json!({"spec": {"bucketPermissions": []}})).await;
+    after(&mut keys.story, 10).await;
+    assert_ne!(keys.published("web"), first[0].credentials());
+    assert_eq!(keys.world.garage.all_keys().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_old_key_stays_while_the_secret_cannot_be_written() {
     let mut keys = Keys::with([key(json!({"rotation": {"overlap": "0s"}}))]).await;
     let first = keys.published("web");

@@ -1,7 +1,7 @@
 //! The fields that tie GarageBuckets to GarageKeys. Shapes only: the controller of keys acts on them.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use crate::common::{NamedReference, read_reference};
@@ -19,13 +19,25 @@ pub struct KeyPermission {
     )]
     pub key_ref: Option<NamedReference>,
     /// Whether the key may list and read objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub read: Option<bool>,
     /// Whether the key may write and delete objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub write: Option<bool>,
     /// Whether the key may configure and delete the bucket through S3.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub owner: Option<bool>,
 }
 
@@ -34,17 +46,32 @@ fn read_key_ref<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Nam
     Ok(read_reference(Value::deserialize(deserializer)?).unwrap_or_default())
 }
 
+/// Reads a value of another type as absent, for the same reason. Such a value gives no permission.
+fn read_leniently<'de, D: Deserializer<'de>, T: DeserializeOwned>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    Ok(T::deserialize(Value::deserialize(deserializer)?).ok())
+}
+
 /// A name of the bucket for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "required" = ["alias", "keyRef"]))]
 pub struct LocalAlias {
     /// Name of a GarageKey of the same namespace and GarageCluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     #[schemars(length(max = 253))]
     pub key_ref: Option<String>,
     /// The name under which that key reaches the bucket. Gives no permission.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     #[schemars(length(max = 63))]
     pub alias: Option<String>,
 }
@@ -54,13 +81,25 @@ pub struct LocalAlias {
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
 pub struct AllBuckets {
     /// Whether the key may list and read objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub read: Option<bool>,
     /// Whether the key may write and delete objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub write: Option<bool>,
     /// Whether the key may configure and delete buckets through S3.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(
+        default,
+        deserialize_with = "read_leniently",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub owner: Option<bool>,
 }
 
@@ -96,4 +135,23 @@ pub struct ServedRequest {
     /// The first of those aliases that the key uses for another bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub taken_alias: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_stored_value_of_another_type_counts_as_absent() {
+        let all: AllBuckets = from_value(json!({"read": "true", "write": true, "owner": 1})).unwrap();
+        assert_eq!((all.read, all.write, all.owner), (None, Some(true), None));
+        let alias: LocalAlias = from_value(json!({"keyRef": {"name": "app"}, "alias": 7})).unwrap();
+        assert_eq!(alias, LocalAlias::default());
+        let entry: KeyPermission =
+            from_value(json!({"keyRef": "app", "read": "yes", "write": [], "owner": {}})).unwrap();
+        assert_eq!((entry.read, entry.write, entry.owner), (None, None, None));
+        assert_eq!(entry.key_ref.unwrap().name, "app");
+    }
 }

@@ -7,7 +7,7 @@ use reconcile_kit::{
     cache::{Found, Handle},
     operator::ControllerBuilder,
 };
-use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant, access::ServedRequest};
 
 use super::{
     check_alias,
@@ -20,6 +20,7 @@ use super::{
 use crate::facts::{
     NotReady,
     caches::{Caches, KEYS},
+    foreign_key::is_foreign,
     reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of, non_empty},
 };
 
@@ -132,11 +133,7 @@ impl KeyCheck {
                 "belongs to another GarageCluster; use the same spec.clusterRef in both",
             );
         }
-        let served = key
-            .status
-            .as_ref()
-            .and_then(|status| status.served_requests.as_deref());
-        let (served, request) = (served.unwrap_or_default(), BucketRequest::of(bucket, named));
+        let (served, request) = (list_served(&key), BucketRequest::of(bucket, named));
         let (own_name, id) = (qualify_name(bucket), recorded_id(bucket).unwrap_or_default());
         match served.iter().find(|entry| entry.bucket == own_name) {
             Some(entry) if *entry == request.confirm(&own_name, id, entry.taken_alias.clone()) => {
@@ -189,13 +186,17 @@ impl KeyCheck {
     }
 }
 
+/// Returns the confirmed requests. Nobody maintains those of a foreign or deleted key, so they do not count.
+fn list_served(key: &GarageKey) -> &[ServedRequest] {
+    let is_managed = !is_foreign(key) && key.metadata.deletion_timestamp.is_none();
+    let status = key.status.as_ref().filter(|_| is_managed);
+    status
+        .and_then(|status| status.served_requests.as_deref())
+        .unwrap_or_default()
+}
+
 fn is_same_key(old: &GarageKey, new: &GarageKey) -> bool {
-    let [before, after] = [old, new].map(|key| {
-        key.status
-            .as_ref()
-            .and_then(|status| status.served_requests.as_ref())
-    });
-    old.spec.cluster_ref == new.spec.cluster_ref && before == after
+    old.spec.cluster_ref == new.spec.cluster_ref && list_served(old) == list_served(new)
 }
 
 /// The CRD may be another operator's, so no rule relies on it.

@@ -6,6 +6,7 @@ pub(crate) mod alias;
 pub(crate) mod caches;
 pub(crate) mod cluster;
 pub(crate) mod dns_name;
+pub(crate) mod foreign_key;
 pub(crate) mod grant;
 pub mod guards;
 pub(crate) mod kind;

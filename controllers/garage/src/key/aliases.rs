@@ -83,6 +83,7 @@ pub(super) fn add_aliases(
     for RecordedAlias { id, alias, .. } in lacking.values() {
         if !observed.missing_buckets.contains(id)
             && !observed.refused_aliases.contains(alias)
+            && !observed.failed_aliases.contains(alias)
             && let Some(key) = keys.iter().find(|key| key.resolve_alias(alias).is_none())
         {
             let request = KeyRequest::AddAlias(key.access_key_id.clone(), id.clone(), alias.clone());
@@ -100,6 +101,11 @@ pub(super) fn confirm_requests(
 ) -> Vec<ServedRequest> {
     let confirm = |WantedRequest { bucket, id, request }: &WantedRequest| {
         let id = id.as_ref().filter(|id| !observed.missing_buckets.contains(id))?;
+        let has_failed =
+            |alias: &String| observed.failed_aliases.contains(alias) && key.resolve_alias(alias).is_none();
+        if request.aliases.iter().any(has_failed) {
+            return None;
+        }
         let taken = request
             .aliases
             .iter()

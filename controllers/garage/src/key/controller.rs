@@ -60,6 +60,16 @@ impl KeyController {
             verified: context.per_object::<Self, _>(),
         }
     }
+
+    /// Returns the credentials in the cached Secret.
+    fn read_published(&self, key: &GarageKey) -> Option<Credentials> {
+        let layout = SecretLayout::of(key);
+        let live = self
+            .secrets
+            .store()
+            .get(namespace_of(&key.metadata), layout.name())?;
+        layout.read(&live)
+    }
 }
 
 impl Controller for KeyController {
@@ -80,8 +90,7 @@ impl Controller for KeyController {
             other => return Ok(Plan::new(other)),
         };
         let ((namespace, name, uid), layout) = (identify_key(key), SecretLayout::of(key));
-        let live = self.secrets.store().get(namespace, layout.name());
-        work.wanted.published = live.and_then(|live| layout.read(&live));
+        work.wanted.published = self.read_published(key);
         let verified = self
             .verified
             .with(namespace, name, uid, |verified| verified.credentials.clone());
@@ -111,7 +120,10 @@ impl Controller for KeyController {
         match end {
             End::Settled { done, children, .. } => report_key(key, done, children),
             End::Held(_) => Report::untouched(Outcome::Done),
-            End::Failed(error) => report_error(key, error),
+            End::Failed(error) => {
+                let published = self.read_published(key).map(|credentials| credentials.id);
+                report_error(key, published.as_ref(), error)
+            }
         }
     }
 }

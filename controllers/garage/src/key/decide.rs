@@ -52,8 +52,12 @@ impl KeySituation<'_> {
             Some(credentials) => self.import_key(credentials)?,
             None => self.generate_key()?,
         };
-        let missing = self.align_keys(Some(current))?;
-        self.retire_previous()?;
+        let aligned = self.align_keys(Some(current));
+        // The end of an overlap follows the revocations, and does not wait for an addition, which may keep failing.
+        if aligned.as_ref().err().is_none_or(KeyStep::is_addition) {
+            self.retire_previous()?;
+        }
+        let missing = aligned?;
         if record.sweep_after.is_some_and(|time| time <= self.now) {
             self.delete_strays()?;
             return Err(KeyStep::persist(KeyRecord {
@@ -179,8 +183,11 @@ impl KeySituation<'_> {
         self.recall_published()?;
         if record.keys().next().is_some() {
             // The creation may fail for a long time, and a revocation must not wait for it.
-            self.align_keys(current)?;
-            self.end_overlap()?;
+            let aligned = self.align_keys(current);
+            if aligned.as_ref().err().is_none_or(KeyStep::is_addition) {
+                self.end_overlap()?;
+            }
+            aligned?;
         }
         // A first creation does not list all keys.
         if record.keys().next().is_some() || record.sweep_after.is_some() || self.wanted.published.is_some() {

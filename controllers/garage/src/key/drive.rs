@@ -29,6 +29,8 @@ pub(super) struct KeyDriver<'a> {
     /// Follows each write, so that an interrupted run can resume without reading the object again.
     pub record: KeyRecord,
     pub now: Timestamp,
+    /// The last run ended without a call that the token may not make.
+    pub is_token_limited: bool,
 }
 
 impl KeyDriver<'_> {
@@ -45,7 +47,10 @@ impl KeyDriver<'_> {
             let step = situation.next_step();
             tracing::debug!(?step, "the driver performs a key step");
             match step {
-                KeyStep::End(end) => return Ok(*end),
+                KeyStep::End(end) => {
+                    self.is_token_limited = observed.is_token_limited;
+                    return Ok(*end);
+                }
                 KeyStep::Send(request) => send_request(admin, request, &mut observed).await?,
                 KeyStep::FindBucket(alias) => {
                     let id = match admin.bucket_by_alias(&alias).await {
@@ -87,8 +92,8 @@ async fn send_request(
     request: KeyRequest,
     observed: &mut KeyObservations,
 ) -> Result<(), ReconcileError> {
-    use AdminErrorClass::{AliasTaken, Conflict, Invalid, NotFound};
-    use KeyRequest::{AddAlias, Allow, Create, Delete, Deny, Get, Import, RemoveAlias, Update};
+    use AdminErrorClass::{AliasTaken, Conflict, Invalid, NotFound, TooLarge, Unauthorized};
+    use KeyRequest::{AddAlias, Allow, Create, Delete, Deny, Get, Import, ListBuckets, RemoveAlias, Update};
     let answer = admin.send_key_request(&request).await;
     let failure = answer.as_ref().err().map(|error| error.class());
     let key = request.key().and_then(|id| observed.keys.get_mut(id)?.as_mut());
@@ -117,6 +122,17 @@ async fn send_request(
             key.set_permissions(bucket, key.permissions_on(bucket) - *removed);
         }
         (AddAlias(.., alias), Some(AliasTaken), _) => drop(observed.refused_aliases.insert(alias.clone())),
+        // These failures last, and must stop neither a rotation nor the Secret.
+        (AddAlias(..) | ListBuckets, Some(Unauthorized | Invalid | TooLarge), _) => {
+            let why = answer.err().map(|error| error.to_string()).unwrap_or_default();
+            observed.is_token_limited |= failure == Some(Unauthorized);
+            if let AddAlias(.., alias) = &request {
+                tracing::warn!(alias, "the key does not get a local alias: {why}");
+                observed.failed_aliases.insert(alias.clone());
+            } else {
+                observed.buckets = Some(Err(why));
+            }
+        }
         (AddAlias(_, bucket, alias), None, Some(key)) => key.set_alias(bucket, alias, true),
         // Garage keeps the last name of a bucket. That alias stays, and must not block the key.
         (RemoveAlias(_, bucket, alias), None | Some(NotFound | Invalid), Some(key)) => {
@@ -124,7 +140,7 @@ async fn send_request(
         }
         _ => match answer.map_err(|error| ReconcileError::from(&error))? {
             KeyAnswer::List(listed) => observed.listed = Some(listed),
-            KeyAnswer::Buckets(listed) => observed.buckets = Some(listed),
+            KeyAnswer::Buckets(listed) => observed.buckets = Some(Ok(listed)),
             KeyAnswer::Key(key) => {
                 if matches!(request, Create(_)) {
                     observed.created = Some(key.access_key_id.clone());

@@ -17,7 +17,7 @@ use super::{
     drive::{KeyDriver, KeyRecorder},
     inputs::{Goal, WantedKey, truncate_to_seconds},
     metrics::KeyMeter,
-    plan::{KeyPlan, KeyWork, is_foreign},
+    plan::{KeyPlan, KeyWork},
     problem::{KeyProblem, KeyReason},
     record::KeyRecord,
     report::KeyState,
@@ -28,7 +28,10 @@ use super::{
 use crate::{
     admin::{Credentials, KeyId},
     connect_only::admin_access::Access,
-    facts::reference::{cluster_of_key, namespace_of},
+    facts::{
+        foreign_key::is_foreign,
+        reference::{cluster_of_key, namespace_of},
+    },
 };
 
 /// Keeps a deleted GarageKey until its key is deleted or released.
@@ -129,11 +132,13 @@ impl KeyEffects {
             },
             record: work.record.clone(),
             now: truncate_to_seconds((self.clock)()),
+            is_token_limited: false,
         };
         let end = driver.drive(admin.as_ref()).await;
-        if end
+        let is_denied = end
             .as_ref()
-            .is_err_and(|error| error.class == ErrorClass::Forbidden && !error.of_api_server)
+            .is_err_and(|error| error.class == ErrorClass::Forbidden && !error.of_api_server);
+        if (is_denied || driver.is_token_limited)
             && let Ok(admin) = self.access.admin(&work.target.cluster, true).await
         {
             // The token may have changed since it was read.

@@ -31,6 +31,7 @@ pub(crate) use controller::KeyController;
 pub(crate) use effects::KeyEffects;
 pub use effects::{Clock, FINALIZER};
 pub use inputs::ROTATE_ANNOTATION;
-pub use plan::FOREIGN_FINALIZER;
 pub use problem::KeyReason;
 pub(crate) use report::CONTRACT;
+
+pub use crate::facts::foreign_key::FOREIGN_FINALIZER;

@@ -239,15 +239,19 @@ fn allow_everywhere(
         .buckets
         .as_ref()
         .ok_or(KeyStep::Send(KeyRequest::ListBuckets))?;
-    if buckets.len() > MOST_BUCKETS {
-        return refuse(&format!(
-            "Garage has more than {MOST_BUCKETS} buckets, so the key gets no further one"
-        ));
+    let why = match buckets {
+        Ok(buckets) if buckets.len() <= MOST_BUCKETS => {
+            let given = buckets.iter().map(|bucket| (&bucket.id, wanted.all_buckets));
+            return allow_lacking(given, observed, keys).map(|()| None);
+        }
+        Ok(_) => format!("Garage has more than {MOST_BUCKETS} buckets, so the key gets no further one"),
+        Err(error) => format!("the key gets no further bucket until this call succeeds: {error}"),
+    };
+    // The clients must not lose their buckets in a rotation.
+    if let [current, previous] = keys {
+        let buckets = previous.buckets.iter();
+        let carried = buckets.map(|bucket| (&bucket.id, bucket.permissions & wanted.all_buckets));
+        allow_lacking(carried, observed, &[*current])?;
     }
-    allow_lacking(
-        buckets.iter().map(|bucket| (&bucket.id, wanted.all_buckets)),
-        observed,
-        keys,
-    )?;
-    Ok(None)
+    refuse(&why)
 }

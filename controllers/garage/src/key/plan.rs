@@ -1,7 +1,6 @@
 //! Checks the preconditions of a key: spec, grants and cluster. Reads caches and never calls Garage.
 
 use jiff::Timestamp;
-use kube::ResourceExt as _;
 use routewright_crds::{DeletionPolicy, GarageKey};
 
 use super::{
@@ -19,12 +18,10 @@ use crate::{
     connect_only::{Followed, follow},
     facts::{
         Facts, FoundCluster, NotReady,
+        foreign_key::is_foreign,
         reference::{build_cluster_reference, cluster_of_key, find_missing_grant},
     },
 };
-
-/// The finalizer of another operator for this API group. That operator manages each object that carries it.
-pub const FOREIGN_FINALIZER: &str = "garagekey.garage.rajsingh.info/finalizer";
 
 /// The result of planning a key.
 #[derive(Debug, PartialEq)]
@@ -51,12 +48,6 @@ pub(crate) struct KeyWork {
     pub(super) s3: S3Location,
     /// The credentials that the planned Secret is built from.
     pub(super) credentials: Option<Credentials>,
-}
-
-pub(super) fn is_foreign(key: &GarageKey) -> bool {
-    key.finalizers()
-        .iter()
-        .any(|finalizer| finalizer == FOREIGN_FINALIZER)
 }
 
 fn is_retained(key: &GarageKey) -> bool {

@@ -11,11 +11,11 @@ use routewright_crds::GarageKey;
 use serde_json::json;
 
 use super::{
-    plan::is_foreign,
     problem::{KeyProblem, KeyReason},
+    record::KeyRecord,
     step::ServedKey,
 };
-use crate::bucket::DRIFT;
+use crate::{admin::KeyId, bucket::DRIFT, facts::foreign_key::is_foreign};
 
 pub(super) const READY: &str = "Ready";
 const REQUESTS: &str = "servedRequests";
@@ -43,7 +43,8 @@ pub(crate) enum KeyState {
     Refused(KeyProblem),
 }
 
-pub(super) fn report_error(key: &GarageKey, error: &ReconcileError) -> Report {
+/// Reports a failed reconcile. `published` is the key in the Secret.
+pub(super) fn report_error(key: &GarageKey, published: Option<&KeyId>, error: &ReconcileError) -> Report {
     if is_foreign(key) {
         return Report::untouched(Outcome::Done);
     }
@@ -53,7 +54,15 @@ pub(super) fn report_error(key: &GarageKey, error: &ReconcileError) -> Report {
         }
         _ => KeyReason::ReconcileFailed,
     };
-    report_problem(key, &reason.because(&error.message))
+    let report = report_problem(key, &reason.because(&error.message));
+    // An outage does not change a key that works. A key that is being created or replaced has confirmed nothing.
+    let record = KeyRecord::of(key.status.as_ref());
+    let is_changing = record.sweep_after.is_some() || record.current.as_ref() != published;
+    let is_lasting = matches!(error.class, ErrorClass::Forbidden | ErrorClass::Invalid);
+    match !error.of_api_server && (is_changing || is_lasting) {
+        true => report.field(REQUESTS, StatusField::Clear),
+        false => report,
+    }
 }
 
 fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {

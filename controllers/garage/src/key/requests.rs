@@ -32,7 +32,8 @@ impl BucketJudge<'_> {
             .filter(|bucket| is_key_named(bucket, key));
         let mut requests = Vec::new();
         // A bucket that cannot be seen keeps the recorded part of its request.
-        for (bucket, request) in list_recorded(managed) {
+        let recorded = list_recorded(managed);
+        for (&bucket, request) in &recorded {
             let (namespace, name) = bucket.split_once('/').unwrap_or_default();
             match self.caches.buckets.find(namespace, name) {
                 Found::Present(_) | Found::Absent => {}
@@ -41,7 +42,7 @@ impl BucketJudge<'_> {
                 _ => requests.push(WantedRequest {
                     bucket: bucket.to_owned(),
                     id: None,
-                    request,
+                    request: request.clone(),
                 }),
             }
         }
@@ -51,7 +52,9 @@ impl BucketJudge<'_> {
             if requests.len() >= MOST_REQUESTS {
                 break;
             }
-            requests.extend(self.judge_request(bucket)?);
+            // A held request without a record keeps nothing, and must not take the place of a permitted one.
+            let counts = |one: &WantedRequest| one.id.is_some() || recorded.contains_key(one.bucket.as_str());
+            requests.extend(self.judge_request(bucket)?.filter(counts));
         }
         Ok(requests)
     }

@@ -14,10 +14,15 @@ pub(super) struct KeyObservations {
     pub keys: BTreeMap<KeyId, Option<KeyInfo>>,
     pub aliases: BTreeMap<String, Option<BucketId>>,
     pub listed: Option<Vec<ListedKey>>,
-    pub buckets: Option<Vec<ListedBucket>>,
+    /// All buckets, or the message of a failure that a retry does not mend.
+    pub buckets: Option<Result<Vec<ListedBucket>, String>>,
     pub missing_buckets: BTreeSet<BucketId>,
     /// Local aliases that another client took since the lookup of the key.
     pub refused_aliases: BTreeSet<String>,
+    /// Local aliases whose call failed in a way that a retry does not mend.
+    pub failed_aliases: BTreeSet<String>,
+    /// The token may not make a call, and the run went on without it.
+    pub is_token_limited: bool,
     /// A write of the status succeeded, so the record is not from a stale cache.
     pub is_record_fresh: bool,
     /// A creation is announced. Holds the earlier `sweep_after`, which returns if Garage answers.
@@ -52,6 +57,12 @@ pub(super) enum KeyStep {
 impl KeyStep {
     pub(super) fn persist(record: KeyRecord) -> Self {
         Self::Persist(Box::new(record), None)
+    }
+
+    /// Whether the step serves only to give a key more access.
+    pub(super) fn is_addition(&self) -> bool {
+        use KeyRequest::{AddAlias, Allow, ListBuckets};
+        matches!(self, Self::Send(Allow(..) | AddAlias(..) | ListBuckets))
     }
 
     pub(super) fn refuse(problem: KeyProblem) -> Self {

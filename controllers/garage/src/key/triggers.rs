@@ -10,10 +10,10 @@ use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
 
 use super::{buckets::resolve_reference, controller::KeyController, record::KeyRecord};
 use crate::{
-    bucket::key_requests::list_named_keys,
+    bucket::key_requests::{build_key_reference, list_named_keys},
     facts::{
         caches::Caches,
-        reference::{cluster_of, cluster_of_key, name_of, namespace_of},
+        reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
         triggers::{find_relabelled, is_same_cluster},
     },
 };
@@ -39,7 +39,7 @@ pub(crate) fn watch_inputs(
             namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
         },
     );
-    let on_request = follow_requests(builder.queue());
+    let on_request = follow_requests(builder.queue(), caches.clone());
     let (queue, buckets) = (builder.queue(), caches.buckets.clone());
     let on_namespace = move |change: &_| {
         if let Some(concerned) = find_relabelled(change) {
@@ -48,7 +48,10 @@ pub(crate) fn watch_inputs(
                 is_there(&key.metadata) && list_foreign_namespaces(key).next().is_some()
             });
             for bucket in buckets.store().filter(|bucket| is_there(&bucket.metadata)) {
-                enqueue_named_keys(&queue, &bucket);
+                // The new labels may have ended a grant, so every named key is due.
+                for (.., (namespace, name)) in list_named_keys(&bucket) {
+                    queue.push_name(Some(namespace), name);
+                }
             }
         }
     };
@@ -64,7 +67,7 @@ pub(crate) fn watch_inputs(
 }
 
 /// Enqueues the keys that a changed bucket names, or named before the change.
-fn follow_requests(queue: WorkQueue<GarageKey>) -> Listener<GarageBucket> {
+fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches) -> Listener<GarageBucket> {
     Box::new(move |change| {
         let is_same = |old: &GarageBucket, new: &GarageBucket| {
             is_same_bucket(old, new)
@@ -72,17 +75,21 @@ fn follow_requests(queue: WorkQueue<GarageKey>) -> Listener<GarageBucket> {
                 && old.spec.local_aliases == new.spec.local_aliases
         };
         if let Some(bucket) = change.find_changed(is_same) {
-            enqueue_named_keys(&queue, bucket);
+            enqueue_permitted_keys(&queue, &caches, bucket);
             if let Change::Applied { old: Some(old), .. } = change {
-                enqueue_named_keys(&queue, old);
+                enqueue_permitted_keys(&queue, &caches, old);
             }
         }
     })
 }
 
-fn enqueue_named_keys(queue: &WorkQueue<GarageKey>, bucket: &GarageBucket) {
-    for (.., (namespace, name)) in list_named_keys(bucket) {
-        queue.push_name(Some(namespace), name);
+/// Skips the keys whose grant is certainly missing, so that a tenant cannot cause calls about foreign keys.
+fn enqueue_permitted_keys(queue: &WorkQueue<GarageKey>, caches: &Caches, bucket: &GarageBucket) {
+    for (.., key @ (namespace, name)) in list_named_keys(bucket) {
+        let reference = build_key_reference(namespace_of(&bucket.metadata), key);
+        if !matches!(find_missing_grant(reference, caches), Ok(Some(missing)) if missing.is_certain) {
+            queue.push_name(Some(namespace), name);
+        }
     }
 }
 

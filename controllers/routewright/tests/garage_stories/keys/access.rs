@@ -362,4 +362,100 @@ async fn all_buckets_stops_before_the_key_becomes_unreadable() {
         (keys.access("web"), keys.current("web").buckets.len()),
         (Permissions::ALL, 1)
     );
+    let first = keys.published("web");
+    let spec = json!({"bucketPermissions": [], "rotation": {"overlap": "0s"}});
+    keys.edit("web", json!({"spec": spec})).await;
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 10).await;
+    assert_eq!(
+        (keys.info(&first), keys.access("web")),
+        (None, Permissions::new(false, false, true))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_that_may_not_list_buckets_or_add_aliases_stops_neither_secret_nor_rotation() {
+    let mut keys = Keys::begin().await;
+    keys.world.lacks(&[Call::AddBucketAlias]);
+    keys.edit_blog(request(NONE, &["data"])).await;
+    let spec = json!({"bucketPermissions": [], "allBuckets": {"read": true}, "rotation": {"overlap": "0s"}});
+    keys.add([key(spec)]).await;
+    let first = keys.published("web");
+    keys.assert_reason("web", "KeyReady");
+    keys.assert_bucket("web", "blog", "False/KeyNotReady");
+    keys.world.lacks(&[Call::AddBucketAlias, Call::ListBuckets]);
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 10).await;
+    assert_eq!((keys.info(&first), keys.access("web")), (None, READ));
+    keys.assert_reason("web", "Unsupported");
+    keys.world.lacks(&[]);
+    after(&mut keys.story, 400).await;
+    keys.assert_reason("web", "KeyReady");
+    keys.assert_bucket("web", "blog", "True/BucketReady");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overlap_ends_while_an_addition_keeps_failing() {
+    let mut keys = Keys::with([bare_key("web")]).await;
+    let first = keys.published("web");
+    keys.edit("web", rotation_request("1")).await;
+    keys.world.lacks(&[Call::AllowBucketKey]);
+    keys.edit_blog(request(READ, &[])).await;
+    assert!(keys.info(&first).is_some());
+    keys.edit("web", json!({"spec": {"rotation": {"overlap": "0s"}}}))
+        .await;
+    after(&mut keys.story, 400).await;
+    assert_eq!(keys.info(&first), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_does_not_trust_a_key_that_vanished_or_that_another_operator_took() {
+    let mut keys = Keys::with([bare_key("web")]).await;
+    keys.edit_blog(request(READ, &[])).await;
+    for call in [Call::CreateKey, Call::AllowBucketKey] {
+        keys.send(KeyRequest::Delete(keys.published("web").id)).await;
+        for _ in 0..40 {
+            keys.world
+                .garage
+                .fail(call, Fault::Before(AdminErrorClass::Unavailable));
+        }
+        after(&mut keys.story, 400).await;
+        keys.assert_bucket("web", "blog", "False/KeyNotReady");
+        after(&mut keys.story, 20_000).await;
+        keys.assert_bucket("web", "blog", "True/BucketReady");
+    }
+    keys.world.lacks(&[Call::GetKeyInfo]);
+    after(&mut keys.story, 400).await;
+    keys.assert_bucket("web", "blog", "False/KeyNotReady");
+    keys.world.lacks(&[]);
+    after(&mut keys.story, 1000).await;
+    keys.assert_bucket("web", "blog", "True/BucketReady");
+    keys.edit("web", json!({"metadata": {"finalizers": [FOREIGN_FINALIZER]}}))
+        .await;
+    keys.assert_bucket("web", "blog", "False/KeyNotReady");
+}
+
+/// A bucket of `team`, which has no grant, that names the key of `web`.
+fn intruder(n: usize) -> Value {
+    let entry = json!({"keyRef": {"name": "app", "namespace": "web"}, "read": true});
+    let mut bucket = blog_with(json!({"keyPermissions": [entry]}));
+    bucket["metadata"] = json!({"namespace": "team", "name": format!("intruder-{n}")});
+    bucket
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_without_a_grant_neither_wakes_a_key_nor_displaces_its_requests() {
+    let mut keys = Keys::with([bare_key("web")]).await;
+    after(&mut keys.story, 10).await;
+    keys.world.garage.clear_log();
+    keys.add((0..256).map(intruder)).await;
+    let log = keys.world.garage.log();
+    assert!(log.iter().all(|(call, _)| *call != Call::GetKeyInfo), "{log:?}");
+
+    let docs = keys.add_bucket("web", "docs", request(READ, &[])).await;
+    let mut undecodable = grant("GarageBucket", "GarageKey");
+    undecodable["spec"]["from"] = json!("everyone");
+    keys.add([undecodable]).await;
+    after(&mut keys.story, 340).await;
+    assert_eq!(keys.current("web").permissions_on(&docs), READ);
 }

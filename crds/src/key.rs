@@ -9,7 +9,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::IgnoredAny};
 
-use crate::common::{ClusterReference, Open, conditions};
+pub use crate::common::NamedReference;
+use crate::common::{ClusterReference, conditions, read_reference};
 
 /// Desired state of a GarageKey.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -100,10 +101,10 @@ pub struct GarageKeySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub bucket_permissions: Option<Vec<BucketPermission>>,
-    /// Permissions on every bucket. Not managed: Routewright refuses a key that asks for them; another operator may act
-    /// upon them.
+    /// Permissions on every bucket in Garage, also on those without a GarageBucket. Allowed only in the namespace of the
+    /// GarageCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub all_buckets: Option<Open>,
+    pub all_buckets: Option<crate::access::AllBuckets>,
     /// Permissions that belong to no bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permissions: Option<GlobalPermissions>,
@@ -159,37 +160,6 @@ impl<'de> Deserialize<'de> for Withheld {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         IgnoredAny::deserialize(deserializer).map(|_| Self)
     }
-}
-
-/// Names an object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct NamedReference {
-    /// Name of the object.
-    #[schemars(length(min = 1, max = 253))]
-    pub name: String,
-    /// Namespace of the object; the namespace of the referring object when left out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    pub namespace: Option<String>,
-}
-
-/// Reads a reference that older objects store as a plain name.
-pub(crate) fn read_reference<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<NamedReference>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Stored {
-        Name(String),
-        Object(NamedReference),
-    }
-    Ok(Option::deserialize(deserializer)?.map(|stored| match stored {
-        Stored::Name(name) => NamedReference {
-            name,
-            namespace: None,
-        },
-        Stored::Object(reference) => reference,
-    }))
 }
 
 /// Name and layout of the Secret that holds the key.
@@ -353,6 +323,17 @@ pub struct GarageKeyStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub managed_permissions: Option<Vec<ManagedPermission>>,
+    /// The permissions that this object gave on every bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_all_buckets: Option<crate::access::AllBuckets>,
+    /// The local aliases that this object gave. Routewright removes no other alias.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub managed_aliases: Option<Vec<crate::access::ManagedAlias>>,
+    /// The GarageBuckets whose keyPermissions and localAliases for this key are in effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub served_requests: Option<Vec<crate::access::ServedRequest>>,
     /// Latest observations, one per type. `Ready` tells whether key, permissions and Secret match the spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]
@@ -365,7 +346,8 @@ pub struct GarageKeyStatus {
 pub struct ManagedPermission {
     /// ID of the bucket in Garage.
     pub bucket_id: String,
-    /// The bucket as the spec names it: `namespace/name`, a global alias or an ID.
+    /// The bucket as the spec names it: `namespace/name`, a global alias or an ID. `GarageBucket namespace/name` stands
+    /// for the keyPermissions of that object.
     pub bucket: String,
     /// Whether read was given.
     pub read: bool,

@@ -265,6 +265,8 @@ pub enum Action {
     Cluster(cluster::Event),
     /// Other software, or people outside of the cluster, do something.
     Other(others::Event),
+    /// A user changes a key in Garage behind the operator's back.
+    KeyEdited(crate::keys::KeyEdit),
     /// A user edits a document in Tyk, counted among those that are there.
     TykEdited {
         /// Number of the site.
@@ -378,6 +380,9 @@ const WRITTEN: [&str; 9] = [
 
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
+    if seed >= crate::keys::FIRST_SEED {
+        return crate::keys::write(seed);
+    }
     let mut random = Random::seeded(seed);
     let mut installations = installations(&mut random);
     let mut templates = universe::templates();
@@ -500,7 +505,7 @@ pub fn write(seed: u64) -> History {
         installations,
         steps,
     });
-    crate::bucket_steps::extend(history)
+    crate::pauses::add_pause(crate::bucket_steps::extend(history))
 }
 
 /// Draws a fault that waits for the next requests.
@@ -557,6 +562,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         ingress: random.chance(4, 5),
         gateway_api: random.chance(4, 5),
         buckets: random.chance(3, 4),
+        keys: false,
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
         extensions: false,
         hostname_labels: false,
@@ -570,6 +576,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             ingress: false,
             gateway_api: false,
             buckets: false,
+            keys: false,
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
             extensions: false,
             hostname_labels: false,

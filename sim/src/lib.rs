@@ -9,9 +9,11 @@
 //! schema        edits of any field of a kind          rights    what the service account may do, from the page
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
+//! pauses        the pause of a route
 //! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
 //! bucket_steps  rules of buckets, pauses, labels that allow hostnames
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
+//! keys          the histories with GarageKeys, and their oracle
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -30,6 +32,7 @@ pub mod extensions;
 pub mod history;
 pub mod host;
 pub mod judge;
+pub mod keys;
 pub mod net;
 pub mod oracle;
 pub mod others;

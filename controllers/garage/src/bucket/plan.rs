@@ -76,6 +76,8 @@ pub struct Work {
     pub wanted: WantedBucket,
     /// The records of earlier runs.
     pub known: Known,
+    /// The first entry about a key that is not in effect. The controller adds it.
+    pub unserved: Option<super::UnservedEntry>,
 }
 
 pub(super) fn is_foreign(bucket: &GarageBucket) -> bool {
@@ -160,11 +162,16 @@ pub fn plan(
         Err(broken) => return not_ready(&broken.message),
     };
     let wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
-    Ok(BucketPlan::Work(Box::new(Work {
+    Ok(plan_work(target, wanted, known))
+}
+
+fn plan_work(target: Followed, wanted: WantedBucket, known: Known) -> BucketPlan {
+    BucketPlan::Work(Box::new(Work {
         target,
         wanted,
         known,
-    })))
+        unserved: None,
+    }))
 }
 
 /// The exposure controllers report an unusable root domain; here it only omits the website's URL.

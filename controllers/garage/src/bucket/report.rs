@@ -89,6 +89,12 @@ fn report_not_ready(
     reason: &'static str,
     message: &str,
 ) -> Report {
+    let rules = bucket.status.as_ref().map(|status| &status.lifecycle_rules);
+    // A user who has just removed a rule must learn that objects still expire.
+    let message = match rules.is_some_and(|rules| !rules.is_empty()) {
+        true => format!("{message}. Garage still applies the rules in status.lifecycleRules"),
+        false => message.to_owned(),
+    };
     let report = Report::new(outcome).condition(Condition::new(READY, false, reason, message));
     let deleting = bucket.metadata.deletion_timestamp.is_some();
     match deleting.then_some(Phase::Deleting).or(phase) {

@@ -13,7 +13,7 @@ use super::{
 use crate::admin::{AdminErrorClass, GarageAdmin, KeyAnswer, KeyRequest};
 
 /// More steps than two keys with the most buckets need. A hostile Garage could otherwise list strays without end.
-const STEP_LIMIT: usize = 2048;
+const STEP_LIMIT: usize = 8192;
 
 /// Writes the record of a run to the status.
 #[async_trait]
@@ -29,6 +29,8 @@ pub(super) struct KeyDriver<'a> {
     /// Follows each write, so that an interrupted run can resume without reading the object again.
     pub record: KeyRecord,
     pub now: Timestamp,
+    /// The last run ended without a call that the token may not make.
+    pub is_token_limited: bool,
 }
 
 impl KeyDriver<'_> {
@@ -45,7 +47,10 @@ impl KeyDriver<'_> {
             let step = situation.next_step();
             tracing::debug!(?step, "the driver performs a key step");
             match step {
-                KeyStep::End(end) => return Ok(*end),
+                KeyStep::End(end) => {
+                    self.is_token_limited = observed.is_token_limited;
+                    return Ok(*end);
+                }
                 KeyStep::Send(request) => send_request(admin, request, &mut observed).await?,
                 KeyStep::FindBucket(alias) => {
                     let id = match admin.bucket_by_alias(&alias).await {
@@ -87,8 +92,8 @@ async fn send_request(
     request: KeyRequest,
     observed: &mut KeyObservations,
 ) -> Result<(), ReconcileError> {
-    use AdminErrorClass::{Conflict, NotFound};
-    use KeyRequest::{Allow, Create, Delete, Deny, Get, Import, Update};
+    use AdminErrorClass::{AliasTaken, Conflict, Invalid, NotFound, TooLarge, Unauthorized};
+    use KeyRequest::{AddAlias, Allow, Create, Delete, Deny, Get, Import, ListBuckets, RemoveAlias, Update};
     let answer = admin.send_key_request(&request).await;
     let failure = answer.as_ref().err().map(|error| error.class());
     let key = request.key().and_then(|id| observed.keys.get_mut(id)?.as_mut());
@@ -107,15 +112,35 @@ async fn send_request(
             key.name.clone_from(&settings.name);
             (key.expiration, key.permissions.create_bucket) = (settings.expiration, settings.create_bucket);
         }
-        (Allow(_, bucket, _), Some(NotFound), _) => drop(observed.missing_buckets.insert(bucket.clone())),
+        (Allow(_, bucket, _) | AddAlias(_, bucket, _), Some(NotFound), _) => {
+            observed.missing_buckets.insert(bucket.clone());
+        }
         (Allow(_, bucket, added), None, Some(key)) => {
             key.set_permissions(bucket, key.permissions_on(bucket) | *added)
         }
         (Deny(_, bucket, removed), None | Some(NotFound), Some(key)) => {
             key.set_permissions(bucket, key.permissions_on(bucket) - *removed);
         }
+        (AddAlias(.., alias), Some(AliasTaken), _) => drop(observed.refused_aliases.insert(alias.clone())),
+        // These failures last, and must stop neither a rotation nor the Secret.
+        (AddAlias(..) | ListBuckets, Some(Unauthorized | Invalid | TooLarge), _) => {
+            let why = answer.err().map(|error| error.to_string()).unwrap_or_default();
+            observed.is_token_limited |= failure == Some(Unauthorized);
+            if let AddAlias(.., alias) = &request {
+                tracing::warn!(alias, "the key does not get a local alias: {why}");
+                observed.failed_aliases.insert(alias.clone());
+            } else {
+                observed.buckets = Some(Err(why));
+            }
+        }
+        (AddAlias(_, bucket, alias), None, Some(key)) => key.set_alias(bucket, alias, true),
+        // Garage keeps the last name of a bucket. That alias stays, and must not block the key.
+        (RemoveAlias(_, bucket, alias), None | Some(NotFound | Invalid), Some(key)) => {
+            key.set_alias(bucket, alias, false);
+        }
         _ => match answer.map_err(|error| ReconcileError::from(&error))? {
             KeyAnswer::List(listed) => observed.listed = Some(listed),
+            KeyAnswer::Buckets(listed) => observed.buckets = Some(Ok(listed)),
             KeyAnswer::Key(key) => {
                 if matches!(request, Create(_)) {
                     observed.created = Some(key.access_key_id.clone());

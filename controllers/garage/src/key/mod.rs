@@ -3,9 +3,12 @@
 //! `plan` checks the preconditions, `decide` picks each step, `drive` performs it, and `report` describes the result. The
 //! framework applies the Secret before the effects, so new credentials reach the Secret in the following reconcile.
 //!
+//! This controller alone writes permissions and local aliases, also those that a GarageBucket asks for (`requests`).
+//!
 //! The name of a key in Garage ends with the uid of its object. Only that marker permits changing or deleting the key:
 //! the status merely says where to look. The process may stop between any two steps.
 
+mod aliases;
 mod buckets;
 mod controller;
 mod decide;
@@ -18,6 +21,7 @@ mod plan;
 mod problem;
 mod record;
 mod report;
+mod requests;
 mod secret;
 mod step;
 pub(crate) mod triggers;
@@ -27,6 +31,7 @@ pub(crate) use controller::KeyController;
 pub(crate) use effects::KeyEffects;
 pub use effects::{Clock, FINALIZER};
 pub use inputs::ROTATE_ANNOTATION;
-pub use plan::FOREIGN_FINALIZER;
 pub use problem::KeyReason;
 pub(crate) use report::CONTRACT;
+
+pub use crate::facts::foreign_key::FOREIGN_FINALIZER;

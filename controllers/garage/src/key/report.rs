@@ -11,19 +11,20 @@ use routewright_crds::GarageKey;
 use serde_json::json;
 
 use super::{
-    plan::is_foreign,
     problem::{KeyProblem, KeyReason},
+    record::KeyRecord,
     step::ServedKey,
 };
-use crate::{bucket::DRIFT, pause::PAUSED_OUTCOME};
+use crate::{admin::KeyId, bucket::DRIFT, facts::foreign_key::is_foreign, pause::PAUSED_OUTCOME};
 
 pub(super) const READY: &str = "Ready";
+const REQUESTS: &str = "servedRequests";
 
 /// The parts of a key's status that reports write. The effects write the record.
 pub(crate) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-key-status",
     conditions: &[READY],
-    fields: &["phase", "expiresAt", "secretRef"],
+    fields: &["phase", "expiresAt", "secretRef", REQUESTS],
     mode: StatusMode::Force,
 };
 
@@ -42,7 +43,8 @@ pub(crate) enum KeyState {
     Refused(KeyProblem),
 }
 
-pub(super) fn report_error(key: &GarageKey, error: &ReconcileError) -> Report {
+/// Reports a failed reconcile. `published` is the key in the Secret.
+pub(super) fn report_error(key: &GarageKey, published: Option<&KeyId>, error: &ReconcileError) -> Report {
     if is_foreign(key) {
         return Report::untouched(Outcome::Done);
     }
@@ -52,7 +54,15 @@ pub(super) fn report_error(key: &GarageKey, error: &ReconcileError) -> Report {
         }
         _ => KeyReason::ReconcileFailed,
     };
-    report_problem(key, &reason.because(&error.message))
+    let report = report_problem(key, &reason.because(&error.message));
+    // An outage does not change a key that works. A key that is being created or replaced has confirmed nothing.
+    let record = KeyRecord::of(key.status.as_ref());
+    let is_changing = record.sweep_after.is_some() || record.current.as_ref() != published;
+    let is_lasting = matches!(error.class, ErrorClass::Forbidden | ErrorClass::Invalid);
+    match !error.of_api_server && (is_changing || is_lasting) {
+        true => report.field(REQUESTS, StatusField::Clear),
+        false => report,
+    }
 }
 
 fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {
@@ -92,7 +102,9 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
     let served = match state {
         KeyState::Unmanaged => return Report::untouched(Outcome::Done),
         KeyState::Publishing => return Report::untouched(Outcome::RequeueAfter(PUBLISH_DELAY)),
-        KeyState::Refused(problem) => return report_problem(key, problem),
+        KeyState::Refused(problem) => {
+            return report_problem(key, problem).field(REQUESTS, StatusField::Clear);
+        }
         KeyState::Served(served) => served,
     };
     let unwritten = children.problem().map(|(_, why)| {
@@ -114,6 +126,8 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
         report = report.field("secretRef", StatusField::Set(reference));
     }
     report.outcome = report.outcome.no_later_than(served.due_in);
+    let requests = (!served.requests.is_empty()).then(|| StatusField::Set(json!(served.requests)));
+    report = report.field(REQUESTS, requests.unwrap_or(StatusField::Clear));
     let expires_at = served.expires_at.map(|time| StatusField::Set(json!(Time(time))));
     report.field("expiresAt", expires_at.unwrap_or(StatusField::Clear))
 }

@@ -1,14 +1,21 @@
 //! Maps a change of a cluster, bucket, grant, namespace or Secret to the keys that it affects. No decision lives here.
 
 use k8s_openapi::api::core::v1::Secret;
-use reconcile_kit::{cache::Handle, operator::ControllerBuilder};
+use reconcile_kit::{
+    cache::{Change, Handle, Listener},
+    operator::ControllerBuilder,
+    run::WorkQueue,
+};
 use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
 
 use super::{buckets::resolve_reference, controller::KeyController, record::KeyRecord};
-use crate::facts::{
-    caches::Caches,
-    reference::{cluster_of_key, name_of, namespace_of},
-    triggers::{find_relabelled, is_same_cluster},
+use crate::{
+    bucket::key_requests::{build_key_reference, list_named_keys},
+    facts::{
+        caches::Caches,
+        reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
+        triggers::{find_relabelled, is_same_cluster},
+    },
 };
 
 /// Lets the controller of keys follow everything that its plan reads.
@@ -22,18 +29,30 @@ pub(crate) fn watch_inputs(
     });
     let on_bucket = builder.enqueue_affected(is_same_bucket, |bucket, key| {
         list_buckets(key).any(|named| named == (namespace_of(&bucket.metadata), name_of(&bucket.metadata)))
+            || (key.spec.all_buckets.is_some() && cluster_of_key(key) == cluster_of(bucket))
     });
+    // A grant in the key's own namespace admits the requests of other namespaces.
     let on_grant = builder.enqueue_affected(
         |old: &GarageReferenceGrant, new| old.spec == new.spec,
-        |grant, key| list_foreign_namespaces(key).any(|namespace| namespace == namespace_of(&grant.metadata)),
+        |grant, key| {
+            let mut namespaces = list_foreign_namespaces(key).chain([namespace_of(&key.metadata)]);
+            namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
+        },
     );
-    let queue = builder.queue();
+    let on_request = follow_requests(builder.queue(), caches.clone());
+    let (queue, buckets) = (builder.queue(), caches.buckets.clone());
     let on_namespace = move |change: &_| {
         if let Some(concerned) = find_relabelled(change) {
+            let is_there = |metadata: &_| concerned.is_none_or(|name| name == namespace_of(metadata));
             queue.push_matching(&keys.store(), |key| {
-                concerned.is_none_or(|name| name == namespace_of(&key.metadata))
-                    && list_foreign_namespaces(key).next().is_some()
+                is_there(&key.metadata) && list_foreign_namespaces(key).next().is_some()
             });
+            for bucket in buckets.store().filter(|bucket| is_there(&bucket.metadata)) {
+                // The new labels may have ended a grant, so every named key is due.
+                for (.., (namespace, name)) in list_named_keys(&bucket) {
+                    queue.push_name(Some(namespace), name);
+                }
+            }
         }
     };
     builder
@@ -42,8 +61,36 @@ pub(crate) fn watch_inputs(
         .predicate(|old, new| read_trigger(old) != read_trigger(new))
         .watches_cache(&caches.clusters, on_cluster)
         .watches_cache(&caches.buckets, on_bucket)
+        .listens(&caches.buckets, on_request)
         .watches_cache(&caches.grants, on_grant)
         .listens(&caches.namespaces, Box::new(on_namespace))
+}
+
+/// Enqueues the keys that a changed bucket names, or named before the change.
+fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches) -> Listener<GarageBucket> {
+    Box::new(move |change| {
+        let is_same = |old: &GarageBucket, new: &GarageBucket| {
+            is_same_bucket(old, new)
+                && old.spec.key_permissions == new.spec.key_permissions
+                && old.spec.local_aliases == new.spec.local_aliases
+        };
+        if let Some(bucket) = change.find_changed(is_same) {
+            enqueue_permitted_keys(&queue, &caches, bucket);
+            if let Change::Applied { old: Some(old), .. } = change {
+                enqueue_permitted_keys(&queue, &caches, old);
+            }
+        }
+    })
+}
+
+/// Skips the keys whose grant is certainly missing, so that a tenant cannot cause calls about foreign keys.
+fn enqueue_permitted_keys(queue: &WorkQueue<GarageKey>, caches: &Caches, bucket: &GarageBucket) {
+    for (.., key @ (namespace, name)) in list_named_keys(bucket) {
+        let reference = build_key_reference(namespace_of(&bucket.metadata), key);
+        if !matches!(find_missing_grant(reference, caches), Ok(Some(missing)) if missing.is_certain) {
+            queue.push_name(Some(namespace), name);
+        }
+    }
 }
 
 /// Leaves out `sweep_after`: each attempt at a creation writes it, and a failed attempt must wait for its back-off.

@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 
 use super::{key_objects::*, support::*, world::*};
 
+mod access;
+
 /// The operator with the cluster `web/garage`, the ready bucket `web/blog`, and a tenant's namespace `team`.
 struct Keys {
     world: World,
@@ -304,6 +306,28 @@ async fn keys_and_buckets_combine_freely() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_key_that_names_one_bucket_twice_keeps_its_permissions_while_the_cluster_is_not_running() {
+    let twice = json!({"bucketPermissions": [
+        {"globalAlias": "blog", "write": true}, {"bucketRef": {"name": "blog"}, "read": true},
+    ]});
+    let mut keys = Keys::with([key(twice)]).await;
+    assert_eq!(keys.access("web"), READ_WRITE);
+    for _ in 0..1000 {
+        let fault = Fault::Before(AdminErrorClass::Connect);
+        keys.world.garage.fail(Call::GetClusterHealth, fault);
+    }
+    after(&mut keys.story, 400).await;
+    keys.assert_reason("web", "ClusterNotReady");
+    assert_eq!(keys.access("web"), READ_WRITE);
+    keys.edit(
+        "web",
+        json!({"spec": entries(json!({"globalAlias": "blog", "write": true}))}),
+    )
+    .await;
+    assert_eq!(keys.access("web"), READ_WRITE - READ);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_key_is_rotated_by_period_and_on_request_and_the_old_one_lasts_for_the_overlap() {
     let mut keys = Keys::with([key(json!({"rotation": {"every": "1h", "overlap": "10m"}}))]).await;
     let first = keys.published("web");
@@ -335,6 +359,21 @@ async fn a_key_is_rotated_by_period_and_on_request_and_the_old_one_lasts_for_the
             .metrics()
             .contains("garage_key_changes_total{change=\"KeyRotated\"} 2")
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_waits_for_the_first_secret() {
+    let mut spec = entries(json!({"bucketRef": {"name": "none"}, "read": true}));
+    spec["rotation"] = json!({"overlap": "0s"});
+    let mut keys = Keys::with([key(spec)]).await;
+    let first = keys.world.garage.all_keys();
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 400).await;
+    assert_eq!(keys.world.garage.all_keys(), first);
+    keys.edit("web", json!({"spec": {"bucketPermissions": []}})).await;
+    after(&mut keys.story, 10).await;
+    assert_ne!(keys.published("web"), first[0].credentials());
+    assert_eq!(keys.world.garage.all_keys().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -737,7 +776,7 @@ async fn bad_input_names_its_field_gives_no_secret_and_causes_no_further_write()
         ("team", entries(json!({"globalAlias": "blog", "read": true})), "NotPermitted", "[0].globalAlias"),
         ("team", entries(json!({"bucketId": zeros, "read": true})), "NotPermitted", "[0].bucketId"),
         ("team", json!({"permissions": {"createBucket": true}}), "NotPermitted", "createBucket"),
-        ("web", json!({"allBuckets": {"read": true}}), "Unsupported", "spec.allBuckets"),
+        ("team", json!({"allBuckets": {"read": true}}), "NotPermitted", "spec.allBuckets"),
         ("web", json!({"name": "a\nb"}), "InvalidSpec", "spec.name"),
         ("web", json!({"expiresAt": "2100-01-01T00:00:00Z", "neverExpires": true}), "InvalidSpec", "spec.neverExpires"),
         ("web", json!({"expiresAt": "2020-01-01T00:00:00Z", "bucketPermissions": []}), "KeyExpired", "spec.expiresAt"),

@@ -17,13 +17,17 @@ const STREAM: u64 = 0x7061_7573_6573_0001;
 pub fn add_pause(mut history: History) -> History {
     let mut random = Random::seeded(history.seed ^ STREAM);
     let has_tyk = history.installations.iter().any(|(flags, _)| flags.tyk.is_some());
-    let routes = history.steps.iter().enumerate().filter_map(|(at, step)| match &step.action {
-        Action::Create { object, .. } if object["kind"] == "HTTPRoute" => {
-            let text = |field: &str| object["metadata"][field].as_str();
-            Some((at, Target::new("HTTPRoute", text("namespace")?, text("name")?)))
-        }
-        _ => None,
-    });
+    let routes = history
+        .steps
+        .iter()
+        .enumerate()
+        .filter_map(|(at, step)| match &step.action {
+            Action::Create { object, .. } if object["kind"] == "HTTPRoute" => {
+                let text = |field: &str| object["metadata"][field].as_str();
+                Some((at, Target::new("HTTPRoute", text("namespace")?, text("name")?)))
+            }
+            _ => None,
+        });
     let routes: Vec<_> = routes.collect();
     if !has_tyk || routes.is_empty() || !random.chance(1, 4) {
         return history;

@@ -89,7 +89,10 @@ fn report_not_ready(
     reason: &'static str,
     message: &str,
 ) -> Report {
-    let rules = bucket.status.as_ref().map(|status| &status.lifecycle_rules);
+    let rules = bucket
+        .status
+        .as_ref()
+        .and_then(|status| status.lifecycle_rules.as_ref());
     // A user who has just removed a rule must learn that objects still expire.
     let message = match rules.is_some_and(|rules| !rules.is_empty()) {
         true => format!("{message}. Garage still applies the rules in status.lifecycleRules"),

@@ -286,3 +286,16 @@ async fn no_kill_leaves_rules_that_a_later_removal_misses() {
     }
     assert!(kills >= 12, "{kills}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_bucket_says_that_its_removed_rule_still_applies() {
+    let world = World::new();
+    let mut story = world.ready(blog_with(both_kinds())).await;
+    edit_spec(&mut story, json!({"lifecycle": null, "bucketId": "0".repeat(64)})).await;
+    let says = ready(&story);
+    assert!(
+        says.ends_with("still applies the rules in status.lifecycleRules"),
+        "{says}"
+    );
+    assert_eq!(held(&world.garage), applied());
+}

@@ -172,7 +172,11 @@ async fn a_pause_outlasts_neither_a_grant_nor_the_right_to_a_listener() {
     let reaches_backend = |bench: &Bench| bench.tyk.at(URL)[&id("/a")].to_string().contains("billing.infra");
     bench.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));
     bench.settle().await;
-    assert_eq!(bench.accepted(), "True/Accepted: 1 API", "the Gateway does not allow it yet");
+    assert_eq!(
+        bench.accepted(),
+        "True/Accepted: 1 API",
+        "the Gateway does not allow it yet"
+    );
     let allow = json!({"metadata": {"annotations": {"routewright.dev/allow-pause": "true"}}});
     bench.server.edit("Gateway", "infra", "edge", allow);
     assert_eq!(bench.settle().await, [STATUS]);

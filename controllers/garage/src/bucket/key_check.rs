@@ -186,7 +186,7 @@ impl KeyCheck {
     }
 }
 
-/// Returns the confirmed requests. Nobody maintains those of a foreign or deleted key, so they do not count.
+/// Returns the confirmed requests. Those of a foreign or deleted key may be stale, and do not count.
 fn list_served(key: &GarageKey) -> &[ServedRequest] {
     let is_managed = !is_foreign(key) && key.metadata.deletion_timestamp.is_none();
     let status = key.status.as_ref().filter(|_| is_managed);

@@ -453,9 +453,16 @@ async fn a_tenant_without_a_grant_neither_wakes_a_key_nor_displaces_its_requests
     assert!(log.iter().all(|(call, _)| *call != Call::GetKeyInfo), "{log:?}");
 
     let docs = keys.add_bucket("web", "docs", request(READ, &[])).await;
-    let mut undecodable = grant("GarageBucket", "GarageKey");
-    undecodable["spec"]["from"] = json!("everyone");
-    keys.add([undecodable]).await;
+    for verb in ["list", "watch"] {
+        keys.story.server.deny(OPERATOR, verb, "namespaces");
+    }
+    let mut selecting = grant("GarageBucket", "GarageKey");
+    selecting["spec"]["from"] =
+        json!([{"kind": "GarageBucket", "namespaceSelector": {"matchLabels": {"a": "b"}}}]);
+    keys.add([selecting]).await;
     after(&mut keys.story, 340).await;
     assert_eq!(keys.current("web").permissions_on(&docs), READ);
+    // The key still reconciles, although it cannot judge the grant.
+    keys.edit_bucket("web", "docs", request(READ_WRITE, &[])).await;
+    assert_eq!(keys.current("web").permissions_on(&docs), READ_WRITE);
 }

@@ -35,6 +35,7 @@ pub fn write(seed: u64) -> History {
         steps: Vec::new(),
     };
     let flags = Flags {
+        hostname_labels: false,
         instance: "rw".into(),
         ingress: false,
         gateway_api: false,

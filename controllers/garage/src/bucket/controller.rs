@@ -42,11 +42,12 @@ impl Controller for BucketController {
 
     fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
         match end {
+            // A problem with the rules comes before a key's, because the old rules may still delete objects.
             End::Settled {
                 plan: BucketPlan::Work(work),
-                done: done @ BucketState::Ready(_),
+                done: done @ BucketState::Ready(status),
                 ..
-            } => match &work.unserved {
+            } if status.rules.problem.is_none() => match &work.unserved {
                 Some(unserved) => unserved.amend_report(report(bucket, done)),
                 None => report(bucket, done),
             },

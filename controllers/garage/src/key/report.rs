@@ -102,6 +102,10 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
     let served = match state {
         KeyState::Unmanaged => return Report::untouched(Outcome::Done),
         KeyState::Publishing => return Report::untouched(Outcome::RequeueAfter(PUBLISH_DELAY)),
+        // A paused key keeps its permissions, so the buckets that asked for them stay ready.
+        KeyState::Refused(problem) if problem.reason == KeyReason::Paused => {
+            return report_problem(key, problem);
+        }
         KeyState::Refused(problem) => {
             return report_problem(key, problem).field(REQUESTS, StatusField::Clear);
         }

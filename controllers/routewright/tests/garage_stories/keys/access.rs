@@ -466,3 +466,29 @@ async fn a_tenant_without_a_grant_neither_wakes_a_key_nor_displaces_its_requests
     keys.edit_bucket("web", "docs", request(READ_WRITE, &[])).await;
     assert_eq!(keys.current("web").permissions_on(&docs), READ_WRITE);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_key_does_not_hide_a_bad_rule() {
+    let mut keys = Keys::begin().await;
+    let mut spec = request(READ, &[]);
+    spec["lifecycle"] = json!({"rules": [{"id": "without-action"}]});
+    keys.edit_blog(spec).await;
+    keys.assert_bucket("web", "blog", "False/InvalidRules");
+    keys.edit_blog(json!({"lifecycle": null})).await;
+    keys.assert_bucket("web", "blog", "False/KeyNotFound");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_paused_key_keeps_its_buckets_ready_until_they_ask_for_more() {
+    let mut keys = Keys::with([bare_key("web")]).await;
+    keys.edit_blog(request(READ, &[])).await;
+    let pause = |value: Value| json!({"metadata": {"annotations": {"routewright.dev/reconcile": value}}});
+    keys.edit("web", pause(json!("paused"))).await;
+    keys.assert_bucket("web", "blog", "True/BucketReady");
+    keys.edit_blog(request(READ_WRITE, &[])).await;
+    keys.assert_bucket("web", "blog", "False/KeyNotReady");
+    assert_eq!(keys.access("web"), READ);
+    keys.edit("web", pause(Value::Null)).await;
+    keys.assert_bucket("web", "blog", "True/BucketReady");
+    assert_eq!(keys.access("web"), READ_WRITE);
+}

@@ -8,13 +8,15 @@ permissions:
   contents: read
 concurrency:
   group: ci-${{ github.ref }}
-  cancel-in-progress: true
+  # A release needs a finished run for its commit on main.
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 env:
   CARGO_TERM_COLOR: always
 jobs:
   gates:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # A cold run builds every tool, and only a job that succeeds saves the cache.
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
         with:
@@ -67,6 +69,16 @@ jobs:
           echo "$RUNNER_TEMP/bin" >>"$GITHUB_PATH"
       - run: cargo e2e test scenarios
       - run: cargo demo && cargo demo tyk
+  image:
+    # Finds a broken Dockerfile before a tag starts the release workflow.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+        with:
+          persist-credentials: false
+      - run: docker build -t routewright:ci .
+      - run: docker run --rm routewright:ci version
   msrv:
     # The oldest compiler that Cargo.toml promises.
     runs-on: ubuntu-24.04

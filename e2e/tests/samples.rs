@@ -520,6 +520,52 @@ fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
             "{object}"
         );
     }
+    // And a working bucket with a bad rule or entry is degraded, unless the bucket only waits
+    for (reason, seen, status) in [
+        ("InvalidSpec", 2, "Degraded"),
+        ("GrantDenied", 2, "Degraded"),
+        ("LocalAliasTaken", 2, "Degraded"),
+        ("InvalidRules", 2, "Degraded"),
+        ("RulesNotKept", 2, "Degraded"),
+        ("LocalAliasTaken", 1, "Progressing"),
+        ("KeyNotFound", 2, "Progressing"),
+        ("KeyNotReady", 2, "Progressing"),
+        ("Paused", 2, "Progressing"),
+    ] {
+        let conditions = json!([condition("Ready", "False", reason, seen)]);
+        let object = bucket(false, false, "Ready", conditions);
+        let expected = (status.to_owned(), format!("as {reason}"));
+        assert_eq!(health(&check, &object), expected, "{object}");
+    }
+    // And a key in each state has this health
+    let check = health_check("GarageKey");
+    let key = |phase: &str, status: &str, reason: &str, seen: u32| {
+        let conditions = json!([condition("Ready", status, reason, seen)]);
+        json!({"metadata": {"generation": 2}, "status": {"phase": phase, "conditions": conditions}})
+    };
+    for (phase, is_ready, reason, status) in [
+        ("Ready", "True", "KeyReady", "Healthy"),
+        ("Ready", "False", "Paused", "Progressing"),
+        ("Pending", "False", "BucketNotFound", "Progressing"),
+        ("Failed", "False", "ImportFailed", "Degraded"),
+        ("Expired", "False", "KeyExpired", "Degraded"),
+    ] {
+        let object = key(phase, is_ready, reason, 2);
+        let expected = (status.to_owned(), format!("as {reason}"));
+        assert_eq!(health(&check, &object), expected, "{object}");
+    }
+    let waiting = "waiting for the key controller";
+    let deleted = json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}});
+    let foreign = json!({"metadata": {"generation": 1}, "status": {"phase": "Ready"}});
+    for (object, status, message) in [
+        (json!({"metadata": {"generation": 1}}), "Progressing", waiting),
+        (key("Ready", "True", "KeyReady", 1), "Progressing", waiting),
+        (deleted, "Progressing", "being deleted"),
+        (foreign, "Healthy", "Ready"),
+    ] {
+        let expected = (status.to_owned(), message.to_owned());
+        assert_eq!(health(&check, &object), expected, "{object}");
+    }
     // And a handle in each
     let check = health_check("GarageCluster");
     let handle = |phase: &str, ready: Value| json!({"status": {"phase": phase, "conditions": [ready]}});

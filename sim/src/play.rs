@@ -263,7 +263,9 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
             .judge
             .violated("nothing is written while nothing changes", detail);
     }
-    if judgement.violations.is_empty() && world.installations.iter().any(|one| one.flags.buckets) {
+    // Histories with keys have an oracle of their own, and no rules.
+    let has_rules = world.installations.iter().any(|one| one.flags.buckets) && !keys::has_keys(world);
+    if judgement.violations.is_empty() && has_rules {
         judge_client_rules(world, &mut judgement);
     }
     judgement

@@ -197,8 +197,10 @@ fn report_blocked(
         _ => Outcome::RequeueAfter(retry),
     });
     let live = find_condition(bucket);
+    // The message of a pause must not outlast the pause.
+    let current = live.filter(|live| !live.message.starts_with(&Blocked::Paused.to_string()));
     let has_child =
-        live.is_some_and(|live| implies_child(&live.reason)) && recorded_kind(bucket) == Some(kind);
+        current.is_some_and(|live| implies_child(&live.reason)) && recorded_kind(bucket) == Some(kind);
     let (kept, changed) = match effect.condition {
         ConditionEffect::Untouched => (true, None),
         ConditionEffect::Removed => (false, None),

@@ -509,6 +509,26 @@ async fn a_web_api_that_is_switched_off_withdraws_too() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_message_of_a_pause_ends_with_it_even_while_the_cluster_is_gone() {
+    let mut story = Story::exposed(by_ingress()).await;
+    story.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));
+    story.settle().await;
+    story.server.delete("GarageCluster", "web", "garage");
+    story.settle().await;
+    story.edit(json!({"metadata": {"annotations": null}}));
+    let expected = [
+        "APPLY garagebuckets/status blog -> 200",
+        "EVENT Normal ReconcileFailed",
+    ];
+    assert_eq!(story.settle().await, expected);
+    let says = story.says();
+    assert!(
+        says.starts_with("False/ReconcileFailed: ") && says.contains("web/garage"),
+        "{says}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_paused_bucket_changes_its_message_and_nothing_else() {
     let mut story = Story::exposed(by_ingress()).await;
     story.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));

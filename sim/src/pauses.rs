@@ -35,7 +35,7 @@ pub fn add_pause(mut history: History) -> History {
     let (mut at, target) = random.pick(&routes).clone();
     let values = [json!("paused"), Value::Null];
     for value in &values[..1 + usize::from(random.chance(1, 2))] {
-        let later = random.between(at as u64 + 1, history.steps.len() as u64);
+        let later = random.between(at as u64 + 1, history.steps.len() as u64 + 1);
         at = usize::try_from(later).unwrap_or(at).min(history.steps.len());
         let action = Action::Edit {
             user: "user",

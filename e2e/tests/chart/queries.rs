@@ -16,7 +16,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 15] = [
+const CASES: [(&str, &str, &str, &str); 17] = [
     ("NobodyLeads", "routewright_leader{", "1+0x60", "0+0x60"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x60", "1+0x30 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x60", "0+1x60"),
@@ -24,6 +24,8 @@ const CASES: [(&str, &str, &str, &str); 15] = [
     ("Errors", r#"controller_runtime_reconcile_errors_total{controller="a",class="transient","#, "0+1x60", "0+6x60"),
     ("ExposuresFail", r#"routewright_exposures{kind="Ingress",reason="ReconcileFailed","#, "0+0x60", "1+0x60"),
     ("ExposuresNotReady", r#"routewright_exposures{kind="Ingress",reason="NotReady","#, "0+0x60", "1+0x60"),
+    ("KeysNotReady", r#"routewright_garage_keys{reason="GrantDenied","#, "0+0x60", "1+0x60"),
+    ("KeysReplaced", r#"routewright_garage_key_changes_total{change="KeyReplaced","#, "3+0x60", "0+1x60"),
     ("QueueGrows", r#"workqueue_depth{controller="a","#, "100+0x60", "101+0x60"),
     ("Undecodable", r#"routewright_cache_undecodable{kind="HTTPRoute","#, "0+0x60", "1+0x60"),
     ("Restarts", r#"routewright_controller_restarts_total{controller="a","#, "5+0x60", "0+1x60"),

@@ -254,12 +254,16 @@ impl KeyAuthor {
                 seconds,
                 cut: random.chance(1, 2),
             },
+            // The replica must be back before the simulator stops playing the Lease.
             9 => Action::PowerOff {
                 who,
-                seconds,
+                seconds: seconds.min(40),
                 skew: *random.pick(&[0, -180_000, 180_000]),
             },
-            _ => Action::Freeze { who, seconds },
+            _ => Action::Freeze {
+                who,
+                seconds: seconds.min(40),
+            },
         };
         self.add_within(1, action);
     }

@@ -36,7 +36,7 @@ pub(crate) fn judge(world: &World<'_>, judgement: &mut Judgement) {
         if let Some(flags) = manager_of(world, bucket, judgement) {
             match forbidden(flags, bucket) {
                 Some(reason) => judgement.skip(reason),
-                None if rules::is_paused(bucket) => judge_paused(world, bucket, judgement),
+                None if rules::is_paused(bucket) => judge_paused(world, flags, bucket, judgement),
                 None if bucket.is_deleting() => judge_deleted(world, flags, bucket, judgement),
                 None => judge_bucket(world, flags, bucket, judgement),
             }
@@ -269,10 +269,15 @@ const FAILED: &[&str] = &["Failed"];
 const ANY: &[&str] = &[];
 
 /// A paused bucket says so and keeps its bucket in Garage. A deletion with Retain does not wait.
-fn judge_paused(world: &World<'_>, bucket: Object<'_>, judgement: &mut Judgement) {
+fn judge_paused(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement: &mut Judgement) {
     if bucket.is_deleting() {
         if !bucket.finalizers().iter().any(|finalizer| finalizer == FINALIZER) {
             return judgement.skip("buckets: being deleted, and released by us");
+        }
+        if flags.namespaces.is_some() {
+            // A namespace that is being deleted loses the operator's Role, so the status may be stale.
+            judgement.skip("buckets: paused and being deleted, with rights per namespace");
+            return rules::judge_paused(world, bucket, judgement);
         }
         let policy = text(bucket.spec(), "/deletionPolicy").unwrap_or("Delete");
         judgement.check(

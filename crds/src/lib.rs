@@ -53,5 +53,11 @@ pub const GROUP: &str = "garage.rajsingh.info";
 /// Prefix of the annotations and finalizers that Routewright writes.
 pub const PREFIX: &str = "routewright.dev";
 
+/// Annotation that pauses a GarageBucket, a GarageKey or an HTTPRoute when it is [`RECONCILE_PAUSED`].
+pub const RECONCILE_ANNOTATION: &str = "routewright.dev/reconcile";
+
+/// Value of [`RECONCILE_ANNOTATION`] that pauses.
+pub const RECONCILE_PAUSED: &str = "paused";
+
 /// Value of `app.kubernetes.io/managed-by` on every object that Routewright creates.
 pub const MANAGED_BY: &str = "routewright";

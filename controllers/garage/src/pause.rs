@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use kube::ResourceExt;
 use reconcile_kit::Outcome;
-
-use crate::exposure::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
+use routewright_crds::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
 
 /// The outcome of a paused object. Removing the annotation triggers a reconcile, so the interval is only a safety net.
 pub(crate) const PAUSED_OUTCOME: Outcome = Outcome::Waiting {

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use reconcile_kit::hex::hex;
+use routewright_crds::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
 use sha2::{Digest, Sha256};
 
 use crate::CONTROLLER_NAME;
@@ -15,7 +16,7 @@ pub const FINALIZER: &str = "routewright.dev/tyk-httproute";
 pub const ANNOTATION: &str = "routewright.dev/tyk-apis";
 
 /// The annotation with which a user pauses a route, and its value. Every installation obeys it.
-pub const PAUSE: (&str, &str) = ("routewright.dev/reconcile", "paused");
+pub const PAUSE: (&str, &str) = (RECONCILE_ANNOTATION, RECONCILE_PAUSED);
 
 /// The annotation with which the owner of a Gateway lets its routes pause, and its value.
 pub const ALLOW_PAUSE: (&str, &str) = ("routewright.dev/allow-pause", "true");

@@ -3,19 +3,13 @@
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use routewright_crds::{GarageBucket, GarageCluster};
+use routewright_crds::{GarageBucket, GarageCluster, RECONCILE_ANNOTATION, RECONCILE_PAUSED};
 
 use super::condition::{LONG_RETRY, Reason, SHORT_RETRY};
 use crate::facts::{
     grant::Denied,
     reference::{name_of, namespace_of},
 };
-
-/// Annotation that stops every write for an object when it is [`RECONCILE_PAUSED`].
-pub(crate) const RECONCILE_ANNOTATION: &str = "routewright.dev/reconcile";
-
-/// Value of [`RECONCILE_ANNOTATION`] that pauses.
-pub(crate) const RECONCILE_PAUSED: &str = "paused";
 
 /// A field with an unusable value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -32,4 +32,3 @@ pub mod status;
 mod validate;
 
 pub use crate::facts::kind::ExposureKind;
-pub(crate) use blocked::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};

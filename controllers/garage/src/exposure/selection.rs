@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use kube::ResourceExt;
-use routewright_crds::{BackendReference, GarageBucket, GatewayExposure, IngressExposure};
-
-use super::{
-    ExposureKind,
-    blocked::{Blocked, RECONCILE_ANNOTATION, RECONCILE_PAUSED},
+use routewright_crds::{
+    BackendReference, GarageBucket, GatewayExposure, IngressExposure, RECONCILE_ANNOTATION, RECONCILE_PAUSED,
 };
+
+use super::{ExposureKind, blocked::Blocked};
 use crate::facts::reference::non_empty;
 
 /// The exposure that a bucket asks for.

@@ -1,5 +1,6 @@
 //! Walks from a GarageBucket to its website: cluster, grant, hostnames, the Ingress or HTTPRoute, a request.
 
+use routewright_crds::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
 use routewright_garage::exposure::{class::CLASS_ANNOTATION, condition::CONDITION};
 use routewright_tyk::objects::Key;
 use serde_json::Value;
@@ -15,7 +16,6 @@ use super::{
 };
 use crate::cli::snapshot::{Fields, kinds};
 
-const PAUSE_ANNOTATION: &str = "routewright.dev/reconcile";
 const IF_NOT_FOUND: &str = "Upload the index document, usually index.html. If it exists, compare spec.webApi.rootDomain with root_domain in Garage's configuration.";
 
 pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
@@ -37,7 +37,7 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
     follow_cluster(chain, bucket);
     chain.explain_waiting(Needed::Buckets(namespace));
     let subject = format!("Website of {}", bucket.key());
-    if bucket.annotation(PAUSE_ANNOTATION) == "paused" {
+    if bucket.annotation(RECONCILE_ANNOTATION) == RECONCILE_PAUSED {
         if own.iter().any(|c| c.text("reason") == "Paused") {
             return;
         }
@@ -46,7 +46,7 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
             "Paused",
             "Routewright does not update the exposure of this bucket",
         );
-        let command = format!("{} {PAUSE_ANNOTATION}-", build_kubectl("annotate", bucket));
+        let command = format!("{} {RECONCILE_ANNOTATION}-", build_kubectl("annotate", bucket));
         return chain.push(
             link.with_remedy("Remove the annotation that pauses the bucket.")
                 .with_command(command),

@@ -168,6 +168,8 @@ impl Garage {
                             ],
                             "readinessProbe": {
                                 "httpGet": {"path": "/health", "port": ADMIN}, "periodSeconds": 1,
+                                // A busy Garage must stay behind its Service.
+                                "timeoutSeconds": 30,
                             },
                             "securityContext": {
                                 "allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]},
@@ -461,18 +463,20 @@ fn start_local(program: &Path, dir: &Path, token: &str) -> Result<Child> {
         .at("start", program)
 }
 
-/// Finds four free ports. Holds each until all are known, so that they differ.
+/// Finds four free ports below those that the kernel hands out. Garage passes its health check even if it has lost a port.
 fn free_ports() -> Result<Ports> {
-    let free = || TcpListener::bind("127.0.0.1:0").at("listen on", "127.0.0.1");
-    let port = |listener: &TcpListener| -> Result<u16> {
-        Ok(listener.local_addr().at("listen on", "127.0.0.1")?.port())
+    // Programs that run at the same time start at different places.
+    let first = 14_000 + 4 * u16::try_from(std::process::id() % 1_000).unwrap_or_default();
+    let mut free = (first..20_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let mut take = || {
+        free.next()
+            .ok_or_else(|| Error::other("no port below 20000 is free"))
     };
-    let (rpc, s3, web, admin) = (free()?, free()?, free()?, free()?);
     Ok(Ports {
-        rpc: port(&rpc)?,
-        s3: port(&s3)?,
-        web: port(&web)?,
-        admin: port(&admin)?,
+        rpc: take()?,
+        s3: take()?,
+        web: take()?,
+        admin: take()?,
     })
 }
 

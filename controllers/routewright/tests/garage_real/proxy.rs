@@ -58,7 +58,8 @@ struct Request {
 impl Proxy {
     /// In front of this Admin API.
     pub(crate) async fn start(garage: SocketAddr) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The operator derives the host of the S3 API from this address.
+        let listener = TcpListener::bind((garage.ip(), 0)).await.unwrap();
         let address = listener.local_addr().unwrap();
         let state: Arc<Mutex<State>> = Arc::default();
         let fired = Arc::new(Notify::new());

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirEntry};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -64,7 +64,16 @@ fn find(folder: &Path, depth: usize) -> Option<PathBuf> {
     found.into_iter().max().map(|(_, path)| path)
 }
 
-/// A single-node Garage in a folder of its own, on free ports. Stopped and removed on drop.
+/// Returns four ports on a loopback address that only this Garage uses.
+///
+/// A free port of 127.0.0.1 may be taken before Garage binds it. Garage then answers health checks all the same, and either
+/// aborts a moment later (the RPC port) or runs without that API. The ports lie below those that the kernel hands out.
+fn choose_addresses(number: u8) -> [SocketAddr; 4] {
+    let [.., high, low] = std::process::id().to_be_bytes();
+    [13_900, 13_901, 13_902, 13_903].map(|port| SocketAddr::from(([127, number + 1, high, low], port)))
+}
+
+/// A single-node Garage with a folder and an address of its own. Stopped and removed on drop.
 pub(crate) struct RealGarage {
     pub(crate) process: Child,
     folder: PathBuf,
@@ -103,59 +112,51 @@ impl RealGarage {
     }
 
     pub(crate) async fn spawn(root_domain: &str, layout: bool) -> Option<Self> {
-        static COUNT: AtomicUsize = AtomicUsize::new(0);
+        static COUNT: AtomicU8 = AtomicU8::new(0);
         let program = program()?;
-        // Another process may take a free port before Garage does: try again with others.
-        for _ in 0..5 {
-            let unique = format!("{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::SeqCst));
-            let folder = std::env::temp_dir().join(format!("routewright-garage-{unique}"));
-            fs::create_dir_all(&folder).unwrap();
-            let listeners: Vec<TcpListener> = (0..4)
-                .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
-                .collect();
-            let ports: Vec<SocketAddr> = listeners.iter().map(|l| l.local_addr().unwrap()).collect();
-            drop(listeners);
-            let config = format!(
-                "metadata_dir = \"{at}/meta\"\ndata_dir = \"{at}/data\"\ndb_engine = \"sqlite\"\n\
+        let number = COUNT.fetch_add(1, Ordering::SeqCst);
+        let unique = format!("{}-{number}", std::process::id());
+        let folder = std::env::temp_dir().join(format!("routewright-garage-{unique}"));
+        fs::create_dir_all(&folder).unwrap();
+        let ports = choose_addresses(number);
+        let config = format!(
+            "metadata_dir = \"{at}/meta\"\ndata_dir = \"{at}/data\"\ndb_engine = \"sqlite\"\n\
                  replication_factor = 1\nrpc_bind_addr = \"{rpc}\"\nrpc_public_addr = \"{rpc}\"\n\
                  rpc_secret = \"{secret}\"\n[s3_api]\ns3_region = \"{REGION}\"\napi_bind_addr = \"{s3}\"\n\
                  [s3_web]\nbind_addr = \"{web}\"\nroot_domain = \"{root_domain}\"\n\
                  [admin]\napi_bind_addr = \"{admin}\"\nadmin_token = \"{TOKEN}\"\n",
-                at = folder.display(),
-                rpc = ports[0],
-                s3 = ports[1],
-                web = ports[2],
-                admin = ports[3],
-                secret = "0f".repeat(32),
-            );
-            fs::write(folder.join("garage.toml"), config).unwrap();
-            let log = fs::File::create(folder.join("log")).unwrap();
-            let mut command = Command::new(&program);
-            command.arg("-c").arg(folder.join("garage.toml")).arg("server");
-            if layout {
-                command.arg("--single-node");
-            }
-            let process = command
-                .stdin(Stdio::null())
-                .stdout(log.try_clone().unwrap())
-                .stderr(log)
-                .spawn()
-                .unwrap_or_else(|e| panic!("start {}: {e}", program.display()));
-            let mut garage = Self {
-                process,
-                folder,
-                admin_address: ports[3],
-                s3_address: ports[1],
-                web_address: ports[2],
-                http: reqwest::Client::builder().no_proxy().build().unwrap(),
-                admin: client(ports[3], TOKEN, CALL_TIMEOUT),
-                key: None,
-            };
-            if garage.ready(layout).await {
-                return Some(garage);
-            }
+            at = folder.display(),
+            rpc = ports[0],
+            s3 = ports[1],
+            web = ports[2],
+            admin = ports[3],
+            secret = "0f".repeat(32),
+        );
+        fs::write(folder.join("garage.toml"), config).unwrap();
+        let log = fs::File::create(folder.join("log")).unwrap();
+        let mut command = Command::new(&program);
+        command.arg("-c").arg(folder.join("garage.toml")).arg("server");
+        if layout {
+            command.arg("--single-node");
         }
-        panic!("Garage did not start");
+        let process = command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn()
+            .unwrap_or_else(|e| panic!("start {}: {e}", program.display()));
+        let mut garage = Self {
+            process,
+            folder,
+            admin_address: ports[3],
+            s3_address: ports[1],
+            web_address: ports[2],
+            http: reqwest::Client::builder().no_proxy().build().unwrap(),
+            admin: client(ports[3], TOKEN, CALL_TIMEOUT),
+            key: None,
+        };
+        assert!(garage.ready(layout).await, "Garage ended during its start");
+        Some(garage)
     }
 
     /// Waits until it answers; `false` if it ended instead.

@@ -116,14 +116,18 @@ pub const PORTS: RangeInclusive<u16> = 20_000..=29_999;
 
 /// Returns a port of [`PORTS`] that is free now and that this process has not got before.
 pub fn allowed_port() -> u16 {
+    find_port(PORTS)
+}
+
+fn find_port(ports: RangeInclusive<u16>) -> u16 {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     // Test programs that run at the same time start at different places.
     let first = std::process::id() as usize * 97;
-    (0..PORTS.len())
-        .map(|_| (first + NEXT.fetch_add(1, Ordering::Relaxed)) % PORTS.len())
-        .map(|offset| PORTS.start() + u16::try_from(offset).unwrap())
+    (0..ports.len())
+        .map(|_| (first + NEXT.fetch_add(1, Ordering::Relaxed)) % ports.len())
+        .map(|offset| ports.start() + u16::try_from(offset).unwrap())
         .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .expect("no allowed port is free")
+        .expect("no port is free")
 }
 
 /// A Tyk Gateway that answers.
@@ -156,7 +160,7 @@ impl TykGateway {
         let unique = format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = std::env::temp_dir().join(format!("routewright-tyk-{unique}"));
         fs::create_dir_all(folder.join("apps")).unwrap();
-        let [gateway_port, redis_port] = free_ports();
+        let [gateway_port, redis_port] = [(); 2].map(|()| find_port(30_000..=32_767));
         let redis = Command::new("redis-server")
             .args([
                 "--bind",
@@ -336,9 +340,4 @@ impl Drop for TykGateway {
             let _ = fs::remove_dir_all(folder);
         }
     }
-}
-
-fn free_ports<const N: usize>() -> [u16; N] {
-    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
 }

@@ -112,13 +112,12 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
     match state {
         BucketState::Unmanaged => Report::untouched(Outcome::Done),
         BucketState::Ready(status) => report_ready(status),
-        BucketState::Blocked(reason @ BlockReason::Paused, message) => {
-            let phase = reason.phase(recorded_id(bucket).is_some());
-            report_not_ready(bucket, PAUSED_OUTCOME, phase, reason.as_str(), message)
-        }
         BucketState::Blocked(reason, message) => {
             let phase = reason.phase(recorded_id(bucket).is_some());
-            let outcome = waiting("cluster", SHORT_RETRY);
+            let outcome = match reason {
+                BlockReason::Paused => PAUSED_OUTCOME,
+                _ => waiting("cluster", SHORT_RETRY),
+            };
             let report = report_not_ready(bucket, outcome, phase, reason.as_str(), message);
             if bucket.metadata.deletion_timestamp.is_some() && *reason == BlockReason::ClusterNotVisible {
                 return report.note(true, "DeletionHeld", message.clone());

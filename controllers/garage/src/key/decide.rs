@@ -52,12 +52,7 @@ impl KeySituation<'_> {
             Some(credentials) => self.import_key(credentials)?,
             None => self.generate_key()?,
         };
-        let aligned = self.align_keys(Some(current));
-        // The end of an overlap follows the revocations, and does not wait for an addition, which may keep failing.
-        if aligned.as_ref().err().is_none_or(KeyStep::is_addition) {
-            self.retire_previous()?;
-        }
-        let missing = aligned?;
+        let missing = self.align_keys_around(Some(current), Self::retire_previous)?;
         if record.sweep_after.is_some_and(|time| time <= self.now) {
             self.delete_strays()?;
             return Err(KeyStep::persist(KeyRecord {
@@ -79,6 +74,19 @@ impl KeySituation<'_> {
             requests: confirm_requests(wanted, self.observed, current),
             due_in: next.map(|time| time.duration_since(self.now).unsigned_abs()),
         })
+    }
+
+    /// Runs `retire` after the revocations of [`Self::align_keys`] and before its additions, which may keep failing.
+    fn align_keys_around(
+        &self,
+        current: Option<&KeyInfo>,
+        retire: fn(&Self) -> Decided,
+    ) -> Decided<Option<KeyProblem>> {
+        let aligned = self.align_keys(current);
+        if aligned.as_ref().err().is_none_or(KeyStep::is_addition) {
+            retire(self)?;
+        }
+        aligned
     }
 
     /// Gives the current and the previous key their settings and permissions. Returns the first unfulfilled field.
@@ -183,11 +191,7 @@ impl KeySituation<'_> {
         self.recall_published()?;
         if record.keys().next().is_some() {
             // The creation may fail for a long time, and a revocation must not wait for it.
-            let aligned = self.align_keys(current);
-            if aligned.as_ref().err().is_none_or(KeyStep::is_addition) {
-                self.end_overlap()?;
-            }
-            aligned?;
+            self.align_keys_around(current, Self::end_overlap)?;
         }
         // A first creation does not list all keys.
         if record.keys().next().is_some() || record.sweep_after.is_some() || self.wanted.published.is_some() {

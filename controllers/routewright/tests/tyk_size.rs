@@ -311,7 +311,7 @@ async fn measure_start(burst: &mut Burst, routes: usize) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_thousand_routes_come_and_go_in_two_reloads_and_take_little_memory() {
+async fn a_thousand_routes_come_in_two_reloads_and_take_little_memory() {
     let _alone = COUNTS.lock().await;
     let mut burst = Burst::begin().await;
     // when 1 000 routes are created within two seconds
@@ -334,9 +334,12 @@ async fn a_thousand_routes_come_and_go_in_two_reloads_and_take_little_memory() {
     );
     assert!(burst.tyk.loaded.lock().unwrap().is_empty());
     assert!(burst.server.list("HTTPRoute", "").is_empty());
-    // and each process reloaded once before its first read, and once for all routes
-    assert_eq!((created, deleted), (2, 2));
-    assert!(bytes < 6_600, "{bytes} bytes for each route");
+    // and the first process reloaded once before its first read, and once for all routes
+    assert_eq!(created, 2);
+    // and deletions did not wait for each other, yet shared their reloads
+    assert!((3..=5).contains(&deleted), "{deleted} reloads");
+    // The goal is half of 10 750.
+    assert!(bytes < 5_450, "{bytes} bytes for each route");
 }
 
 #[tokio::test(start_paused = true)]
@@ -350,5 +353,5 @@ async fn a_route_that_waits_for_a_reload_takes_little_memory() {
     // when a new process submits all of them
     let bytes = measure_start(&mut burst, 400).await;
     println!("400 waiting routes: {bytes} bytes each");
-    assert!(bytes < 23_500, "{bytes} bytes for each route");
+    assert!(bytes < 18_000, "{bytes} bytes for each route");
 }

@@ -1,10 +1,7 @@
 //! The annotation in which a route records, for each Tyk, the ids of the APIs that were written or are about to be. An id
 //! is a hint, never a right: the owner key of a document decides who owns it. Pure.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-};
+use std::{collections::BTreeSet, fmt};
 
 use crate::{objects::Key, verdict::Connection};
 
@@ -67,8 +64,9 @@ fn is_hex(text: &str, digits: usize) -> bool {
 }
 
 /// API ids by place. No place is empty.
+// A sorted list: nearly every route has one place, and the smallest tree has room for eleven.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordedIds(BTreeMap<TykPlace, BTreeSet<String>>);
+pub struct RecordedIds(Vec<(TykPlace, BTreeSet<String>)>);
 
 impl RecordedIds {
     /// Parses the annotation and skips invalid parts, because any user may have written it.
@@ -87,7 +85,7 @@ impl RecordedIds {
                 if left == 0 {
                     return recorded;
                 }
-                if recorded.0.len() >= MAX_PLACES && !recorded.0.contains_key(&place) {
+                if recorded.0.len() >= MAX_PLACES && recorded.find_place(&place).is_err() {
                     break;
                 }
                 left -= usize::from(recorded.add(&place, format!("{PREFIX}{id}")));
@@ -120,17 +118,23 @@ impl RecordedIds {
 
     /// Counts the ids.
     pub fn len(&self) -> usize {
-        self.0.values().map(BTreeSet::len).sum()
+        self.0.iter().map(|(_, ids)| ids.len()).sum()
     }
 
     /// Returns the places and their ids, sorted.
     pub fn places(&self) -> impl Iterator<Item = (&TykPlace, &BTreeSet<String>)> {
-        self.0.iter()
+        self.0.iter().map(|(place, ids)| (place, ids))
+    }
+
+    /// Returns the position of a place, or the position where it belongs.
+    fn find_place(&self, place: &TykPlace) -> Result<usize, usize> {
+        self.0.binary_search_by(|(other, _)| other.cmp(place))
     }
 
     /// Whether an id is recorded at this place.
     pub fn has(&self, place: &TykPlace, id: &str) -> bool {
-        self.0.get(place).is_some_and(|ids| ids.contains(id))
+        self.places()
+            .any(|(other, ids)| other == place && ids.contains(id))
     }
 
     /// Whether an id is recorded at this Tyk, under any context.
@@ -141,20 +145,18 @@ impl RecordedIds {
 
     /// Records an id, and returns whether it is new.
     pub fn add(&mut self, place: &TykPlace, id: impl Into<String>) -> bool {
-        match self.0.get_mut(place) {
-            Some(ids) => ids.insert(id.into()),
-            None => self.0.entry(place.clone()).or_default().insert(id.into()),
-        }
+        let at = self.find_place(place).unwrap_or_else(|at| {
+            self.0.reserve_exact(1);
+            self.0.insert(at, (place.clone(), BTreeSet::new()));
+            at
+        });
+        self.0.get_mut(at).is_some_and(|(_, ids)| ids.insert(id.into()))
     }
 
     /// Removes an id, and its place with the last one.
     pub fn remove(&mut self, place: &TykPlace, id: &str) {
-        if let Some(ids) = self.0.get_mut(place) {
-            ids.remove(id);
-            if ids.is_empty() {
-                self.0.remove(place);
-            }
-        }
+        self.0
+            .retain_mut(|(other, ids)| !(other == place && ids.remove(id) && ids.is_empty()));
     }
 
     /// Moves the ids of each Tyk under the context that `context` returns for it, if any.
@@ -165,7 +167,9 @@ impl RecordedIds {
             if let Some(known) = context(&place.tyk) {
                 place.context = known;
             }
-            recorded.0.entry(place).or_default().extend(ids);
+            for id in ids {
+                recorded.add(&place, id);
+            }
         }
         recorded
     }

@@ -40,6 +40,23 @@ pub struct SlowGateway {
     pub is_stuck: AtomicBool,
 }
 
+impl SlowGateway {
+    /// Replaces a text in every document, as another client's write and reload would.
+    pub fn edit_documents(&self, from: &str, to: &str) {
+        for documents in [&self.files, &self.loaded] {
+            for text in documents.lock().unwrap().values_mut() {
+                *text = text.replace(from, to).into();
+            }
+        }
+    }
+
+    /// Counts the served documents that hold a text.
+    pub fn count_served(&self, text: &str) -> usize {
+        let loaded = self.loaded.lock().unwrap();
+        loaded.values().filter(|document| document.contains(text)).count()
+    }
+}
+
 #[async_trait]
 impl TykClient for SlowGateway {
     fn mode(&self) -> Mode {
@@ -104,6 +121,7 @@ impl Connector for Direct {
 pub struct Burst {
     pub server: ApiServer,
     pub tyk: Arc<SlowGateway>,
+    pub leadership: Leadership,
     process: Option<(App, Arc<AtomicBool>)>,
 }
 
@@ -120,6 +138,7 @@ impl Burst {
         let mut burst = Self {
             server: installed(),
             tyk,
+            leadership: Leadership::fixed(true),
             process: None,
         };
         burst.start();
@@ -128,6 +147,7 @@ impl Burst {
     }
 
     pub fn start(&mut self) {
+        self.leadership = Leadership::fixed(true);
         let options = Options {
             tyk: controllers::Options {
                 enabled: true,
@@ -141,7 +161,8 @@ impl Burst {
         let overrides = Overrides {
             tyk: Some(Arc::new(move |context, drifted| {
                 let (connector, alive) = (Arc::new(Direct(Arc::clone(&tyk))), Arc::clone(&alive));
-                let may_write = Arc::new(move || alive.load(Ordering::SeqCst));
+                let leadership = context.leadership.clone();
+                let may_write = Arc::new(move || alive.load(Ordering::SeqCst) && leadership.may_act());
                 Reach {
                     sync: Arc::new(ActorPool::new(
                         connector,
@@ -157,7 +178,7 @@ impl Burst {
         let client = self.server.client_as(OPERATOR);
         let app = routewright::app::start(
             client,
-            Leadership::always(),
+            self.leadership.clone(),
             Metrics::default(),
             &options,
             overrides,

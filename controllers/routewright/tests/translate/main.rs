@@ -317,6 +317,19 @@ fn another_controller_name_takes_other_classes() {
 }
 
 #[test]
+fn the_flag_for_extensions_serves_a_rule_that_is_refused_without_it() {
+    let folder = story("rejected-features").display().to_string();
+    let translate = |flags: &[&str]| program(&[&["translate", "-f", &folder], flags].concat(), None);
+    let hint = "extension exact-path";
+    let flatten = |text: String| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let [off, on] = [&[][..], &["--extensions", "exact-path"]].map(|flags| flatten(translate(flags).1));
+    assert!(off.contains(hint) && !on.contains(hint), "{on}");
+    assert!(on.matches("gwapi-").count() > off.matches("gwapi-").count());
+    let (code, _, errors) = translate(&["--extensions", "exact"]);
+    assert!(code == 2 && errors.contains("exact-path"), "{errors}");
+}
+
+#[test]
 fn completions_know_the_commands() {
     for (shell, says) in [
         ("bash", "complete -F _routewright"),

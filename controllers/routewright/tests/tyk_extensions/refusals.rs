@@ -1,8 +1,8 @@
-//! A rule that needs an extension, or has bad input, is dropped with its field and the remedy. No gateway is involved.
+//! A rule that needs an extension, or has bad input, is dropped with its field and the remedy, and gets no request.
 
 use serde_json::json;
 
-use crate::site::{Cluster, context, route, yaml};
+use crate::site::{Cluster, context, on_each_gateway, route, spec, yaml};
 
 /// Returns the conditions of a route with a good first rule and this second one.
 fn judge(extensions: &str, gateway: &str, rule: &str) -> String {
@@ -22,48 +22,51 @@ const ADD: &str =
     "{filters: [{type: ResponseHeaderModifier, responseHeaderModifier: {add: [{name: a, value: b}]}}]}";
 const HOST: &str = "{filters: [{type: URLRewrite, urlRewrite: {hostname: a.test}}]}";
 
+/// An extension, a field that needs it, and a rule with that field.
+const NEEDS: [(&str, &str, &str); 10] = [
+    (
+        "exact-path",
+        "matches[0].path.type",
+        "{matches: [{path: {type: Exact, value: /a}}]}",
+    ),
+    (
+        "regex-path",
+        "matches[0].path.type",
+        "{matches: [{path: {type: RegularExpression, value: /a+}}]}",
+    ),
+    (
+        "header-match",
+        "matches[0].headers",
+        "{matches: [{headers: [{name: a, value: b}]}]}",
+    ),
+    (
+        "query-match",
+        "matches[0].queryParams",
+        "{matches: [{queryParams: [{name: a, value: b}]}]}",
+    ),
+    ("header-add", "filters[0].responseHeaderModifier.add", ADD),
+    ("host-rewrite", "filters[0].urlRewrite.hostname", HOST),
+    (
+        "redirect-path",
+        "filters[0].requestRedirect.path",
+        "{filters: [{type: RequestRedirect, requestRedirect: {hostname: a.test}}]}",
+    ),
+    ("timeouts", "timeouts", "{timeouts: {request: 1s}}"),
+    (
+        "cors",
+        "filters[0].cors",
+        "{filters: [{type: CORS, cors: {allowOrigins: ['*']}}]}",
+    ),
+    (
+        "backend-filters",
+        "backendRefs[0].filters",
+        "{backendRefs: [{name: a, port: 80, filters: [{type: RequestHeaderModifier, requestHeaderModifier: {remove: [a]}}]}]}",
+    ),
+];
+
 #[test]
 fn a_field_is_served_with_its_extension_and_names_it_otherwise() {
-    for (extension, field, rule) in [
-        (
-            "exact-path",
-            "matches[0].path.type",
-            "{matches: [{path: {type: Exact, value: /a}}]}",
-        ),
-        (
-            "regex-path",
-            "matches[0].path.type",
-            "{matches: [{path: {type: RegularExpression, value: /a+}}]}",
-        ),
-        (
-            "header-match",
-            "matches[0].headers",
-            "{matches: [{headers: [{name: a, value: b}]}]}",
-        ),
-        (
-            "query-match",
-            "matches[0].queryParams",
-            "{matches: [{queryParams: [{name: a, value: b}]}]}",
-        ),
-        ("header-add", "filters[0].responseHeaderModifier.add", ADD),
-        ("host-rewrite", "filters[0].urlRewrite.hostname", HOST),
-        (
-            "redirect-path",
-            "filters[0].requestRedirect.path",
-            "{filters: [{type: RequestRedirect, requestRedirect: {hostname: a.test}}]}",
-        ),
-        ("timeouts", "timeouts", "{timeouts: {request: 1s}}"),
-        (
-            "cors",
-            "filters[0].cors",
-            "{filters: [{type: CORS, cors: {allowOrigins: ['*']}}]}",
-        ),
-        (
-            "backend-filters",
-            "backendRefs[0].filters",
-            "{backendRefs: [{name: a, port: 80, filters: [{type: RequestHeaderModifier, requestHeaderModifier: {remove: [a]}}]}]}",
-        ),
-    ] {
+    for (extension, field, rule) in NEEDS {
         for off in ["", "precedence"] {
             let conditions = judge(off, ABLE, rule);
             assert!(
@@ -78,6 +81,26 @@ fn a_field_is_served_with_its_extension_and_names_it_otherwise() {
         let conditions = judge(extension, ABLE, rule);
         assert!(!conditions.contains("PartiallyInvalid"), "{conditions}");
     }
+}
+
+#[test]
+fn without_its_extension_a_rule_gets_no_request() {
+    on_each_gateway("", |site| {
+        for (extension, _, rule) in NEEDS {
+            let mut rule = yaml(rule);
+            if rule["backendRefs"].is_null() && extension != "redirect-path" {
+                rule["backendRefs"] = json!([{"name": "a", "port": 80}]);
+            }
+            let mut spec = spec(&["shop.test"], &[("b", "{path: {value: /good}}")]);
+            spec["rules"].as_array_mut().unwrap().push(rule);
+            site.apply([route("red/r", 1, spec)]);
+            println!("{extension}");
+            site.expect(
+                &[("a", "b")],
+                &[("GET shop.test/a?a=b", "404"), ("GET shop.test/good", "b")],
+            );
+        }
+    });
 }
 
 #[test]

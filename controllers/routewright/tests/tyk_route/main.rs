@@ -12,6 +12,9 @@
 mod places;
 #[path = "../support/mod.rs"]
 mod support;
+#[allow(dead_code, unreachable_pub)]
+#[path = "../support/tyk_burst.rs"]
+mod tyk_burst;
 #[path = "../support/tyk_gateway.rs"]
 mod tyk_gateway;
 #[path = "../support/tyk_objects.rs"]
@@ -29,6 +32,7 @@ mod orphans;
 mod pace;
 mod real;
 mod secrecy;
+mod stale;
 mod table;
 mod trouble;
 mod tyk;

@@ -272,7 +272,7 @@ async fn a_hostname_that_goes_from_one_route_to_another_takes_all_its_paths_alon
             .values()
             .map(|document| {
                 let (host, path) = self::place(document);
-                (host, path, Owner::of(document).unwrap().route.name)
+                (host, path, Owner::of(document).unwrap().route.name.clone())
             })
             .collect();
         places.sort();

@@ -32,8 +32,8 @@ fn the_id_does_not_change_between_versions() {
 fn the_id_derives_from_route_path_gateway_and_hostname() {
     let base = plan();
     let mut others = vec![base.clone(); 6];
-    others[0].route.namespace = "crew".to_owned();
-    others[1].route.name = "store".to_owned();
+    others[0].route = Key::new("crew", &base.route.name);
+    others[1].route = Key::new(&base.route.namespace, "store");
     others[2].path = "/order".to_owned();
     others[3].gateway = Key::new("infra", "inner");
     others[4].gateway = Key::new("edge", "edge");

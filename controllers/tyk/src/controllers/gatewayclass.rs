@@ -43,7 +43,7 @@ impl Controller for ClassController {
     const NAME: &'static str = "tyk-gatewayclass";
 
     async fn plan(&self, request: &Request<WatchedClass>) -> Result<Plan<Self::Plan>, ReconcileError> {
-        let name = request.object.key().name;
+        let name = request.object.key().name.clone();
         let mut answer = self.index.class(&name);
         if let Answer::Known(class) = &mut answer {
             class

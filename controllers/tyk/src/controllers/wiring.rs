@@ -233,7 +233,7 @@ impl Wiring<'_> {
         let count = self.gauges.follow_routes(settings.controller_name.clone());
         let builder = self.attach_to_index(operator.controller(controller), &self.caches.routes);
         self.watch_contexts(builder, &effects)
-            .waits_for(move || sweep_at_start(index.clone(), Arc::clone(&sync)))
+            .waits_for(move || begin_term(index.clone(), Arc::clone(&sync)))
             .listens(&self.caches.routes, count)
             .concurrency(slots.saturating_mul(ROUTE_CONCURRENCY_FACTOR))
             .shared_effects(effects)
@@ -327,8 +327,9 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
     }
 }
 
-/// A Tyk that no route leads to can still hold the APIs of a deleted route.
-async fn sweep_at_start(index: Index, sync: Arc<dyn Syncing>) {
+/// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
+async fn begin_term(index: Index, sync: Arc<dyn Syncing>) {
+    sync.begin_term();
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);

@@ -131,7 +131,7 @@ impl Watches {
 
     /// Returns the resourceVersion in the watched metadata of a Secret or ConfigMap.
     pub(super) fn content_version(&self, kind: Kind, key: &Key) -> Option<String> {
-        let Key { namespace, name } = key;
+        let (namespace, name) = (&key.namespace, &key.name);
         match kind {
             Kind::Secret => self.secrets.store().get(namespace, name)?.resource_version(),
             Kind::ConfigMap => self.config_maps.store().get(namespace, name)?.resource_version(),

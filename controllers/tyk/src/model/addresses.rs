@@ -37,7 +37,7 @@ pub(super) fn of_service(service: &Service, domain: &str) -> Addresses {
         _ => {
             let address = service.cluster_ip.as_deref().map(|ip| match ip {
                 "None" => {
-                    let Key { namespace, name } = &service.key;
+                    let (namespace, name) = (&service.key.namespace, &service.key.name);
                     IngressAddress::Hostname(format!("{name}.{namespace}.svc.{domain}"))
                 }
                 ip => IngressAddress::Ip(ip.to_owned()),

@@ -127,7 +127,7 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
     if is_headless {
         return Ok(endpoints(view, &key, found));
     }
-    let Key { namespace, name } = &key;
+    let (namespace, name) = (&key.namespace, &key.name);
     let domain = &view.settings.cluster_domain;
     Ok(vec![Some(format!("{name}.{namespace}.svc.{domain}:{port}"))])
 }

@@ -84,6 +84,8 @@ impl Claims {
                 claimant: Arc::clone(&claim.claimant),
                 lost_to: None,
             };
+            // Most addresses have one claim.
+            entries.reserve_exact(1);
             entries.insert(at, entry);
             self.unsettled.insert(Arc::clone(&claim.place));
         }

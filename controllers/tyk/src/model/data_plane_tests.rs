@@ -352,6 +352,24 @@ fn supported_features_follow_extensions_and_abilities() {
         ]
     );
     assert!(all.is_sorted() && all.len() >= 3 + 24, "{all:?}");
+    for gateway in ["stand-in", "tyk-gateway"] {
+        let folder = format!("{}/../../docs/conformance/{gateway}", env!("CARGO_MANIFEST_DIR"));
+        let files = std::fs::read_dir(folder)
+            .unwrap()
+            .map(|file| file.unwrap().path());
+        let newest = files
+            .filter(|path| path.to_string_lossy().ends_with("-extensions-report.yaml"))
+            .max();
+        let report = std::fs::read_to_string(newest.unwrap()).unwrap();
+        let lines = report
+            .lines()
+            .map(str::trim)
+            .skip_while(|line| *line != "supportedFeatures:");
+        let mut reported: Vec<_> = lines.skip(1).map_while(|line| line.strip_prefix("- ")).collect();
+        reported.extend(["Gateway", "HTTPRoute", "ReferenceGrant"]);
+        reported.sort_unstable();
+        assert_eq!(all, reported, "{gateway}");
+    }
     let added = |more: &[&'static str], less: Vec<&str>| -> Vec<&str> {
         more.iter().copied().filter(|name| !less.contains(name)).collect()
     };

@@ -1,9 +1,6 @@
 //! Records which cell read which, so that a change finds the results that depend on it. Knows no rules of Gateway API.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::collections::{BTreeSet, HashMap};
 
 use crate::objects::{Key, Kind};
 
@@ -55,7 +52,7 @@ impl Cell {
 
 #[derive(Debug, Default)]
 struct Slot {
-    cell: Option<Arc<Cell>>,
+    cell: Option<Cell>,
     /// Sorted, without duplicates.
     reads: Box<[u32]>,
     readers: BTreeSet<u32>,
@@ -64,7 +61,7 @@ struct Slot {
 /// Cells in use, by number. The graph drops a cell that has no readers and reads nothing.
 #[derive(Debug, Default)]
 pub(super) struct Graph {
-    ids: HashMap<Arc<Cell>, u32>,
+    ids: HashMap<Cell, u32>,
     slots: Vec<Slot>,
     free: Vec<u32>,
     /// Secrets and ConfigMaps among the cells with readers: asked for at each event, and few among many cells.
@@ -88,13 +85,12 @@ impl Graph {
         if let Some(id) = self.ids.get(&cell) {
             return *id;
         }
-        let cell = Arc::new(cell);
         let id = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot::default());
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
         });
         if let Some(slot) = self.slots.get_mut(index(id)) {
-            slot.cell = Some(Arc::clone(&cell));
+            slot.cell = Some(cell.clone());
         }
         self.ids.insert(cell, id);
         id
@@ -136,7 +132,7 @@ impl Graph {
                 && let Some(slot) = self.slots.get_mut(index(*id))
             {
                 if slot.readers.is_empty() {
-                    self.contents.extend(slot.cell.as_deref().and_then(content));
+                    self.contents.extend(slot.cell.as_ref().and_then(content));
                 }
                 slot.readers.insert(reader);
             }
@@ -146,7 +142,7 @@ impl Graph {
                 if let Some(slot) = self.slots.get_mut(index(*id)) {
                     slot.readers.remove(&reader);
                     if slot.readers.is_empty()
-                        && let Some(content) = slot.cell.as_deref().and_then(content)
+                        && let Some(content) = slot.cell.as_ref().and_then(content)
                     {
                         self.contents.remove(&content);
                     }
@@ -163,7 +159,7 @@ impl Graph {
             .and_then(|id| self.slots.get(index(*id)))
             .into_iter()
             .flat_map(|slot| &slot.readers)
-            .filter_map(|id| self.slots.get(index(*id))?.cell.as_deref())
+            .filter_map(|id| self.slots.get(index(*id))?.cell.as_ref())
     }
 
     /// Returns every cell that has a reader.
@@ -171,7 +167,7 @@ impl Graph {
         self.slots
             .iter()
             .filter(|slot| !slot.readers.is_empty())
-            .filter_map(|slot| slot.cell.as_deref())
+            .filter_map(|slot| slot.cell.as_ref())
     }
 
     /// Returns the Secrets and ConfigMaps that have readers.

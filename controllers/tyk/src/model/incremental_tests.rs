@@ -8,7 +8,7 @@ use super::{
     super::{
         Settings,
         objects::{Event, Key, Kind, Object},
-        translate::translate,
+        translate::{EXTENSION, translate},
     },
     Model,
     random::{self, Random, Snapshot},
@@ -183,6 +183,34 @@ fn listener_sets_are_invisible_without_their_extension() {
         });
         assert_eq!(with, without, "seed {seed}");
     }
+}
+
+#[test]
+fn without_extensions_every_api_is_a_literal_path_on_the_main_port() {
+    let (mut plain, mut adapted) = (0, 0);
+    for seed in 0..1_000 {
+        let objects = random::extended_objects(&mut Random::new(seed));
+        for settings in [Settings::default(), with_every_extension()] {
+            let mut model = Model::new(settings.clone());
+            model.apply_all(objects.iter().map(|object| Event::Seen(Box::new(object.clone()))));
+            for plan in model.routes().flat_map(|(_, verdict)| &verdict.apis) {
+                let document = translate(plan, &settings).unwrap().document;
+                let (info, server) = (&document[EXTENSION]["info"], &document[EXTENSION]["server"]);
+                let is_plain = plan.ranked.is_none()
+                    && server["listenPath"]["value"] == *plan.path
+                    && server["port"].is_null()
+                    && info["state"]["internal"] != true;
+                if settings.extensions == Settings::default().extensions {
+                    assert!(is_plain, "seed {seed}: {document}");
+                    plain += 1;
+                } else {
+                    adapted += usize::from(!is_plain);
+                }
+            }
+        }
+    }
+    // The same worlds do change with the extensions.
+    assert!(plain > 100 && adapted > 100, "{plain} {adapted}");
 }
 
 #[test]

@@ -144,7 +144,7 @@ fn a_deleted_route_keeps_nothing() {
 
 fn with_header(path: &str, value: &str) -> Rule {
     let mut found = rule(path, vec![backend("web", 80)]);
-    found.filters.request_headers = HeaderEdit {
+    found.filters_mut().request_headers = HeaderEdit {
         set: [("X-A".to_owned(), value.to_owned())].into(),
         ..HeaderEdit::default()
     };
@@ -176,7 +176,7 @@ fn httproute_accepted_false_translation_failed_and_the_message_gives_the_error()
 
 fn rewriting(path: &str, method: Method, rewrite: PathRewrite) -> Rule {
     let mut found = method_rule(path, method, vec![backend("web", 80)]);
-    found.filters.rewrite = Some(rewrite);
+    found.filters_mut().rewrite = Some(rewrite);
     found
 }
 

@@ -320,11 +320,11 @@ pub(super) fn rule_object(r: &mut Random, index: usize) -> Rule {
             .push(matching(r.of(&PATHS), r.some(40, &[Method::Get, Method::Put])));
     }
     match r.below(12) {
-        0 => o.filters.rewrite = Some(PathRewrite::Prefix(r.of(&["/", "/new", "/a", "/v$1"]).into())),
-        1 => o.filters.rewrite = Some(PathRewrite::Full("/full".into())),
+        0 => o.filters_mut().rewrite = Some(PathRewrite::Prefix(r.of(&["/", "/new", "/a", "/v$1"]).into())),
+        1 => o.filters_mut().rewrite = Some(PathRewrite::Full("/full".into())),
         2 => {
             o.backends.clear();
-            o.filters.redirect = Some(Box::new(Redirect {
+            o.filters_mut().redirect = Some(Box::new(Redirect {
                 scheme: r.some(50, &["https".to_owned()]),
                 hostname: Some("new.example.com".into()),
                 port: r.some(30, &[8443]),
@@ -333,7 +333,7 @@ pub(super) fn rule_object(r: &mut Random, index: usize) -> Rule {
             }));
         }
         3 => {
-            o.filters.request_headers = HeaderEdit {
+            o.filters_mut().request_headers = HeaderEdit {
                 set: [("X-A".to_owned(), r.of(&["1", "2", "$secret_env.X"]).to_owned())].into(),
                 ..HeaderEdit::default()
             };

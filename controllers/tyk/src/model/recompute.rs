@@ -202,7 +202,7 @@ impl Model {
         if old.map(|old| &old.facts) != new.as_ref().map(|new| &new.facts) {
             pass.mark_readers(&self.graph, &Cell::new(CellKind::Class, &key));
         }
-        set_entry(&mut self.answers.classes, key.name, new);
+        set_entry(&mut self.answers.classes, key.name.clone(), new);
     }
 
     fn recompute_gateway(&mut self, key: &Key, pass: &mut Pass) {

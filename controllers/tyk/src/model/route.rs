@@ -133,7 +133,8 @@ fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<RecordedIds> {
     if !route.held_by.iter().any(|held| *held == finalizer) {
         return Some(RecordedIds::default());
     }
-    let annotation = route.marks.get(&*markers::annotation(controller))?;
+    let own = markers::annotation(controller);
+    let (_, annotation) = route.marks.iter().find(|(name, _)| *name == own)?;
     Some(RecordedIds::parse(annotation))
 }
 

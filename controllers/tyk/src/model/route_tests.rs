@@ -235,7 +235,7 @@ fn no_backends_is_an_api_without_targets() {
 fn redirecting(scheme: Option<&str>, port: Option<u16>) -> super::super::objects::HttpRoute {
     let mut object = route("r", &[]);
     object.rules = vec![rule("/old", vec![])];
-    object.rules[0].filters.redirect = Some(Box::new(Redirect {
+    object.rules[0].filters_mut().redirect = Some(Box::new(Redirect {
         scheme: scheme.map(Into::into),
         hostname: Some("new.example.com".into()),
         port,
@@ -378,7 +378,7 @@ fn rules_of_one_path_must_use_the_same_filters_for_overlapping_methods() {
     let filtered = |method: Option<Method>, value: &str| {
         let mut one = rule("/a", vec![backend("web", 80)]);
         one.matches = vec![matching("/a", method)];
-        one.filters.request_headers = HeaderEdit {
+        one.filters_mut().request_headers = HeaderEdit {
             set: [("X-A".to_owned(), value.to_owned())].into(),
             ..HeaderEdit::default()
         };
@@ -405,7 +405,7 @@ fn rules_of_one_path_must_use_the_same_filters_for_overlapping_methods() {
 fn replace_prefix_match_counts_for_every_method_of_a_path() {
     let rewriting = |method, rewrite| {
         let mut one = method_rule("/a", method, vec![backend("web", 80)]);
-        one.filters.rewrite = rewrite;
+        one.filters_mut().rewrite = rewrite;
         one
     };
     let prefix = |p: &str| Some(PathRewrite::Prefix(p.into()));
@@ -882,7 +882,7 @@ fn reasons_come_in_their_order() {
     // of its rules
     assert_eq!(last(&world), "False UnsupportedValue");
     object.rules = vec![rule("/", vec![backend("web", 80)])];
-    object.rules[0].filters.request_headers = HeaderEdit {
+    object.rules[0].filters_mut().request_headers = HeaderEdit {
         set: [("X-A".to_owned(), "$secret_env.KEY".to_owned())].into(),
         ..HeaderEdit::default()
     };
@@ -900,7 +900,7 @@ fn reasons_come_in_their_order() {
     object.parents.remove(0);
     world.put(object.clone());
     assert_eq!(last(&world), "False TranslationFailed");
-    object.rules[0].filters.request_headers = HeaderEdit::default();
+    object.rules[0].filters_mut().request_headers = HeaderEdit::default();
     world.put(object);
     assert_eq!(last(&world), "True Accepted");
 }
@@ -1159,7 +1159,7 @@ fn a_deleted_route_holds_only_the_places_where_it_remembers_apis() {
     old.held_by = vec![FINALIZER.into()];
     let remember = |old: &HttpRoute, text: String| {
         let mut old = old.clone();
-        old.marks.insert(ANNOTATION.into(), text);
+        old.marks = vec![(ANNOTATION.into(), text)];
         old
     };
     world.put(older("young", 2));

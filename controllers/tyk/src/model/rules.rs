@@ -166,7 +166,7 @@ fn admit(
         let other = methods.iter().find_map(|method| {
             Some((
                 *method,
-                group.filters.get(method).filter(|f| **f != &rule.filters)?,
+                group.filters.get(method).filter(|f| **f != &*rule.filters)?,
             ))
         });
         if let Some((method, _)) = other {

@@ -85,7 +85,7 @@ fn backends_and_headers_of_a_route_count_as_bytes() {
     let heavy = |method: Method, n: usize| {
         let mut rule = method_rule("/", method, vec![backend("web", 80)]);
         let set = (0..16).map(|i| (format!("X-{i}"), format!("{n}{}", "v".repeat(4_000))));
-        rule.filters.request_headers.set = set.collect();
+        rule.filters_mut().request_headers.set = set.collect();
         rule
     };
     let rules: Vec<_> = Method::ALL
@@ -118,8 +118,9 @@ fn the_estimate_of_a_document_is_near_its_size() {
         Method::ALL.into_iter().map(rule).collect()
     };
     let long = format!("/{}", "p".repeat(900));
-    let full =
-        |rule: &mut Rule| rule.filters.rewrite = Some(PathRewrite::Full(format!("/{}", "f".repeat(200))));
+    let full = |rule: &mut Rule| {
+        rule.filters_mut().rewrite = Some(PathRewrite::Full(format!("/{}", "f".repeat(200))))
+    };
     for rules in [
         plain("/"),
         plain(&long),
@@ -127,15 +128,15 @@ fn the_estimate_of_a_document_is_near_its_size() {
         with(plain("/a"), &full),
         with(each(&long), &full),
         with(plain("/a"), &|rule| {
-            rule.filters.request_headers = headers(16, 2_000)
+            rule.filters_mut().request_headers = headers(16, 2_000)
         }),
         with(each("/a"), &|rule| {
-            rule.filters.response_headers = headers(16, 100)
+            rule.filters_mut().response_headers = headers(16, 100)
         }),
         with(
             vec![method_rule("/a", Method::Get, vec![backend("web", 80)])],
             &|rule| {
-                rule.filters.request_headers = headers(2, 10);
+                rule.filters_mut().request_headers = headers(2, 10);
             },
         ),
     ] {

@@ -211,7 +211,7 @@ fn redirecting(matched: &str, scheme: &str, host: &str, to: &str) -> Rule {
         }],
         ..Rule::default()
     };
-    rule.filters.redirect = Some(Box::new(Redirect {
+    rule.filters_mut().redirect = Some(Box::new(Redirect {
         scheme: Some(scheme.into()),
         hostname: Some(host.into()),
         port: None,

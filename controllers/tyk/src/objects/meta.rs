@@ -1,6 +1,6 @@
 //! Names and metadata, which all kinds share. Nothing here reads a spec.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, ops::Deref, sync::Arc};
 
 use jiff::Timestamp;
 use routewright_crds::PREFIX;
@@ -26,8 +26,14 @@ pub enum Scope {
 }
 
 /// Namespace and name. Ordered by namespace, then name, as Gateway API breaks ties.
+///
+/// Clones share the text, because the model names each route and its Gateway in many indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Key {
+pub struct Key(Arc<KeyParts>);
+
+/// The text of a [`Key`].
+#[derive(Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct KeyParts {
     /// Namespace; empty for a cluster-scoped object.
     pub namespace: String,
     /// Name.
@@ -37,15 +43,23 @@ pub struct Key {
 impl Key {
     /// A namespaced name.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
-        Self {
+        Self(Arc::new(KeyParts {
             namespace: namespace.into(),
             name: name.into(),
-        }
+        }))
     }
 
     /// A cluster-scoped name.
     pub fn cluster(name: impl Into<String>) -> Self {
         Self::new("", name)
+    }
+}
+
+impl Deref for Key {
+    type Target = KeyParts;
+
+    fn deref(&self) -> &KeyParts {
+        &self.0
     }
 }
 

@@ -31,7 +31,7 @@ pub use definition::TykOasApiDefinition;
 pub use gateway::Gateway;
 pub use grant::ReferenceGrant;
 pub use listener_set::ListenerSet;
-pub use meta::{GATEWAY_GROUP, Key, Meta, Scope};
+pub use meta::{GATEWAY_GROUP, Key, KeyParts, Meta, Scope};
 pub use problem::{DecodeError, Problem};
 pub(crate) use reconcile_kit::hex::hex;
 pub use route::HttpRoute;

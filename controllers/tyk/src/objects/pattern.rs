@@ -9,6 +9,10 @@ use super::text;
 
 /// How many parts counted repetitions may add to a pattern. RE2 compiles `a{3}` to `aaa`, in a gateway that all teams share.
 pub(crate) const MAX_GROWTH: usize = 256;
+/// The most capturing groups. Go copies every capture for each thread of a match, on each request.
+const MAX_CAPTURES: u32 = 16;
+/// The most characters in all ranges of a pattern. Go folds the case of a range one character at a time.
+const MAX_RANGE_WIDTH: u32 = 65_536;
 
 /// Checks a pattern, and returns the literal text that each of its matches begins with. No error repeats the pattern.
 pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
@@ -22,6 +26,7 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
         SharedSyntax {
             repeats: vec![1],
             growth: 0,
+            range_width: 0,
         },
     )
     .map_err(|what| format!("must not hold {what}; use the syntax of RE2"))?;
@@ -43,6 +48,8 @@ struct SharedSyntax {
     repeats: Vec<usize>,
     /// The parts that repetitions have added so far.
     growth: usize,
+    /// The characters in all ranges so far.
+    range_width: u32,
 }
 
 type Checked = Result<(), &'static str>;
@@ -101,7 +108,9 @@ impl Visitor for SharedSyntax {
                 require(shared.contains(&at.kind), r"word boundaries other than \b and \B")
             }
             Ast::Group(group) => match &group.kind {
-                GroupKind::CaptureIndex(_) => Ok(()),
+                GroupKind::CaptureIndex(index) => {
+                    require(*index <= MAX_CAPTURES, "more than 16 groups without (?:")
+                }
                 GroupKind::CaptureName { .. } => Err("named groups"),
                 GroupKind::NonCapturing(flags) => check_flags(flags),
             },
@@ -133,7 +142,15 @@ impl Visitor for SharedSyntax {
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Checked {
         match item {
             ClassSetItem::Literal(literal) => check_literal(literal),
-            ClassSetItem::Range(range) => check_literal(&range.start).and(check_literal(&range.end)),
+            ClassSetItem::Range(range) => {
+                let width = u32::from(range.end.c).saturating_sub(range.start.c.into());
+                self.range_width = self.range_width.saturating_add(width);
+                require(
+                    self.range_width <= MAX_RANGE_WIDTH,
+                    "ranges of more than 65536 characters in all",
+                )?;
+                check_literal(&range.start).and(check_literal(&range.end))
+            }
             ClassSetItem::Unicode(_) => Err(r"\p or \P"),
             ClassSetItem::Bracketed(_) => Err("a class inside a class"),
             _ => Ok(()),
@@ -162,6 +179,20 @@ mod tests {
         ] {
             assert_eq!(check_pattern(pattern).unwrap(), beginning, "{pattern}");
         }
+    }
+
+    #[test]
+    fn a_pattern_that_would_load_the_gateway_is_refused() {
+        let (groups, range) = (|count| "(.*)".repeat(count), "B-\u{1E942}");
+        assert!(check_pattern(&groups(16)).is_ok() && check_pattern(&"(?:.*)".repeat(99)).is_ok());
+        assert!(check_pattern(&groups(17)).unwrap_err().contains("(?:"));
+        assert!(check_pattern("(?i)[a-z\u{4E00}-\u{9FFF}]+").is_ok());
+        assert!(
+            check_pattern(&format!("(?i)[{range}]"))
+                .unwrap_err()
+                .contains("ranges")
+        );
+        assert!(check_pattern(&"[\u{4E00}-\u{9FFF}]".repeat(4)).is_err());
     }
 
     #[test]

@@ -9,8 +9,9 @@ mod rule;
 mod spec;
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, LazyLock},
 };
 
 use super::{GATEWAY_GROUP, Key, Meta, Problem};
@@ -36,16 +37,16 @@ pub struct HttpRoute {
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Vec<String>,
     /// The operator's own annotations of a route that is being deleted, empty for any other: they list its APIs.
-    pub(crate) marks: BTreeMap<String, String>,
+    pub(crate) marks: Vec<(String, String)>,
 }
 
 /// One entry of spec.parentRefs, as the user wrote it, group and kind defaulted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ParentRef {
     /// group; `gateway.networking.k8s.io` when left out.
-    pub group: String,
+    pub group: Cow<'static, str>,
     /// kind; `Gateway` when left out.
-    pub kind: String,
+    pub kind: Cow<'static, str>,
     /// namespace, if written (default: the route's).
     pub namespace: Option<String>,
     /// name
@@ -79,7 +80,7 @@ pub struct Rule {
     /// Matches in order; PathPrefix `/` when left out. Not complete when there are problems.
     pub matches: Vec<Match>,
     /// Filters. Not complete when there are problems.
-    pub filters: Filters,
+    pub filters: Arc<Filters>,
     /// Indices of the filters, for messages.
     pub filter_at: FilterIndices,
     /// Backend references, each at its index in the spec, also when the rule has problems: they are resolved (and reported
@@ -97,6 +98,11 @@ impl Rule {
     /// Returns why the rule cannot be served with these extensions. The whole rule is dropped for any refusal.
     pub fn list_refusals(&self, enabled: Extensions) -> Vec<Problem> {
         needs::list_refusals(&self.needs, &self.problems, enabled)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn filters_mut(&mut self) -> &mut Filters {
+        Arc::make_mut(&mut self.filters)
     }
 }
 
@@ -199,6 +205,17 @@ pub struct Filters {
     pub host: Option<Box<str>>,
     pub redirect: Option<Box<Redirect>>,
     pub cors: Option<Arc<Cors>>,
+}
+
+impl Filters {
+    /// All rules without filters share one value.
+    fn share(self) -> Arc<Self> {
+        static EMPTY: LazyLock<Arc<Filters>> = LazyLock::new(Arc::default);
+        match self == **EMPTY {
+            true => Arc::clone(&EMPTY),
+            false => Arc::new(self),
+        }
+    }
 }
 
 /// A CORS filter. Each list may hold `*`.

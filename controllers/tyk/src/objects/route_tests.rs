@@ -311,7 +311,7 @@ fn filters_request_header_modifier_set_and_remove_are_supported() {
     let found = good(request_headers(json!({
         "set": [{"name": "x-one", "value": "1"}, {"name": "X-Empty", "value": ""}], "remove": ["x-two", "HOST-ID"]
     })));
-    let edit = found.filters.request_headers;
+    let edit = &found.filters.request_headers;
     assert_eq!(
         edit.set,
         BTreeMap::from([("X-One".into(), "1".into()), ("X-Empty".into(), String::new())])
@@ -351,7 +351,8 @@ fn equal_header_names_are_merged_and_the_first_counts() {
         "set": [{"name": "X-A", "value": "1"}, {"name": "x-a", "value": "2"}], "remove": ["x-A", "x-b", "X-B"]
     })))
     .filters
-    .request_headers;
+    .request_headers
+    .clone();
     assert_eq!(edit.set, BTreeMap::from([("X-A".into(), "1".into())]));
     assert_eq!(
         edit.remove,
@@ -497,7 +498,7 @@ fn filters_request_redirect_is_supported_if_hostname_is_set_and_path_is_replace_
     body["scheme"] = json!("https");
     body["port"] = json!(8443);
     body["statusCode"] = json!(308);
-    let found = good(redirect(body)).filters.redirect.unwrap();
+    let found = good(redirect(body)).filters.redirect.clone().unwrap();
     assert_eq!(
         (found.scheme.as_deref(), found.port, found.status),
         (Some("https"), Some(8443), 308)

@@ -1,7 +1,10 @@
 //! The loop of one Tyk: receives jobs, runs one batch at a time, drives the checker and notifies routes. One task and one
 //! timer serve any number of routes. Requests belong in `batch` and `checker`.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use futures::{
     FutureExt as _,
@@ -99,13 +102,16 @@ impl Actor {
         }
     }
 
-    /// Forgets all state when the lease is lost, because another process may write from then on.
+    /// Forgets all state when the lease is lost, because another process may write from then on. An actor that slept or ran
+    /// a batch through the loss does so when the next term begins.
     fn follow_leadership(&mut self) {
         let leads = (self.shared.seams.may_write)();
-        if !leads && self.is_leader && self.batch.is_none() {
+        let is_outdated = self.batch.is_none() && self.shared.is_outdated.load(Ordering::SeqCst);
+        if is_outdated || (!leads && self.is_leader && self.batch.is_none()) {
             *self.shared.state() = SyncState::new(self.shared.here.clone());
+            self.shared.is_outdated.store(false, Ordering::SeqCst);
         }
-        let begins = leads && !self.is_leader;
+        let begins = leads && (is_outdated || !self.is_leader);
         if leads || self.batch.is_none() {
             self.is_leader = leads;
         }

@@ -230,6 +230,9 @@ pub trait Syncing: Send + Sync + 'static {
         false
     }
 
+    /// Forgets what earlier terms as leader have learned about every Tyk: another process may have written since.
+    fn begin_term(&self) {}
+
     /// Searches a Tyk for documents of deleted routes, even if no route submits a job. The sweep lists once per term as
     /// leader, and again only after a failure. Does nothing before [`Syncing::set_routes`].
     fn sweep(&self, connection: &Arc<Connection>) {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering},
 };
 
 use async_trait::async_trait;
@@ -76,7 +76,7 @@ impl ActorPool {
             return Err(due.fail_all(&fenced_error()));
         }
         running.shared.set_latest(connection);
-        {
+        if !running.shared.is_outdated.load(Ordering::SeqCst) {
             let mut state = running.shared.state();
             state.orphans.claim(&job);
             let due = state.plan_job(&job, &connection.org, None, Instant::now());
@@ -215,6 +215,13 @@ impl Syncing for ActorPool {
         let actors = self.actors.lock();
         let running = actors.get(&actor_key(connection));
         running.is_some_and(|running| running.shared.state().has_alias(tyk))
+    }
+
+    fn begin_term(&self) {
+        for running in self.actors.lock().values() {
+            running.shared.is_outdated.store(true, Ordering::SeqCst);
+            running.shared.wake.notify_one();
+        }
     }
 
     fn sweep(&self, connection: &Arc<Connection>) {

@@ -20,6 +20,12 @@ pub(crate) struct Queued {
     pub(super) since: Instant,
 }
 
+impl Queued {
+    pub(super) fn has_apis(&self) -> bool {
+        !self.job.apis.is_empty()
+    }
+}
+
 pub(crate) struct JobQueue {
     shared: Arc<Shared>,
     queue: VecDeque<Queued>,
@@ -35,8 +41,8 @@ impl JobQueue {
         self.queue.is_empty()
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.queue.len()
+    pub(super) fn count_with_apis(&self) -> usize {
+        self.queue.iter().filter(|queued| queued.has_apis()).count()
     }
 
     /// Queues a job in place of an earlier job of its route.

@@ -15,7 +15,7 @@ pub struct SyncSettings {
     /// The longest wait of the first job of a batch. A gateway reloads once a second, so a job that misses the batch waits
     /// for the next reload.
     pub crowd: Duration,
-    /// The number of jobs from which a batch takes in further jobs before its reload.
+    /// The number of jobs with APIs from which a batch takes in further jobs before its reload.
     pub join_from: usize,
     /// Such a batch stays open for the first duration per job, and at most for the second, counted from its oldest job.
     pub join_for: (Duration, Duration),

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     panic::AssertUnwindSafe,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -72,6 +72,8 @@ pub(super) struct Shared {
     pub(super) wake: Notify,
     /// Lets one reconcile at a time probe an unknown link.
     pub(super) reaching: tokio::sync::Mutex<()>,
+    /// The state is from an earlier term. No job may rely on it until the actor has replaced it.
+    pub(super) is_outdated: AtomicBool,
     state: Mutex<SyncState>,
     last_reload: Mutex<Duration>,
     latest: Mutex<Arc<Connection>>,
@@ -88,6 +90,7 @@ impl Shared {
             here: connection.digest(),
             wake: Notify::new(),
             reaching: tokio::sync::Mutex::default(),
+            is_outdated: AtomicBool::new(false),
             state: Mutex::new(SyncState::new(connection.digest())),
             last_reload: Mutex::default(),
             latest: Mutex::new(Arc::clone(connection)),

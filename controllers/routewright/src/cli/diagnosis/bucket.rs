@@ -10,7 +10,7 @@ use super::{
     conditions::{explain_conditions, find_condition},
     link::Link,
     operator::Needed,
-    remedies::build_kubectl,
+    remedies::{build_kubectl, explain_pause},
     route::walk_route,
     traffic::{add_backend, add_probe, build_url},
 };
@@ -41,16 +41,8 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         if own.iter().any(|c| c.text("reason") == "Paused") {
             return;
         }
-        let link = Link::broken(
-            &subject,
-            "Paused",
-            "Routewright does not update the exposure of this bucket",
-        );
-        let command = format!("{} {RECONCILE_ANNOTATION}-", build_kubectl("annotate", bucket));
-        return chain.push(
-            link.with_remedy("Remove the annotation that pauses the bucket.")
-                .with_command(command),
-        );
+        let effect = "Routewright does not update the exposure of this bucket";
+        return chain.push(explain_pause(&subject, bucket, "bucket", effect));
     }
     if bucket.at("spec.websiteExposure").is_null() {
         return chain.push(Link::ok(

@@ -175,10 +175,7 @@ pub(super) fn build_grant_command(
     (to, target): (&str, &Key),
 ) -> Option<String> {
     let (api_version, kind) = (grant.api_version, grant.name);
-    let Key {
-        namespace: there,
-        name,
-    } = target;
+    let (there, name) = (&target.namespace, &target.name);
     [namespace, there, name].into_iter().all(is_object_name).then(|| {
         format!(
             "kubectl create -f - <<EOF\napiVersion: {api_version}\nkind: {kind}\n\

@@ -265,7 +265,8 @@ impl<'a> Installation<'a> {
         if *self.deployment.at("spec.replicas") == 0 {
             return links;
         }
-        let Key { namespace, name } = self.deployment.key();
+        let key = self.deployment.key();
+        let (namespace, name) = (&key.namespace, &key.name);
         let logs = format!("kubectl -n {namespace} logs deployment/{name}");
         links.push(match self.find_leader(snapshot) {
             Ok(Some(pod)) => Link::ok("Leader", pod.text("metadata.name")),
@@ -284,7 +285,8 @@ impl<'a> Installation<'a> {
     }
 
     fn judge_replicas(&self, snapshot: &'a Snapshot) -> Link {
-        let (subject, Key { namespace, name }) = (self.deployment.title(), self.deployment.key());
+        let (subject, key) = (self.deployment.title(), self.deployment.key());
+        let (namespace, name) = (&key.namespace, &key.name);
         let count = |path| self.deployment.at(path).as_i64().unwrap_or_default();
         let (wanted, ready) = (count("spec.replicas"), count("status.readyReplicas"));
         let message = format!("{ready} of {wanted} replicas ready");

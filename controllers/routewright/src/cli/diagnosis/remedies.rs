@@ -1,5 +1,6 @@
 //! The next step for every reason of a condition or a Warning event. Data only: the chains decide which step comes first.
 
+use routewright_crds::RECONCILE_ANNOTATION;
 use serde_json::Value;
 
 use super::link::Link;
@@ -261,6 +262,16 @@ pub fn build_kubectl(verb: &str, object: &Value) -> String {
         "" => format!("kubectl {verb} {kind} {name}"),
         namespace => format!("kubectl -n {namespace} {verb} {kind} {name}"),
     }
+}
+
+/// Builds the link for a paused object whose own conditions name no remedy. `noun` names the object's kind in the step.
+pub fn explain_pause(subject: &str, object: &Value, noun: &str, effect: &str) -> Link {
+    Link::broken(subject, "Paused", effect)
+        .with_remedy(format!("Remove the annotation that pauses the {noun}."))
+        .with_command(format!(
+            "{} {RECONCILE_ANNOTATION}-",
+            build_kubectl("annotate", object)
+        ))
 }
 
 /// Adds the step for the link's reason. `object` is the object that the user would edit.

@@ -10,7 +10,7 @@ use super::{
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
     gateway::{Attachment, Entrance, find_class_context, walk_gateway, walk_listener_set},
     link::{Health, Link},
-    remedies::{CONNECTION, add_step, build_kubectl},
+    remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
     traffic::{add_backend, add_probe, build_url},
 };
 use crate::cli::{
@@ -113,12 +113,12 @@ fn walk_parent<'a>(chain: &mut Chain<'a>, route: &'a Value, reference: &'a Value
     }
     let message = find_condition(conditions, "Accepted").map_or("", |accepted| accepted.text("message"));
     if find_condition(conditions, "Accepted").is_some_and(|accepted| accepted.text("reason") == "Paused") {
-        let command = format!("{} {}-", build_kubectl("annotate", route), markers::PAUSE.0);
-        let link = Link::broken(&subject, "Paused", "changes of this route do not reach Tyk");
-        chain.push(
-            link.with_remedy("Remove the annotation that pauses the route.")
-                .with_command(command),
-        );
+        chain.push(explain_pause(
+            &subject,
+            route,
+            "route",
+            "changes of this route do not reach Tyk",
+        ));
     }
     if message.starts_with("0 APIs") {
         let link = Link::broken(&subject, "NothingServed", message);

@@ -180,7 +180,8 @@ async fn review_access(
             "SelfSubjectAccessReview",
             json!({ "resourceAttributes": attributes }),
         ),
-        Some(Key { namespace, name }) => {
+        Some(account) => {
+            let (namespace, name) = (&account.namespace, &account.name);
             let groups = [
                 "system:authenticated",
                 "system:serviceaccounts",

@@ -116,7 +116,8 @@ pub(super) async fn ask_tyk(client: &Client, context: &Key, recorded: &str) -> R
 /// Returns the API server's proxy to a gateway inside the cluster. The proxy cannot serve a Dashboard, whose credential
 /// needs the header `Authorization`. It is not used for HTTPS, because it verifies no certificate.
 fn find_proxy_path(connection: &Connection) -> Option<String> {
-    let (Key { namespace, name }, port) = parse_service_url(&connection.url)?;
+    let (service, port) = parse_service_url(&connection.url)?;
+    let (namespace, name) = (&service.namespace, &service.name);
     (connection.mode == Mode::OpenSource && connection.url.starts_with("http://"))
         .then(|| format!("/api/v1/namespaces/{namespace}/services/{name}:{port}/proxy"))
 }

@@ -158,7 +158,7 @@ impl Relevance {
     pub fn of(snapshot: &Snapshot) -> Self {
         let classes = snapshot.list(kinds::GATEWAY_CLASS, "").unwrap_or_default();
         let foreign = classes.iter().filter(|class| !is_tyk_class(class));
-        let foreign_classes: BTreeSet<String> = foreign.map(|class| class.key().name).collect();
+        let foreign_classes: BTreeSet<String> = foreign.map(|class| class.key().name.clone()).collect();
         let gateways = snapshot.list(kinds::GATEWAY, "").unwrap_or_default().iter();
         let gateways =
             gateways.filter(|gateway| foreign_classes.contains(gateway.text("spec.gatewayClassName")));

@@ -15,9 +15,9 @@ const SMALL: usize = 128 << 10;
 /// The bytes that all larger routes share. One route has about 2 MiB at most.
 const SHARED: u32 = 8 << 20;
 /// The bytes that all reconciles without a worker slot share: enough for about 1 000 routes with one API each.
-const ROOM: u32 = 16 << 20;
+const ROOM: u32 = 13 << 20;
 /// The memory of a waiting reconcile apart from its APIs: futures, plan and job.
-const BYTES_PER_RECONCILE: usize = 13 << 10;
+const BYTES_PER_RECONCILE: usize = 10 << 10;
 /// The memory of one id in the plan, the job and the batch, apart from its document.
 const BYTES_PER_ID: usize = 1 << 10;
 

@@ -133,7 +133,7 @@ impl Controller for RouteController {
             // The route waits without its documents, and may change meanwhile.
             let bytes = plan.wanted.bytes();
             drop(plan);
-            let namespace = request.object.key().namespace;
+            let namespace = request.object.key().namespace.clone();
             let reservation = self.budget.reserve_bytes(&namespace, bytes).await;
             plan = self.build_plan(&request.object, deleting)?;
             plan.reservation = reservation;

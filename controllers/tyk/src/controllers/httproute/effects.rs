@@ -1,5 +1,5 @@
-//! The effects of `tyk-httproute`. This file holds their order: the finalizer and the ids are on the route before the first
-//! write to Tyk, and an id leaves the route only after its confirmed deletion. Status belongs to `controller`.
+//! The effects of `tyk-httproute`. This file holds their order: the finalizer and the ids are on the route before an API
+//! is created in Tyk, and an id leaves the route only after its confirmed deletion. Status belongs to `controller`.
 
 use std::{
     borrow::Cow,
@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use futures::FutureExt as _;
 use reconcile_kit::{
     Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
     events::{EventSink, reference},
@@ -34,6 +35,9 @@ use crate::{
     sync::{Contexts, Done, Job, Syncing},
     verdict::Connection,
 };
+
+/// After this many failed reconciles, a server error counts as lasting. etcd refuses an object that is too large that way.
+const PATIENCE: u32 = 4;
 
 /// The error of each task whose Tyk has never answered, by the task's position.
 type Unreached = BTreeMap<usize, TykError>;
@@ -130,14 +134,42 @@ impl RouteEffects {
         unreached
     }
 
-    /// Submits a job and waits for its result, in one span. The calls to Tyk serve many routes, so they belong to no trace.
-    async fn submit_job(&self, connection: &Arc<Connection>, job: Job) -> Done {
-        let span = create_span("submit", connection, job.apis.len(), job.remove.len());
-        let done = self.sync.submit(connection, job).instrument(span.clone()).await;
-        if let Some(trouble) = done.trouble() {
-            mark_span_failed(&span, trouble);
+    /// Plans the work and records the contexts that it uses. Also returns the skipped tasks, and whether the route had ids.
+    async fn prepare_tasks(&self, plan: &RoutePlan) -> (SyncPlan, Unreached, bool) {
+        let known = self.recall_ids(plan).await;
+        let mut sync_plan = plan_sync(&plan.wanted, known.clone());
+        let unreached = self
+            .probe_new_tyks(&plan.owner.route, &mut sync_plan, &known)
+            .await;
+        for (number, task) in sync_plan.tasks.iter().enumerate() {
+            if !unreached.contains_key(&number) {
+                self.contexts.record.add(&task.connection).await;
+            }
         }
-        done
+        (sync_plan, unreached, !known.is_empty())
+    }
+
+    /// Limits the work to the APIs that the annotation lists or that this process knows to exist.
+    fn drop_unrecorded(&self, plan: &RoutePlan, sync_plan: &mut SyncPlan) {
+        let known = self.sync.known_ids(&plan.owner.route);
+        sync_plan.drop_new_apis(|tyk, id| {
+            plan.recorded.has_at_tyk(tyk, id)
+                || known
+                    .iter()
+                    .any(|(there, ids)| ids.contains(id) && there.digest() == tyk)
+        });
+    }
+
+    /// Submits a job and waits for its result, in one span. The calls to Tyk serve many routes, so they belong to no trace.
+    // Not an `async fn`, whose future would keep room for the job.
+    fn submit_job<'a>(&'a self, connection: &'a Arc<Connection>, job: Job) -> impl Future<Output = Done> {
+        let span = create_span("submit", connection, job.apis.len(), job.remove.len());
+        let answer = self.sync.submit(connection, job).instrument(span.clone());
+        answer.inspect(move |done| {
+            if let Some(trouble) = done.trouble() {
+                mark_span_failed(&span, trouble);
+            }
+        })
     }
 
     /// Returns a connection to the Tyk of a leftover, or the error of each context.
@@ -171,8 +203,8 @@ impl RouteEffects {
         let tasks = tasks.map(async |(number, task)| match unreached.get(&number) {
             Some(error) => fail_task(task, error),
             None => {
-                let job = build_task_job(plan, sync_plan, task, digest);
-                self.submit_job(&task.connection, job).await
+                self.submit_job(&task.connection, build_task_job(plan, sync_plan, task, digest))
+                    .await
             }
         });
         let size = (sync_plan.before.len(), plan.wanted.bytes());
@@ -182,9 +214,16 @@ impl RouteEffects {
             result.record_task(task, done);
         }
         for leftover in &sync_plan.leftovers {
-            self.remove_leftover(slot, plan, leftover, &mut result).await;
+            Box::pin(self.remove_leftover(slot, plan, leftover, &mut result)).await;
         }
         result
+    }
+
+    async fn publish_events(&self, route: &WatchedRoute, result: &SyncResult) {
+        let about = reference(route);
+        for event in &result.events {
+            self.events.publish(&about, event).await;
+        }
     }
 
     async fn remove_leftover(
@@ -213,6 +252,15 @@ impl RouteEffects {
             redact_errors(&mut done);
         }
         result.record_leftover(leftover, &asked, &done);
+    }
+}
+
+/// Whether a patch of the route will probably keep failing. After a conflict, the plan itself is out of date.
+fn is_lasting(error: &ReconcileError, attempt: u32) -> bool {
+    match error.class {
+        ErrorClass::Invalid | ErrorClass::Forbidden => true,
+        ErrorClass::Transient => attempt >= PATIENCE,
+        _ => false,
     }
 }
 
@@ -261,32 +309,31 @@ impl Effects<RouteController> for RouteEffects {
         owner: &OwnerPatch,
     ) -> Result<RouteDone, ReconcileError> {
         let route = &plan.owner.route;
-        let known = self.recall_ids(plan).await;
         let digest = plan.wanted.digest(&plan.owner);
-        let mut sync_plan = plan_sync(&plan.wanted, known.clone());
-        let unreached = self.probe_new_tyks(route, &mut sync_plan, &known).await;
-        let had_ids = !known.is_empty();
-        // Many reconciles wait for Tyk at once, so each holds as little as it can.
-        drop(known);
-        for (number, task) in sync_plan.tasks.iter().enumerate() {
-            if !unreached.contains_key(&number) {
-                self.contexts.record.add(&task.connection).await;
-            }
-        }
+        // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
+        let (mut sync_plan, unreached, had_ids) = Box::pin(self.prepare_tasks(plan)).await;
         let mut metadata = RouteMetadata::new(&request.object, plan, owner);
-        if !request.deleting {
-            record_ahead(&mut metadata, plan, &sync_plan, &digest).await?;
+        let mut refusal = None;
+        if !request.deleting
+            && let Err(error) = Box::pin(record_ahead(&mut metadata, plan, &sync_plan, &digest)).await
+        {
+            if !is_lasting(&error, request.attempt) {
+                return Err(error);
+            }
+            // A tenant can make every patch of its route fail, and must not keep a revoked host or backend that way.
+            self.drop_unrecorded(plan, &mut sync_plan);
+            refusal = Some(Box::new(error));
         }
         let result = self
             .run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest)
             .await;
-        let about = reference(request.object.as_ref());
-        for event in &result.events {
-            self.events.publish(&about, event).await;
-        }
+        Box::pin(self.publish_events(&request.object, &result)).await;
         if result.is_fenced {
             let message = "this process does not lead";
             return Err(ReconcileError::new(ErrorClass::Shutdown, message));
+        }
+        if let Some(error) = refusal {
+            return Err(*error);
         }
         let failing = result.failing_gateways();
         // The framework removes the finalizer of a released route.
@@ -294,7 +341,7 @@ impl Effects<RouteController> for RouteEffects {
             // A route without documents keeps its last APIs, and their digest.
             let is_synced = !plan.wanted.apis.is_empty() && unreached.is_empty() && failing.is_empty();
             let digest = is_synced.then_some(digest).or_else(|| metadata.digest.clone());
-            metadata.write_ids(&result.recorded, digest).await?;
+            Box::pin(metadata.write_ids(&result.recorded, digest)).await?;
         }
         if result.recorded.is_empty() && had_ids {
             self.sync.forget(route);

@@ -173,6 +173,20 @@ pub(super) struct SyncPlan {
     pub(super) refused: Vec<(Key, String, Refused)>,
 }
 
+impl SyncPlan {
+    /// Drops the writes of APIs that do not exist yet, by `exists(tyk, id)`. An API that was to move stays in its old Tyk.
+    pub(super) fn drop_new_apis(&mut self, exists: impl Fn(&str, &str) -> bool) {
+        for task in &mut self.tasks {
+            let is_new = |write: &mut ApiToWrite| !exists(&task.place.tyk, &write.api.id);
+            for dropped in task.apis.extract_if(.., is_new) {
+                for leftover in &mut self.leftovers {
+                    leftover.remove.remove(&dropped.api.id);
+                }
+            }
+        }
+    }
+}
+
 /// Compares the wanted APIs with the recorded ids.
 ///
 /// * An id that is wanted at the Tyk where it is recorded stays there, and is written again if it differs.

@@ -54,7 +54,8 @@ pub(super) fn read_rule(at: Field<'_>) -> Rule {
                 ..Match::default()
             }];
         }
-        (rule.filters, rule.filter_at) = read_filters(at.field("filters"), &needs);
+        let (filters, indices) = read_filters(at.field("filters"), &needs);
+        (rule.filters, rule.filter_at) = (filters.share(), indices);
         // A reference that does not decode keeps its index.
         rule.backends = backends.read_each(|at| Some(read_backend(at, &needs).unwrap_or_default()));
         at.limit("matches", MAX_MATCHES);

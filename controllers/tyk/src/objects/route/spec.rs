@@ -1,5 +1,7 @@
 //! Decodes the parts of an HTTPRoute outside of its rules. A problem here refuses the whole route.
 
+use std::borrow::Cow;
+
 use gateway_api::httproutes::HttpRouteParentRefs;
 use serde_json::Value;
 
@@ -28,7 +30,8 @@ impl HttpRoute {
         route.is_paused = has_annotation(value, PAUSE);
         if route.meta.deleting {
             route.held_by = Field::root(value, "metadata").field("finalizers").decode();
-            route.marks = own_annotations(value);
+            route.marks = own_annotations(value).into_iter().collect();
+            route.marks.shrink_to_fit();
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
         Ok(route)
@@ -60,11 +63,18 @@ impl HttpRoute {
 fn read_parent(at: Field<'_>) -> Option<ParentRef> {
     let parent: HttpRouteParentRefs = at.decode_strict();
     Some(ParentRef {
-        group: parent.group.unwrap_or_else(|| GATEWAY_GROUP.into()),
-        kind: non_empty(parent.kind).unwrap_or_else(|| "Gateway".into()),
+        group: share_default(parent.group, GATEWAY_GROUP),
+        kind: share_default(non_empty(parent.kind), "Gateway"),
         namespace: non_empty(parent.namespace),
         name: at.require("name", parent.name)?,
         section_name: non_empty(parent.section_name),
         port: at.check_port(parent.port),
     })
+}
+
+/// Keeps no copy of the default, which the API server writes into nearly every reference.
+fn share_default(written: Option<String>, default: &'static str) -> Cow<'static, str> {
+    written
+        .filter(|text| text != default)
+        .map_or(Cow::Borrowed(default), Cow::Owned)
 }

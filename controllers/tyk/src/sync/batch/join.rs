@@ -1,6 +1,6 @@
 //! Decides how long a large batch postpones its reload for further jobs, and takes those jobs in. `run` sends them.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, sync::atomic::Ordering};
 
 use tokio::time::{Instant, sleep_until};
 
@@ -38,16 +38,20 @@ impl Batch<'_> {
     }
 
     /// Returns the end of the time for joining; `None` for a small batch. The time grows with the number of jobs, so a steady
-    /// trickle cannot keep a batch open.
+    /// trickle cannot keep a batch open. Jobs that only remove do not count: a deleted route must not be served for longer.
     fn closes_at(&self) -> Option<Instant> {
         let oldest = self.jobs.iter().map(|queued| queued.since).min()?;
-        let count = self.jobs.len() + self.queue.lock().len();
+        let count =
+            self.jobs.iter().filter(|queued| queued.has_apis()).count() + self.queue.lock().count_with_apis();
         let (per_job, longest) = self.settings.join_for;
         let open = per_job.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
         (count >= self.settings.join_from).then(|| oldest + open.min(longest))
     }
 
     fn take_joining(&self) -> Vec<Queued> {
+        if self.shared.is_outdated.load(Ordering::SeqCst) {
+            return Vec::new();
+        }
         let orphans = self.orphans.iter().map(|(job, _)| job);
         let jobs = self.jobs.iter().map(|queued| &queued.job).chain(orphans);
         let routes: HashSet<&Key> = jobs.map(|job| &job.owner.route).collect();

@@ -68,7 +68,7 @@ pub(crate) struct DocumentRecord {
     /// For a trusted document: the normalised digest of the version that was sent.
     pub(crate) normal: u64,
     /// Set while drift is suspected.
-    pub(crate) last_served: Option<LastServed>,
+    pub(crate) last_served: Option<Box<LastServed>>,
     /// The first of the consecutive checks that did not find the document.
     missed: Option<Instant>,
     pub(crate) nonce: u32,
@@ -202,7 +202,7 @@ impl Documents {
             hash: wanted.hash,
             place: wanted.place.clone(),
             normal,
-            last_served: old.and_then(|old| old.last_served),
+            last_served: old.and_then(|old| old.last_served.clone()),
             nonce: wanted.nonce,
             edits: old
                 .filter(|old| old.hash == wanted.hash)
@@ -270,12 +270,12 @@ impl Documents {
         record.missed = None;
         let hash = record.hash;
         record.last_served = match record.state {
-            DocumentState::Served(digest) => Some(LastServed {
+            DocumentState::Served(digest) => Some(Box::new(LastServed {
                 hash,
                 digest: Some(digest),
-            }),
-            DocumentState::Trusted => Some(LastServed { hash, digest: None }),
-            _ => record.last_served,
+            })),
+            DocumentState::Trusted => Some(Box::new(LastServed { hash, digest: None })),
+            _ => record.last_served.take(),
         };
     }
 

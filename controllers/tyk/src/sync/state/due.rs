@@ -133,7 +133,7 @@ impl SyncState {
                 known: false,
                 attempts: 0,
                 lost: false,
-                last_served: old.and_then(|old| old.last_served),
+                last_served: old.and_then(|old| old.last_served.as_deref().copied()),
                 lacking: false,
                 exists: false,
             };

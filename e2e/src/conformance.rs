@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, blocking, repository};
 use crate::error::{Error, IoContext, Result};
 use crate::operator::Operator;
 use crate::sh::{self, say};
-use crate::tools::{self, Part};
+use crate::tools::Part;
 use crate::tyk::{Tyk, Which};
 use crate::workbench::Workbench;
 
@@ -526,16 +526,16 @@ pub fn keep(which: &Which, outcome: &Outcome) -> Result<PathBuf> {
     };
     let folder = repository().join("docs/conformance").join(name);
     fs::create_dir_all(&folder).at("create", &folder)?;
-    let (report, results) = match outcome.extensions {
-        // Gateway API files a report by channel, version of the implementation, and mode.
-        true => (
-            format!("standard-{}-{}-report.yaml", operator_version(), name_mode(true)),
-            "results-extensions.txt",
-        ),
-        false => (
-            format!("standard-{}-default-report.yaml", tools::GATEWAY_API),
-            "results.txt",
-        ),
+    // Gateway API files a report by channel, version of the implementation, and mode.
+    let report = format!(
+        "standard-{}-{}-report.yaml",
+        operator_version(),
+        name_mode(outcome.extensions)
+    );
+    let results = if outcome.extensions {
+        "results-extensions.txt"
+    } else {
+        "results.txt"
     };
     let text = format!("{}.\n\n{}", outcome.line(), outcome.table());
     for (file, text) in [(report.as_str(), &outcome.report), (results, &text)] {

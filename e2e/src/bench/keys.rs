@@ -115,6 +115,23 @@ impl KeyTrial {
         self.measure(self.create("GarageKey", size, spec)).await
     }
 
+    /// Waits until no key has `status.sweepAfter`, and counts the requests until then. After a failed creation, the operator
+    /// looks once more for a leaked key at that time.
+    async fn await_sweeps(&self) -> Result<PhaseCost> {
+        let resource = kind(GROUP, "v1beta1", "GarageKey", "garagekeys");
+        let api =
+            Api::<DynamicObject>::namespaced_with(self.cluster.client().await?, self.stage.ns(), &resource);
+        self.measure(crate::wait::eventually("every sweep done", LIMIT, || async {
+            let keys = api.list(&Default::default()).await.map_err(|e| e.to_string())?;
+            let is_due = |key: &&DynamicObject| key.data.pointer("/status/sweepAfter").is_some();
+            match keys.iter().filter(is_due).count() {
+                0 => Ok(()),
+                count => Err(format!("{count} keys have status.sweepAfter")),
+            }
+        }))
+        .await
+    }
+
     /// Counts the requests of a span in which nothing changes.
     ///
     /// # Errors
@@ -314,6 +331,7 @@ struct KeyFigures {
     keys: PhaseCost,
     raw_buckets: PhaseCost,
     raw_keys: PhaseCost,
+    sweeps: PhaseCost,
     idle_minute: PhaseCost,
     idle_cpu_seconds: f64,
     rss_mib: f64,
@@ -333,6 +351,7 @@ pub async fn run(cluster: &'static Cluster, size: usize) -> Result<PathBuf> {
     let trial = KeyTrial::start(&s).await?;
     say(format!("{size} buckets and keys: the operator"));
     let (buckets, keys) = (trial.create_buckets(size).await?, trial.create_keys(size).await?);
+    let sweeps = trial.await_sweeps().await?;
     say(format!("{size} buckets and keys: an idle minute"));
     let process = trial.operator.pid()?;
     let before = cpu(process)?;
@@ -356,6 +375,7 @@ pub async fn run(cluster: &'static Cluster, size: usize) -> Result<PathBuf> {
         keys,
         raw_buckets,
         raw_keys,
+        sweeps,
         idle_minute,
         idle_cpu_seconds,
         rss_mib,
@@ -425,6 +445,10 @@ fn format_table(figures: &KeyFigures) -> String {
         format!(
             "| resident memory | {:.0} MiB, peak {:.0} MiB |",
             figures.rss_mib, figures.peak_rss_mib
+        ),
+        format!(
+            "| calls to Garage until failed creations are swept | {} |",
+            format_tally(&figures.sweeps.garage)
         ),
         format!("| CPU in an idle minute | {:.2} s |", figures.idle_cpu_seconds),
         format!(

@@ -18,6 +18,8 @@ use crate::tyk::Which;
 
 /// How long routes are edited.
 const EDITING: Duration = Duration::from_secs(60);
+/// How long the growth benchmark counts the requests of an idle operator.
+const IDLE: Duration = Duration::from_secs(15);
 
 /// Figures of one controller with many routes at once.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -70,6 +72,10 @@ pub(super) struct Growth {
     /// From the answer to one edit to the operator's last write.
     pub(super) edit_seconds: f64,
     pub(super) edit_reloads: Reloads,
+    /// Requests to the API server during [`IDLE`], without the Lease and the renewals of watches.
+    pub(super) idle_requests: usize,
+    /// The peak of the whole run, including the deletion.
+    pub(super) final_peak_mib: f64,
 }
 
 /// The time until a real gateway serves new routes.
@@ -136,14 +142,23 @@ pub(super) async fn measure_growth(
     // The new id is recorded, the old id is dropped, and the status is written.
     let edit_seconds = log.until_quiet(&user, 3).await?.since(begun);
     let edited = site.count_reloads().await?;
+    log.forget();
+    // The span is the measurement.
+    tokio::time::sleep(IDLE).await;
+    let idle = log.read(&user)?.requests.iter();
+    let idle = idle.filter(|(what, _)| !what.starts_with("watch ") && !what.contains(" leases "));
+    let idle_requests = idle.map(|(_, count)| count).sum();
     (burst.detached_seconds, burst.gone_seconds) = remove(&site.client, &site.ns).await?;
     burst.reloads = Some((created, site.count_reloads().await?.since(edited)));
+    let final_peak_mib = memory(site.operator.pid()?, "VmHWM:")?;
     site.stop(cluster)?;
     Ok(Growth {
         has_extensions,
         burst,
         edit_seconds,
         edit_reloads: edited.since(created),
+        idle_requests,
+        final_peak_mib,
     })
 }
 

@@ -48,10 +48,10 @@ pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
         b.gone_seconds
     });
     let (creating, deleting) = ours.reloads.unwrap_or_default();
-    for (what, reloads) in [("create", creating), ("delete", deleting)] {
+    for (what, reloads) in [("create (goal ≤ 2)", creating), ("delete", deleting)] {
         let _ = writeln!(
             text,
-            "| reloads of Tyk to {what} (goal ≤ 2) | {} | – | – |",
+            "| reloads of Tyk to {what} | {} | – | – |",
             format_reloads(reloads)
         );
     }
@@ -90,9 +90,10 @@ pub(super) fn format_edits(edits: &Edits) -> String {
 
 pub(super) fn format_growth(all: &[Growth]) -> String {
     let mut text = "| routes | extensions | all POSTs | last POST to the last write | reloads | CPU time | memory, peak | \
-                    one edit | its reloads | last DELETE to the last route gone | reloads |\n"
+                    one edit | its reloads | idle requests | last DELETE to the last route gone | reloads | \
+                    peak with the deletion |\n"
         .to_owned();
-    let _ = writeln!(text, "{}|", "|---".repeat(11));
+    let _ = writeln!(text, "{}|", "|---".repeat(13));
     for one in all {
         let (burst, (creating, deleting)) = (&one.burst, one.burst.reloads.unwrap_or_default());
         let cells = [
@@ -105,8 +106,10 @@ pub(super) fn format_growth(all: &[Growth]) -> String {
             format!("{:.0} MiB, {:.0} MiB", burst.rss_mib, burst.peak_rss_mib),
             format!("{:.2} s", one.edit_seconds),
             format_reloads(one.edit_reloads),
+            one.idle_requests.to_string(),
             format!("{:.2} s", burst.gone_seconds),
             format_reloads(deleting),
+            format!("{:.0} MiB", one.final_peak_mib),
         ];
         let _ = writeln!(text, "| {} |", cells.join(" | "));
     }

@@ -115,19 +115,25 @@ impl KeyTrial {
         self.measure(self.create("GarageKey", size, spec)).await
     }
 
-    /// Waits until no key has `status.sweepAfter`, and counts the requests until then. After a failed creation, the operator
-    /// looks once more for a leaked key at that time.
-    async fn await_sweeps(&self) -> Result<PhaseCost> {
+    /// Waits for the work that follows the last ready key, and counts its requests. A new Secret makes the operator read its
+    /// key once more, and a failed creation makes it look for a leaked key at `status.sweepAfter`.
+    async fn await_aftermath(&self) -> Result<PhaseCost> {
         let resource = kind(GROUP, "v1beta1", "GarageKey", "garagekeys");
         let api =
             Api::<DynamicObject>::namespaced_with(self.cluster.client().await?, self.stage.ns(), &resource);
-        self.measure(crate::wait::eventually("every sweep done", LIMIT, || async {
-            let keys = api.list(&Default::default()).await.map_err(|e| e.to_string())?;
-            let is_due = |key: &&DynamicObject| key.data.pointer("/status/sweepAfter").is_some();
-            match keys.iter().filter(is_due).count() {
-                0 => Ok(()),
-                count => Err(format!("{count} keys have status.sweepAfter")),
-            }
+        let count_reads = || Ok::<_, Error>(count_calls(self.cluster, &self.garage, 0)?.remove("GetKeyInfo"));
+        let is_over = async || {
+            let before = count_reads()?;
+            tokio::time::sleep(super::QUIET).await;
+            let keys = api.list(&Default::default()).await?;
+            let is_due = |key: &DynamicObject| key.data.pointer("/status/sweepAfter").is_some();
+            Ok::<_, Error>(before == count_reads()? && !keys.iter().any(is_due))
+        };
+        self.measure(crate::wait::eventually("the keys at rest", LIMIT, || async {
+            let is_over = is_over().await.map_err(|e| e.to_string())?;
+            is_over
+                .then_some(())
+                .ok_or_else(|| "the operator still reads keys".to_owned())
         }))
         .await
     }
@@ -331,7 +337,7 @@ struct KeyFigures {
     keys: PhaseCost,
     raw_buckets: PhaseCost,
     raw_keys: PhaseCost,
-    sweeps: PhaseCost,
+    aftermath: PhaseCost,
     idle_minute: PhaseCost,
     idle_cpu_seconds: f64,
     rss_mib: f64,
@@ -351,7 +357,7 @@ pub async fn run(cluster: &'static Cluster, size: usize) -> Result<PathBuf> {
     let trial = KeyTrial::start(&s).await?;
     say(format!("{size} buckets and keys: the operator"));
     let (buckets, keys) = (trial.create_buckets(size).await?, trial.create_keys(size).await?);
-    let sweeps = trial.await_sweeps().await?;
+    let aftermath = trial.await_aftermath().await?;
     say(format!("{size} buckets and keys: an idle minute"));
     let process = trial.operator.pid()?;
     let before = cpu(process)?;
@@ -375,7 +381,7 @@ pub async fn run(cluster: &'static Cluster, size: usize) -> Result<PathBuf> {
         keys,
         raw_buckets,
         raw_keys,
-        sweeps,
+        aftermath,
         idle_minute,
         idle_cpu_seconds,
         rss_mib,
@@ -447,8 +453,8 @@ fn format_table(figures: &KeyFigures) -> String {
             figures.rss_mib, figures.peak_rss_mib
         ),
         format!(
-            "| calls to Garage until failed creations are swept | {} |",
-            format_tally(&figures.sweeps.garage)
+            "| calls to Garage after the last key is ready | {} |",
+            format_tally(&figures.aftermath.garage)
         ),
         format!("| CPU in an idle minute | {:.2} s |", figures.idle_cpu_seconds),
         format!(

@@ -296,7 +296,7 @@ serviceAccount:
   # Annotations of the account.
   annotations: {}
 
-# Requests and limits of the Pod. With 10 000 buckets it took 101 MiB.
+# Requests and limits of the Pod. With 10 000 buckets it took 80 MiB.
 resources:
   requests: {cpu: 20m, memory: 64Mi}
   limits: {memory: 256Mi}

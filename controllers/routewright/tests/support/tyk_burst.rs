@@ -122,7 +122,7 @@ pub struct Burst {
     pub server: ApiServer,
     pub tyk: Arc<SlowGateway>,
     pub leadership: Leadership,
-    process: Option<(App, Arc<AtomicBool>)>,
+    process: Option<App>,
 }
 
 impl Burst {
@@ -156,13 +156,12 @@ impl Burst {
             },
             ..support::options()
         };
-        let (tyk, is_alive) = (Arc::clone(&self.tyk), Arc::new(AtomicBool::new(true)));
-        let alive = Arc::clone(&is_alive);
+        let tyk = Arc::clone(&self.tyk);
         let overrides = Overrides {
             tyk: Some(Arc::new(move |context, drifted| {
-                let (connector, alive) = (Arc::new(Direct(Arc::clone(&tyk))), Arc::clone(&alive));
+                let connector = Arc::new(Direct(Arc::clone(&tyk)));
                 let leadership = context.leadership.clone();
-                let may_write = Arc::new(move || alive.load(Ordering::SeqCst) && leadership.may_act());
+                let may_write = Arc::new(move || leadership.may_act());
                 Reach {
                     sync: Arc::new(ActorPool::new(
                         connector,
@@ -183,14 +182,12 @@ impl Burst {
             &options,
             overrides,
         );
-        self.process = Some((app.unwrap(), is_alive));
+        self.process = Some(app.unwrap());
     }
 
-    /// Stops the operator, and waits until its actors have noticed.
+    /// Stops the operator, which ends its leadership, and waits until its actors have noticed.
     pub async fn stop(&mut self) {
-        let (app, is_alive) = self.process.take().unwrap();
-        app.shutdown().await;
-        is_alive.store(false, Ordering::SeqCst);
+        self.process.take().unwrap().shutdown().await;
         sleep(Duration::from_secs(400)).await;
     }
 

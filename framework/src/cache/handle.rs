@@ -57,7 +57,6 @@ impl<K: Cached> Handle<K> {
         Lookup {
             cache: self.0.cache.load_full(),
             scope: Arc::clone(&self.0.scope),
-            dyntype: self.0.dyntype.clone(),
         }
     }
 

@@ -29,6 +29,7 @@ pub(crate) mod decode;
 mod handle;
 mod health;
 mod hub;
+mod objects;
 pub(crate) mod pacing;
 pub mod presence;
 mod relist;

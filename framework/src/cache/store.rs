@@ -10,17 +10,14 @@ use std::{
     },
 };
 
-use kube::{
-    Resource,
-    core::ObjectMeta,
-    runtime::reflector::{ObjectRef, Store},
-};
+use kube::{Resource, core::ObjectMeta};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 
 use super::{
     decode::DecodeFailure,
     health::{Problem, SourceStatus},
+    objects::ObjectSet,
     scope::Scope,
 };
 
@@ -128,7 +125,7 @@ impl ObjectName {
 /// The data of one start of a watch. No lock here is held while a listener runs.
 #[derive(Debug)]
 pub(super) struct Cache<K: Cached> {
-    pub(super) store: Store<K>,
+    pub(super) store: ObjectSet<K>,
     pub(super) complete: AtomicBool,
     /// In the order of the scope.
     pub(super) sources: Mutex<Vec<SourceStatus>>,
@@ -157,11 +154,10 @@ impl<K: Cached> Cache<K> {
 pub struct Lookup<K: Cached> {
     pub(super) cache: Option<Arc<Cache<K>>>,
     pub(super) scope: Arc<Scope>,
-    pub(super) dyntype: K::DynamicType,
 }
 
 impl<K: Cached> Lookup<K> {
-    fn objects(&self) -> Option<&Store<K>> {
+    fn objects(&self) -> Option<&ObjectSet<K>> {
         self.cache.as_deref().map(|c| &c.store)
     }
 
@@ -216,10 +212,7 @@ impl<K: Cached> Lookup<K> {
         let coverage = self.coverage_of(namespace);
         let cache = self.cache.as_ref();
         if let Some(cache) = cache.filter(|c| c.complete.load(Ordering::Acquire)) {
-            let last = match namespace {
-                Some(namespace) => self.get(namespace, name),
-                None => self.get_cluster(name),
-            };
+            let last = cache.store.get(namespace, name);
             if let Some(error) = cache.decode_error(namespace, name) {
                 return Found::NotDecodable { error, last };
             }
@@ -238,30 +231,31 @@ impl<K: Cached> Lookup<K> {
 
     /// A namespaced object.
     pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<K>> {
-        let key = ObjectRef::new_with(name, self.dyntype.clone()).within(namespace);
-        // kube falls back to a cluster-scoped object of that name
-        self.objects()?.get(&key).filter(|o| o.meta().namespace.is_some())
+        self.get_in(Some(namespace), name)
     }
 
     /// A cluster-scoped object.
     pub fn get_cluster(&self, name: &str) -> Option<Arc<K>> {
-        self.objects()?
-            .get(&ObjectRef::new_with(name, self.dyntype.clone()))
+        self.get_in(None, name)
+    }
+
+    pub(crate) fn get_in(&self, namespace: Option<&str>, name: &str) -> Option<Arc<K>> {
+        self.objects()?.get(namespace, name)
     }
 
     /// All objects, as they are now.
     pub fn all(&self) -> Vec<Arc<K>> {
-        self.objects().map(Store::state).unwrap_or_default()
+        self.filter(|_| true)
     }
 
     /// Returns the objects that match. `wanted` runs under a lock and must be quick.
     pub fn filter(&self, wanted: impl Fn(&K) -> bool) -> Vec<Arc<K>> {
-        self.objects().map(|s| s.state_filter(wanted)).unwrap_or_default()
+        self.objects().map(|s| s.filter(wanted)).unwrap_or_default()
     }
 
     /// Counts the objects.
     pub fn len(&self) -> usize {
-        self.objects().map_or(0, Store::len)
+        self.objects().map_or(0, ObjectSet::len)
     }
 
     /// Whether the cache is empty or the watch is stopped.
@@ -269,8 +263,8 @@ impl<K: Cached> Lookup<K> {
         self.len() == 0
     }
 
-    /// kube's own store, for `applier`; `None` if the watch is not running.
-    pub fn reflector(&self) -> Option<Store<K>> {
-        self.objects().cloned()
+    /// Whether the watch was running when this lookup was taken.
+    pub(crate) fn is_running(&self) -> bool {
+        self.cache.is_some()
     }
 }

@@ -5,13 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use kube::{
-    Resource,
-    runtime::{
-        reflector::{ObjectRef, store::Writer},
-        watcher::Event,
-    },
-};
+use kube::{Resource, runtime::watcher::Event};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -19,6 +13,7 @@ use super::{
     change::Change,
     decode::{DecodeFailure, Decoded},
     health::{Problem, SourceStatus},
+    objects::ObjectSet,
     store::{Cache, Cached, ObjectName},
 };
 use crate::error::ErrorClass;
@@ -33,11 +28,9 @@ pub(super) type Broadcast<'a, K> = &'a dyn Fn(Change<K>);
 pub(super) struct StoreWriter<K: Cached> {
     pub(super) cache: Arc<Cache<K>>,
     kind: String,
-    dyntype: K::DynamicType,
     ready: watch::Sender<bool>,
-    writer: Writer<K>,
-    /// The first list, until every namespace is complete. Boxed, or each spare slot would have the size of an object.
-    first_list: Option<HashMap<ObjectName, Box<K>>>,
+    /// The first list, until every namespace is complete.
+    first_list: Option<HashMap<ObjectName, Arc<K>>>,
     sources: Vec<SourceProgress>,
     /// Until the relist with this number, a listed object may differ from the cached one of the same resourceVersion.
     trusted_from: u64,
@@ -54,29 +47,21 @@ struct SourceProgress {
 }
 
 impl<K: Cached> StoreWriter<K> {
-    pub(super) fn new(
-        kind: &str,
-        dyntype: &K::DynamicType,
-        namespaces: &[Option<String>],
-        ready: watch::Sender<bool>,
-    ) -> Self {
-        let writer = Writer::<K>::new(dyntype.clone());
+    pub(super) fn new(kind: &str, namespaces: &[Option<String>], ready: watch::Sender<bool>) -> Self {
         let statuses = namespaces.iter().cloned().map(|namespace| SourceStatus {
             namespace,
             ..SourceStatus::default()
         });
         Self {
             cache: Arc::new(Cache {
-                store: writer.as_reader(),
+                store: ObjectSet::new(),
                 complete: false.into(),
                 sources: Mutex::new(statuses.collect()),
                 problem: Mutex::default(),
                 undecodable: Mutex::default(),
             }),
             kind: kind.to_owned(),
-            dyntype: dyntype.clone(),
             ready,
-            writer,
             first_list: Some(HashMap::new()),
             sources: vec![SourceProgress::default(); namespaces.len()],
             trusted_from: 0,
@@ -164,7 +149,13 @@ impl<K: Cached> StoreWriter<K> {
         let mut gone: Vec<_> = self.cache.undecodable.lock().keys().cloned().collect();
         match &self.first_list {
             Some(first) => gone.extend(first.keys().cloned()),
-            None => gone.extend(self.cache.store.state().iter().map(|o| ObjectName::of(o.meta()))),
+            None => gone.extend(
+                self.cache
+                    .store
+                    .filter(|_| true)
+                    .iter()
+                    .map(|o| ObjectName::of(o.meta())),
+            ),
         }
         gone.retain(|key| is_here(key) && !seen.contains(key));
         for key in gone {
@@ -193,11 +184,9 @@ impl<K: Cached> StoreWriter<K> {
         if self.first_list.is_none() || !self.is_listed() {
             return;
         }
-        for (_, object) in self.first_list.take().unwrap_or_default() {
-            self.writer.apply_watcher_event(&Event::InitApply(*object));
-        }
-        self.writer.apply_watcher_event(&Event::InitDone);
-        for new in self.cache.store.state() {
+        let listed = self.first_list.take().unwrap_or_default();
+        self.cache.store.insert_all(listed.into_values());
+        for new in self.cache.store.filter(|_| true) {
             notify(Change::Applied { old: None, new });
         }
         self.cache.complete.store(true, Ordering::Release);
@@ -214,7 +203,7 @@ impl<K: Cached> StoreWriter<K> {
         object.meta_mut().managed_fields = None;
         if let Some(first) = &mut self.first_list {
             self.cache.undecodable.lock().remove(&key);
-            first.insert(key, Box::new(object));
+            first.insert(key, Arc::new(object));
             return;
         }
         let mut old = self.get_stored(&key);
@@ -228,12 +217,11 @@ impl<K: Cached> StoreWriter<K> {
         }
         let version = &object.meta().resource_version;
         let has_changed = old.as_ref().is_none_or(|o| o.meta().resource_version != *version);
-        if has_changed {
-            self.writer.apply_watcher_event(&Event::Apply(object));
-        }
+        let new = has_changed.then(|| Arc::new(object));
+        self.cache.store.insert_all(new.clone());
         // After the write: a reader in between must not find the object absent.
         self.cache.undecodable.lock().remove(&key);
-        if has_changed && let Some(new) = self.get_stored(&key) {
+        if let Some(new) = new {
             notify(Change::Applied { old, new });
         }
     }
@@ -265,14 +253,12 @@ impl<K: Cached> StoreWriter<K> {
                 first.remove(key);
             }
         } else if let Some(old) = self.get_stored(key).filter(|old| is_gone(old)) {
-            self.writer.apply_watcher_event(&Event::Delete(K::clone(&old)));
+            self.cache.store.remove(key.namespace.as_deref(), &key.name);
             notify(Change::Deleted { old });
         }
     }
 
     fn get_stored(&self, key: &ObjectName) -> Option<Arc<K>> {
-        let mut reference = ObjectRef::new_with(&key.name, self.dyntype.clone());
-        reference.namespace.clone_from(&key.namespace);
-        self.cache.store.get(&reference)
+        self.cache.store.get(key.namespace.as_deref(), &key.name)
     }
 }

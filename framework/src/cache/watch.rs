@@ -50,7 +50,7 @@ pub(super) struct EventGate<K: Cached> {
 impl<K: Cached> SharedWatch<K> {
     /// Creates an empty store and returns the epoch of this start.
     pub(super) fn open_store(&self, namespaces: &[Option<String>]) -> u64 {
-        let writer = StoreWriter::new(&self.label.kind, &self.dyntype, namespaces, self.ready.clone());
+        let writer = StoreWriter::new(&self.label.kind, namespaces, self.ready.clone());
         let mut gate = self.gate.lock();
         self.cache.store(Some(Arc::clone(&writer.cache)));
         gate.writer = Some(writer);

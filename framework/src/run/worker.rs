@@ -1,15 +1,11 @@
-//! One running controller: (store, triggers, stack) on kube's `applier`, which takes from our ready queue. Waits for the
-//! caches, drains on stop. The supervisor decides when it runs; the queue decides the order.
+//! One running controller: starts a reconcile for each object that the ready queue admits. Waits for the caches, and drains
+//! on stop. The supervisor decides when it runs; the queue decides the order.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use futures::{FutureExt, StreamExt, future::BoxFuture, pin_mut};
-use kube::{
-    Resource,
-    core::ObjectMeta,
-    runtime::controller::{Action, Config, Error, applier},
-};
-use tokio::{sync::Semaphore, time::Instant};
+use futures::{FutureExt, StreamExt, future::BoxFuture};
+use kube::{Resource, core::ObjectMeta, runtime::reflector::ObjectRef};
+use tokio::{sync::Semaphore, task::coop::consume_budget, time::Instant};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tower::ServiceExt;
 
@@ -18,7 +14,7 @@ use super::{
     workqueue::{RunningQueue, WorkQueue, object_ref},
 };
 use crate::backoff::{Jitter, doubled};
-use crate::cache::{Cached, Handle};
+use crate::cache::{Cached, Handle, Lookup};
 use crate::error::{ErrorClass, ReconcileError};
 use crate::metrics::Queue;
 use crate::outcome::Outcome;
@@ -117,7 +113,6 @@ where
     let ControllerSpec {
         objects, triggers, ..
     } = spec;
-    // `applier` cannot be stopped before its store is ready, so it starts only afterwards.
     let caches = async {
         objects.ready().await;
         futures::future::join_all(spec.waits).await;
@@ -127,15 +122,17 @@ where
         () = stop.cancelled() => return Ended::BeforeSync,
         () = caches => {}
     }
-    let Some(store) = objects.store().reflector() else {
+    let store = objects.store();
+    if !store.is_running() {
         tracing::warn!(controller = %spec.name, "the watch was stopped before its controller");
         return Ended::BeforeSync;
-    };
+    }
     // Enqueue every object: an earlier run of this controller leaves no triggers for its interrupted reconciles (the lease
     // was lost) or its timed requeues.
     let queue = triggers.running();
-    triggers.push_all(&objects.store());
-    let worker = Arc::new(Worker {
+    triggers.push_all(&store);
+    let worker = Worker {
+        store,
         name: spec.name,
         stack: spec.stack,
         forget: spec.forget,
@@ -146,29 +143,17 @@ where
         ready: ReadyQueue::new(spec.concurrency),
         resumed: Arc::new(Semaphore::new(usize::from(spec.concurrency.max(1)))),
         failures: PerObject::default(),
-    });
+    };
     worker.counters.max_concurrent.set(i64::from(spec.concurrency));
     running();
 
-    let admitted = worker.ready.admit(triggers).map(Ok::<_, Infallible>);
-    let starter = Arc::clone(&worker);
-    let results = applier(
-        move |object, _| Arc::clone(&starter).start_reconcile(object),
-        |_: Arc<K>, _: &ReconcileError, _| Action::await_change(),
-        Arc::new(()),
-        store,
-        admitted.take_until(stop.clone().cancelled_owned()),
-        // The ready queue limits the concurrency.
-        Config::default().concurrency(0),
-    );
-    let run = async move {
-        pin_mut!(results);
-        while let Some(result) = results.next().await {
-            if let Err(error) = result {
-                worker.handle_error(error);
-            }
-        }
-    };
+    // An object that has left the cache needs no await, so a burst of deletions would keep the thread from other tasks.
+    let admitted = worker.ready.admit(triggers);
+    let admitted = admitted
+        .then(|name| consume_budget().map(|()| name))
+        .take_until(stop.cancelled());
+    // The ready queue limits the concurrency.
+    let run = admitted.for_each_concurrent(None, |name| worker.start_reconcile(&name));
     let limit = async {
         stop.cancelled().await;
         tokio::time::sleep(spec.drain).await;
@@ -183,6 +168,7 @@ where
 /// The state that the reconciles of one running controller share.
 struct Worker<K: Cached + Resource<DynamicType = ()>> {
     name: String,
+    store: Lookup<K>,
     stack: BoxReconcile<K>,
     forget: Option<Forget>,
     resync: Option<Duration>,
@@ -197,10 +183,12 @@ struct Worker<K: Cached + Resource<DynamicType = ()>> {
 }
 
 impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
-    fn start_reconcile(
-        self: Arc<Self>,
-        object: Arc<K>,
-    ) -> impl Future<Output = Result<Action, ReconcileError>> + Unpin {
+    /// Starts the reconcile of an admitted object. The future requeues the object, and cancels the reconcile when dropped.
+    fn start_reconcile(&self, name: &ObjectRef<K>) -> impl Future<Output = ()> + use<'_, K> {
+        let Some(object) = self.store.get_in(name.namespace.as_deref(), &name.name) else {
+            self.forget_object(name);
+            return std::future::ready(()).left_future();
+        };
         let slot = self.create_slot(&object);
         let mut request = Request::new(Arc::clone(&object));
         request.slot = slot.clone();
@@ -208,8 +196,9 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
         let run = self.stack.clone().oneshot(request);
         let started = Instant::now();
         self.queue.record_start(object.meta());
-        // `applier` polls everything in one task; a task of its own spreads the work over the threads.
-        AbortOnDropHandle::new(tokio::spawn(run)).map(move |joined| {
+        // A task per reconcile spreads the work over the threads.
+        let task = AbortOnDropHandle::new(tokio::spawn(run));
+        let finish = task.map(move |joined| {
             // The layers drop the request before the status write, and the slot must last longer.
             drop(slot);
             self.counters.work.observe(started.elapsed().as_secs_f64());
@@ -221,9 +210,8 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
                 })
             });
             self.requeue_object(object.meta(), &result);
-            // The ready queue keeps the timers, not `applier`.
-            result.map(|_| Action::await_change())
-        })
+        });
+        finish.right_future()
     }
 
     fn create_slot(&self, object: &Arc<K>) -> Slot {
@@ -238,8 +226,15 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
     fn requeue_object(&self, meta: &ObjectMeta, result: &Result<Outcome, ReconcileError>) {
         let [namespace, name, uid] =
             [&meta.namespace, &meta.name, &meta.uid].map(|text| text.as_deref().unwrap_or_default());
-        if result.is_ok() {
-            self.failures.remove(namespace, name);
+        match result {
+            Ok(_) => self.failures.remove(namespace, name),
+            Err(error) => tracing::warn!(
+                controller = %self.name,
+                namespace,
+                %name,
+                class = error.class.label(),
+                "an error passed the stack and is tried again: {error}"
+            ),
         }
         if let Ok(Outcome::Failed { retry: Some(_), .. }) | Err(_) = result {
             self.counters.retries.inc();
@@ -263,26 +258,14 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
             .finish_run(&object_ref(meta.namespace.as_deref(), name), ran, wait);
     }
 
-    fn handle_error(&self, error: Error<ReconcileError, Infallible>) {
-        match error {
-            Error::ObjectNotFound(gone) => {
-                let (namespace, name) = (gone.namespace.as_deref(), &gone.name);
-                self.queue.record_not_found(namespace, name);
-                self.ready
-                    .finish_run(&object_ref(namespace, name), Ran::Worked, None);
-                self.failures.remove(namespace.unwrap_or_default(), name);
-                if let Some(forget) = &self.forget {
-                    forget(namespace.unwrap_or_default(), name);
-                }
-            }
-            Error::ReconcilerFailed(error, object) => tracing::warn!(
-                controller = %self.name,
-                namespace = object.namespace.as_deref().unwrap_or_default(),
-                name = %object.name,
-                class = error.class.label(),
-                "an error passed the stack and is tried again: {error}"
-            ),
-            error => tracing::error!(controller = %self.name, "{error}"),
+    /// Drops the state of a triggered object that has left the cache.
+    fn forget_object(&self, gone: &ObjectRef<K>) {
+        let (namespace, name) = (gone.namespace.as_deref(), &gone.name);
+        self.queue.record_not_found(namespace, name);
+        self.ready.finish_run(gone, Ran::Worked, None);
+        self.failures.remove(namespace.unwrap_or_default(), name);
+        if let Some(forget) = &self.forget {
+            forget(namespace.unwrap_or_default(), name);
         }
     }
 }

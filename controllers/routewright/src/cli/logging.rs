@@ -71,9 +71,6 @@ impl Level {
 
 /// kube logs each failed request at level ERROR. Our callers log the same failure with the object's name.
 const TWICE: &str = "kube_client::client::builder=off";
-/// kube enters its span around every running reconcile whenever one of them wakes. That took a quarter of the CPU time while a
-/// thousand routes waited for Tyk, and no log line needs the span.
-const RUNNER_SPAN: &str = "kube_runtime::controller=warn";
 /// The target under which kube logs the whole body of an answer that it cannot decode. The body may be a Secret.
 const BODIES: &str = "kube_client::client";
 
@@ -98,12 +95,10 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     if let Some(word) = level.split(',').map(str::trim).find(lone) {
         return Err(wrong(format!("{word:?} is no level")));
     }
-    let mut text = level.to_owned();
-    for (library, directive) in [("kube_client", TWICE), ("kube_runtime", RUNNER_SPAN)] {
-        if !level.contains(library) {
-            text = format!("{text},{directive}");
-        }
-    }
+    let text = match level.contains("kube_client") {
+        true => level.to_owned(),
+        false => format!("{level},{TWICE}"),
+    };
     EnvFilter::try_new(text).map_err(|_| wrong("is no filter".to_owned()))
 }
 
@@ -273,20 +268,6 @@ mod tests {
             );
             let logged = log_read(exclude_bodies(parse_filter(level).unwrap())).await;
             assert!(!logged.contains("hunter2"), "{level}: {logged}");
-        }
-    }
-
-    #[test]
-    fn the_span_of_kubes_runner_exists_only_on_request() {
-        for (level, exists) in [
-            ("info", false),
-            ("debug", false),
-            ("info,kube_runtime=info", true),
-        ] {
-            let logger = tracing_subscriber::registry().with(parse_filter(level).unwrap());
-            let _logging = tracing::subscriber::set_default(logger);
-            let span = tracing::info_span!(target: "kube_runtime::controller", "reconciling object");
-            assert_eq!(!span.is_disabled(), exists, "{level}");
         }
     }
 

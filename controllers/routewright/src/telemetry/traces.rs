@@ -137,7 +137,7 @@ impl Traces {
     where
         S: Subscriber + for<'a> LookupSpan<'a> + Send + Sync,
     {
-        // kube_runtime has a span around each reconcile that would be a second root; kube_client's are the API calls.
+        // The spans of kube_client are the API calls.
         let wanted = Targets::new()
             .with_target("reconcile_kit", LevelFilter::INFO)
             .with_target("routewright", LevelFilter::INFO)

@@ -241,7 +241,7 @@ async fn stopping_drops_the_store_and_a_new_start_has_a_new_one() {
     drop(second);
     assert_eq!(told.take(), ["new a", "ready", "stopped"]);
     assert!(!typed.is_ready());
-    assert!(typed.store().reflector().is_none());
+    assert!(!typed.store().is_running());
     until("the end of the watch", || api.watches() == 0).await;
 
     api.delete(INGRESSES, "ns", "a");

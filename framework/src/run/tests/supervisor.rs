@@ -468,10 +468,7 @@ async fn a_kind_that_appears_is_reconciled_without_a_restart_and_one_that_vanish
     server.delete("CustomResourceDefinition", "", "things.example.org");
     until("stopped", || operator.state() == UnitState::WaitingForApi).await;
     let things = operator.hub.typed::<Thing>(&Scope::All, &Selector::default());
-    assert!(
-        things.store().reflector().is_none(),
-        "the store went with the kind"
-    );
+    assert!(!things.store().is_running(), "the store went with the kind");
     operator.take();
 
     server.create(thing_crd());

@@ -402,3 +402,34 @@ async fn an_api_whose_deletion_is_refused_keeps_its_path_from_its_successor() {
         assert_eq!(ids(), [id(2)], "{mode:?}");
     }
 }
+
+#[tokio::test]
+async fn a_new_process_reloads_before_a_deletion_only_if_the_gateway_does_not_show_the_api() {
+    for (unloaded, reloads) in [("nothing", 1), ("update", 1), ("deletion", 1), ("creation", 2)] {
+        // given a change that the last process did not load before it ended
+        let stage = Stage::new(Mode::OpenSource).await;
+        let client = stage.given.connect(&stage.connection).await.unwrap();
+        if unloaded != "creation" {
+            stage.clean(job("a", vec![api(1, "/a")])).await;
+        }
+        let document = stamp(version(1, "/a", 2), &owner("a")).document;
+        match unloaded {
+            "update" | "creation" => client.write_document(&id(1), &document, true).await.unwrap(),
+            "deletion" => assert!(!client.delete(&id(1)).await.unwrap()),
+            _ => {}
+        }
+        stage.leads.store(false, std::sync::atomic::Ordering::SeqCst);
+        // when a new process removes the API
+        let (next, before) = (stage.again(), count_reloads(&stage));
+        next.clean(removal("a", &[1])).await;
+        // then no file is left for a later reload to serve
+        let tyk = next.tyk();
+        assert!(tyk.files().is_empty() && tyk.loaded().is_empty(), "{unloaded}");
+        assert_eq!(count_reloads(&next) - before, reloads, "{unloaded}");
+    }
+}
+
+fn count_reloads(stage: &Stage) -> usize {
+    let is_reload = |line: &&String| line.ends_with("/tyk/reload/group");
+    stage.log().iter().filter(is_reload).count()
+}

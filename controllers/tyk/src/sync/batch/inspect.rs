@@ -71,6 +71,13 @@ impl Batch<'_> {
         going
     }
 
+    /// Whether the latest version of a document could spare it from removal. Otherwise any loaded version of the route is
+    /// reason enough to delete the id, and an id that Tyk does not show is read again after a reload.
+    pub(super) fn depends_on_version(&self, removal: &Removal) -> bool {
+        let job = self.find_job(removal.job);
+        removal.unloadable || job.is_none_or(|job| !job.wanted_elsewhere.is_empty())
+    }
+
     /// Whether a document that is to go from this Tyk was written by another name of it, and is wanted by that name.
     fn is_wanted_elsewhere(&self, removal: &Removal, document: &Summary) -> bool {
         let Some(there) = document.other_name(&self.shared.here) else {

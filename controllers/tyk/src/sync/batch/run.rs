@@ -154,8 +154,9 @@ impl Batch<'_> {
             certificates.extend(due.certificates.into_iter().map(|certificate| (job, certificate)));
         }
         // The last write or deletion of an earlier process may not be loaded, and no read would show that.
-        let reads = !removals.is_empty() || writes.iter().any(|write| !write.known);
-        if reads
+        let needs_current = removals.iter().any(|removal| self.depends_on_version(removal))
+            || writes.iter().any(|write| !write.known);
+        if needs_current
             && self.is_dirty
             && let Err(error) = self.reload().await
         {

@@ -162,7 +162,7 @@ impl ActionPlanner<'_> {
                 .entrances
                 .iter()
                 .any(|entrance| *entrance != destination)
-            && self.gateway.listeners.iter().any(|listener| {
+            && self.gateway.claiming_listeners().any(|(_, listener)| {
                 (listener.secure, listener.port) == destination
                     && find_port(listener) == self.port
                     && is_reached(listener.hostname.as_deref())

@@ -87,7 +87,8 @@ pub(super) fn report_ignored(gateway: &Gateway, addresses: &[(&str, String)], pr
             programmed.message.push_str("; ");
         }
         programmed.message.push_str(&format!(
-            "spec.addresses is ignored ({}): the address is that of the Service of the data plane",
+            "spec.addresses is ignored ({}): the address is that of the Service of the data plane; enable the extension \
+             static-addresses to check it",
             text::list(unmet)
         ));
     }

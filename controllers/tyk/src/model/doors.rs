@@ -15,7 +15,7 @@ use crate::{
     ranked::{ID_HOSTS, TykPort},
 };
 
-/// The most guards of one route. Any team with a ListenerSet can add hostnames, so an excess must not refuse the route.
+/// The most guards of one route, unless its Gateways' own listeners need more. Any team with a ListenerSet can add hostnames, so an excess must not refuse the route.
 pub(super) const MAX_GUARDS: usize = 512;
 
 /// The listeners of a route that Tyk serves on one port.
@@ -29,9 +29,17 @@ pub(super) struct Door<'a> {
     pub(super) hosts: BTreeMap<Option<String>, usize>,
     /// The valid listeners.
     pub(super) listeners: Vec<&'a ListenerFacts>,
-    /// The hostnames of other listeners that the route must not serve, each with the route's host that covers it. In the
-    /// order of the listeners, after the guard for ids.
-    pub(super) guards: IndexMap<&'a str, Option<String>>,
+    /// The hostnames of other listeners that the route must not serve. In the order of the listeners, after the guard for ids.
+    pub(super) guards: IndexMap<&'a str, Guard>,
+}
+
+/// Keeps a route away from one hostname.
+#[derive(Debug, Default)]
+pub(super) struct Guard {
+    /// The route's host that covers the hostname.
+    pub(super) host: Option<String>,
+    /// The index of a ListenerSet's listener, which grows with the set's youth. `None`: the guard is never dropped.
+    set_listener: Option<usize>,
 }
 
 /// The doors of a route on one Gateway; `None` is Tyk's main port.
@@ -57,27 +65,32 @@ pub(super) fn find_doors<'a>(
         let is_valid = listener.broken.is_none();
         door.listeners.extend(is_valid.then_some(listener));
         let siblings = gateway
-            .listeners
-            .iter()
-            .filter(|other| other.port == listener.port);
-        let narrower: Vec<&str> = siblings
-            .filter_map(|other| other.hostname.as_deref())
-            .filter(|name| {
+            .claiming_listeners()
+            .filter(|(_, other)| other.port == listener.port);
+        let narrower: Vec<(&str, Option<usize>)> = siblings
+            .filter_map(|(index, other)| {
+                Some((other.hostname.as_deref()?, other.set.as_ref().map(|_| index)))
+            })
+            .filter(|(name, _)| {
                 Some(*name) != listener.hostname.as_deref()
                     && host::covers(listener.hostname.as_deref(), name)
             })
             .collect();
         for host in listener.effective(&route.hostnames) {
-            let is_owned = |name: &&str| host.as_deref().is_some_and(|host| host::covers(Some(name), host));
-            if narrower.iter().any(is_owned) {
+            let is_owned = |name: &str| host.as_deref().is_some_and(|host| host::covers(Some(name), host));
+            if narrower.iter().any(|(name, _)| is_owned(name)) {
                 continue;
             }
             if is_valid {
                 if host.is_none() {
-                    door.guards.shift_insert(0, ID_HOSTS, None);
+                    door.guards.shift_insert(0, ID_HOSTS, Guard::default());
                 }
-                for name in narrower.iter().filter(|name| host::covers(host.as_deref(), name)) {
-                    door.guards.entry(name).or_insert_with(|| host.clone());
+                for &(name, set_listener) in narrower
+                    .iter()
+                    .filter(|(name, _)| host::covers(host.as_deref(), name))
+                {
+                    let host = host.clone();
+                    door.guards.entry(name).or_insert(Guard { host, set_listener });
                 }
                 door.hosts.entry(host.clone()).or_insert(parent);
             }
@@ -91,16 +104,19 @@ pub(super) fn find_doors<'a>(
     doors
 }
 
-/// Drops the guards beyond `room`, but never the guard for ids. Returns whether any was dropped.
+/// Drops the guards beyond `room`, for the listeners of the youngest ListenerSets on any port. So a tenant cannot displace
+/// the guard of an older listener by adding listeners. Returns whether any guard was dropped.
 pub(super) fn limit_guards(doors: &mut Doors<'_>, room: &mut usize) -> bool {
-    let mut has_dropped = false;
+    let guards = doors.values().flat_map(|door| door.guards.values());
+    let mut listeners: Vec<Option<usize>> = guards.map(|guard| guard.set_listener).collect();
+    listeners.sort_unstable();
+    let first_dropped = listeners.iter().skip(*room).find_map(|listener| *listener);
+    *room = room.saturating_sub(listeners.len());
+    let Some(end) = first_dropped else {
+        return false;
+    };
     for Door { guards, .. } in doors.values_mut() {
-        let kept = (*room)
-            .max(usize::from(guards.contains_key(ID_HOSTS)))
-            .min(guards.len());
-        has_dropped |= kept < guards.len();
-        guards.truncate(kept);
-        *room = room.saturating_sub(kept);
+        guards.retain(|_, guard| guard.set_listener.is_none_or(|index| index < end));
     }
-    has_dropped
+    true
 }

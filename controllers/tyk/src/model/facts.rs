@@ -104,6 +104,15 @@ pub(super) struct GatewayFacts {
     pub(super) listeners: Vec<ListenerFacts>,
 }
 
+impl GatewayFacts {
+    /// Returns the listeners that affect other listeners and their routes, each with its index. A refused listener of a
+    /// ListenerSet does not, because its owner may be any tenant.
+    pub(super) fn claiming_listeners(&self) -> impl Iterator<Item = (usize, &ListenerFacts)> {
+        let all = self.listeners.iter().enumerate();
+        all.filter(|(_, listener)| listener.set.is_none() || listener.is_accepted)
+    }
+}
+
 /// The settings of a Gateway's Tyk gateways that some extensions need. Tyk does not report them, so the class's context does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Abilities {
@@ -130,6 +139,8 @@ pub(super) struct ListenerFacts {
     pub(super) namespaces: AllowedNamespaces,
     /// HTTPRoutes are among its kinds.
     pub(super) admits_routes: bool,
+    /// The condition Accepted is True. The listener may still lack its certificate.
+    pub(super) is_accepted: bool,
     /// Why it serves nothing: reason and message; `None` for a listener that serves.
     pub(super) broken: Option<(&'static str, String)>,
     /// Sorted; empty without TLS.

@@ -142,7 +142,8 @@ fn an_address_of_any_value_is_had_if_there_is_one_of_its_type() {
     world.put(object);
     let words = message(&world.edge().conditions, "Programmed");
     assert!(
-        words.contains("spec.addresses is ignored (any Hostname)"),
+        words.contains("spec.addresses is ignored (any Hostname)")
+            && words.contains("extension static-addresses"),
         "{words}"
     );
 }

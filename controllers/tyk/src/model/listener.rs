@@ -25,7 +25,6 @@ const ROUTE: (&str, &str) = (GATEWAY_GROUP, "HTTPRoute");
 pub(super) struct JudgedListener {
     pub(super) verdict: ListenerVerdict,
     pub(super) facts: ListenerFacts,
-    pub(super) is_accepted: bool,
     /// The listener is accepted and its references are resolved.
     clean: bool,
 }
@@ -410,6 +409,7 @@ fn judge(
             has_bad_hostname: has_bad_hostname(listener),
             namespaces: listener.namespaces.clone(),
             admits_routes: !supported_kinds.is_empty(),
+            is_accepted: refused.is_none(),
             broken,
             certificates,
         },
@@ -419,7 +419,6 @@ fn judge(
             attached_routes: 0,
             conditions,
         },
-        is_accepted: refused.is_none(),
         clean,
     })
 }

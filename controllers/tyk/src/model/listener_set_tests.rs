@@ -175,6 +175,96 @@ fn the_gateway_and_then_the_oldest_set_win_a_conflict() {
     assert_eq!(world.places("r"), ["a.example.com /"]);
 }
 
+/// Builds a world whose Gateway has one listener for any host, and admits every ListenerSet.
+fn wide_world(context: Value) -> World {
+    let mut gateway = edge_allowing(json!({"from": "All"}));
+    gateway.listeners[0].hostname = None;
+    world_with("all", context).with(gateway)
+}
+
+#[test]
+fn only_an_accepted_listener_of_a_set_takes_a_host_from_the_gateway() {
+    let with_protocol = |protocol: &str| Listener {
+        protocol: protocol.into(),
+        ..named(http("web", 80), "a.example.com")
+    };
+    let twin = named(http("twin", 80), "a.example.com");
+    for (listeners, places) in [
+        (vec![with_protocol("HTTP")], 0),
+        (vec![with_protocol("HTTPS")], 1),
+        (vec![with_protocol("TLS")], 1),
+        (vec![with_protocol("HTTP"), twin], 1),
+    ] {
+        let world = wide_world(json!({}))
+            .with(route("r", &["a.example.com"]))
+            .with(listener_set("shop", "a", 1, listeners.clone()));
+        assert_eq!(world.places("r").len(), places, "{listeners:?}");
+    }
+}
+
+#[test]
+fn a_refused_listener_of_a_set_changes_no_other_verdict() {
+    let redirect = json!({"filters": [{"type": "RequestRedirect", "requestRedirect": {"scheme": "https"}}]});
+    let hello =
+        json!({"matches": [{"path": {"value": "/hello"}}], "backendRefs": [{"name": "web", "port": 80}]});
+    let spec = json!({"parentRefs": [{"namespace": "infra", "name": "edge"}], "rules": [redirect, hello]});
+    let route =
+        HttpRoute::decode(&json!({"metadata": {"namespace": "shop", "name": "r"}, "spec": spec})).unwrap();
+    let ports = json!([{"port": 80, "protocol": "HTTP", "targetPort": 9001}]);
+    for context in [json!({}), json!({"dataPlanes": [{"ports": ports}]})] {
+        // given a redirect to a port 443 that another proxy serves, and a neighbour on the same Tyk
+        let mut world = wide_world(context)
+            .with(service("infra", "tyk", &[80]))
+            .with(gateway("infra", "other", vec![http("web", 80)]))
+            .with(route.clone());
+        let verdicts = |world: &World| (world.route("r").clone(), world.edge().notices.clone());
+        let before = verdicts(&world);
+        // when a team asks for that port
+        let listener = https("tls", 443, "a.example.com", &[]);
+        world.put(listener_set("shop", "a", 1, vec![listener]));
+        let conditions = &set(&world, "a").listeners[0].conditions;
+        assert_eq!(said(conditions, "Accepted"), "False PortUnavailable");
+        assert_eq!(verdicts(&world), before);
+    }
+}
+
+#[test]
+fn the_listeners_of_a_young_set_displace_no_guard_of_an_older_listener() {
+    // given hosts of the Gateway and of an old set on one port, and a tenant's route for any host on two ports
+    let mut gateway = edge_allowing(json!({"from": "All"}));
+    gateway.listeners[0].port = 8080;
+    let mut world = world_with("all", json!({})).with(gateway);
+    world.put(listener_set(
+        "shop",
+        "old",
+        1,
+        vec![named(http("web", 8080), "old.example.com")],
+    ));
+    world.put(listener_set(
+        "shop",
+        "wide",
+        2,
+        vec![http("first", 80), http("second", 8080)],
+    ));
+    world.put(route_via(set_parent("shop", "wide")));
+    // when the tenant fills the first port with listeners
+    for number in 0..9 {
+        let listener = |n| named(http(&format!("l{n}"), 80), &format!("h{n}.s{number}.evil.test"));
+        let listeners = (0..64).map(listener).collect();
+        world.put(listener_set("shop", &format!("s{number}"), 3 + number, listeners));
+    }
+    // then the route is still kept away from the older hosts
+    let apis = &world.route("r").apis;
+    let is_guarded = |host: &str| apis.iter().any(|api| api.host.as_deref() == Some(host));
+    let hosts = [
+        "own.example.com",
+        "old.example.com",
+        "h0.s0.evil.test",
+        "h63.s8.evil.test",
+    ];
+    assert_eq!(hosts.map(is_guarded), [true, true, true, false]);
+}
+
 #[test]
 fn a_set_needs_a_grant_of_its_own_for_a_certificate() {
     let secure = || {

@@ -43,7 +43,7 @@ pub(super) fn judge_all(
         // A listener with a broken certificate keeps its port and hostname, so that a younger set cannot take them meanwhile.
         let all = set.listeners.iter().zip(listeners.iter().flatten());
         earlier.extend(
-            all.filter(|(_, judged)| judged.is_accepted)
+            all.filter(|(_, judged)| judged.facts.is_accepted)
                 .map(|(listener, _)| listener),
         );
         judged.push(JudgedSet {

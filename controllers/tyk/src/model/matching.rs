@@ -189,8 +189,8 @@ impl<'a> Matching<'a> {
                     .for_each(|host| keep(host, host.as_deref(), &key));
             }
         }
-        for (name, host) in &door.guards {
-            keep(host, Some(name), &name_guard(port));
+        for (name, guard) in &door.guards {
+            keep(&guard.host, Some(name), &name_guard(port));
         }
     }
 
@@ -287,7 +287,7 @@ impl<'a> Matching<'a> {
                     front,
                 });
             }
-            for (name, _) in door.guards.iter().filter(|(_, wider)| *wider == host) {
+            for (name, _) in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
                 draft
                     .offers
                     .push(offer_guard(name, &frame, port, site, &claimant));

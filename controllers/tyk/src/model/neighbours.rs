@@ -18,11 +18,11 @@ const SHOWN: usize = 4;
 pub(super) fn find_shared_hosts(gateways: &[&GatewayFacts], extensions: Extensions) -> BTreeMap<Key, String> {
     let mut ports: BTreeMap<Option<u16>, PortHosts<'_>> = BTreeMap::new();
     for gateway in gateways {
-        let listeners = gateway.listeners.iter().filter(|listener| {
+        let listeners = gateway.claiming_listeners().filter(|(_, listener)| {
             !listener.has_bad_hostname && (listener.tyk_port.is_some() || !gateway.has_own_ports)
         });
         let hosts: BTreeSet<_> = listeners
-            .map(|listener| (listener.tyk_port, listener.hostname.as_deref()))
+            .map(|(_, listener)| (listener.tyk_port, listener.hostname.as_deref()))
             .collect();
         for (port, host) in hosts {
             let of_port = ports.entry(port).or_default();

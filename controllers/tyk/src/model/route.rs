@@ -94,7 +94,10 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             (None, Arranged::ByMatch(matching)) => matching.plan_gateway(base),
         };
         // Tyk answers none of its own paths on a port that it opens for a listener.
-        if facts.listeners.iter().any(|listener| listener.tyk_port.is_none()) {
+        if facts
+            .claiming_listeners()
+            .any(|(_, listener)| listener.tyk_port.is_none())
+        {
             for (plan, _) in &draft.plans {
                 warn_of_reserved_path(&plan.path, &mut notices);
             }

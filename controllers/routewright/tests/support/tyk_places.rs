@@ -129,6 +129,11 @@ impl Place {
         self.running.handle()
     }
 
+    /// The address for the requests of clients.
+    pub fn data_address(&self) -> std::net::SocketAddr {
+        self.tyk().map_or(self.handle().data_address(), |tyk| tyk.address)
+    }
+
     fn tyk(&self) -> Option<&TykGateway> {
         self.behind.as_ref().map(|(tyk, _)| tyk)
     }

@@ -19,6 +19,7 @@ mod hostile;
 mod matching;
 mod pages;
 mod pages_beyond_routes;
+mod platform;
 mod refusals;
 mod site;
 #[path = "../support/tyk_gateway.rs"]

@@ -169,6 +169,8 @@ pub(crate) struct Site {
     pub(crate) cluster: Cluster,
     pub(crate) gateway: Gateway,
     pub(crate) is_real: bool,
+    /// The DNS name of a Service that runs on loopback. Documents get the address instead, because there is no cluster DNS.
+    pub(crate) local_name: Option<&'static str>,
     written: BTreeMap<String, Vec<u8>>,
 }
 
@@ -200,6 +202,7 @@ pub(crate) fn on_each_gateway(extensions: &str, story: impl Fn(&mut Site)) {
             cluster,
             gateway,
             is_real,
+            local_name: None,
             written,
         });
     }
@@ -229,7 +232,15 @@ impl Site {
             self.written.remove(id);
         }
         let mut changed = Vec::new();
-        for api in plans().map(|plan| translate(plan, settings).unwrap()) {
+        for mut api in plans().map(|plan| translate(plan, settings).unwrap()) {
+            if let Some(name) = self.local_name {
+                api.document = api
+                    .document
+                    .to_string()
+                    .replace(name, "127.0.0.1")
+                    .parse()
+                    .unwrap();
+            }
             if self.written.insert(api.id.clone(), api.canonical()) != Some(api.canonical()) {
                 self.gateway.post(&api);
                 changed.push(api);

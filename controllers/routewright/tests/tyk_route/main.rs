@@ -31,6 +31,7 @@ mod moving;
 mod orphans;
 mod pace;
 mod real;
+mod second_tyk;
 mod secrecy;
 mod stale;
 mod table;

@@ -13,6 +13,7 @@ use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
 use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Options, Overrides};
 use routewright_tyk::{
+    Settings,
     client::http::{Limits, MayWrite, Pools},
     contexts::{KubeConnector, KubeContexts},
     controllers::{self, Reach},
@@ -42,7 +43,7 @@ struct Process {
 
 impl Process {
     /// Starts in a thread of its own: a runtime must not start in another.
-    fn start(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> Self {
+    fn start(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Settings) -> Self {
         let (server, kind) = (server.clone(), kind.clone());
         let start = move || {
             let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -50,7 +51,7 @@ impl Process {
                 .enable_all()
                 .build()
                 .unwrap();
-            let app = runtime.block_on(async { operator(&server, &kind, sweep_after) });
+            let app = runtime.block_on(async { operator(&server, &kind, sweep_after, settings) });
             let turns = support::turns(&runtime);
             Self { app, runtime, turns }
         };
@@ -69,12 +70,13 @@ impl Process {
     }
 }
 
-fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration) -> App {
+fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Settings) -> App {
     let options = Options {
         tyk: controllers::Options {
             enabled: true,
             definitions: true,
             cluster: Some("cluster-1".into()),
+            settings,
             ..Default::default()
         },
         ..support::options()
@@ -127,12 +129,14 @@ pub(crate) struct Real {
     pub(crate) kind: Kind,
     pub(crate) server: ApiServer,
     pub(crate) tyk: Place,
+    /// The settings of the next process.
+    pub(crate) settings: Settings,
     process: Option<Process>,
     sweep_after: Duration,
     mark: Mark,
 }
 
-fn context(kind: &Kind, url: &str) -> Value {
+pub(crate) fn context(kind: &Kind, url: &str) -> Value {
     let mut context = bench::context("main", url);
     context["spec"]["env"]["mode"] = json!(kind.mode());
     context["spec"]["env"]["org"] = json!(ORG);
@@ -158,11 +162,12 @@ impl Real {
             server.create(route);
         }
         let mark = server.mark();
-        let process = Some(Process::start(&server, kind, sweep_after));
+        let process = Some(Process::start(&server, kind, sweep_after, Settings::default()));
         let mut real = Self {
             kind: kind.clone(),
             server,
             tyk,
+            settings: Settings::default(),
             process,
             sweep_after,
             mark,
@@ -196,7 +201,13 @@ impl Real {
     }
 
     pub(crate) fn start(&mut self) {
-        self.process = Some(Process::start(&self.server, &self.kind, self.sweep_after));
+        let settings = self.settings.clone();
+        self.process = Some(Process::start(
+            &self.server,
+            &self.kind,
+            self.sweep_after,
+            settings,
+        ));
     }
 
     fn steps(&self) -> usize {

@@ -1,7 +1,8 @@
 //! The invariants of `routewright translate` for any input.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::LazyLock};
 
+use regex::Regex;
 use routewright::cli::translate::{
     Output,
     answer::Answer,
@@ -11,6 +12,7 @@ use routewright::cli::translate::{
 };
 use routewright_tyk::{
     Settings,
+    extension::Extensions,
     objects::{
         HttpRoute, Object,
         document::find_token,
@@ -29,6 +31,8 @@ fn most_apis(values: &[Value]) -> usize {
         .iter()
         .map(|object| match object {
             Object::Gateway(gateway) => gateway.listeners.len(),
+            // The most that a ListenerSet may have.
+            Object::ListenerSet(_) => 64,
             _ => 0,
         })
         .sum();
@@ -44,19 +48,39 @@ fn most_apis(values: &[Value]) -> usize {
         .sum()
 }
 
-/// Everything that must hold for any input.
-pub(crate) fn check(sources: &[Source], thorough: bool) {
-    let settings = Settings::default();
+/// The most APIs for one match with extensions: a leaf for each of 16 backends, and the APIs in front of them.
+const APIS_PER_MATCH: usize = 64;
+
+/// The only variables that a document may name. Routewright's own redirects and CORS answers use them.
+static OWN_VARIABLES: LazyLock<Regex> = LazyLock::new(|| {
+    let names = "trigger-0-path-0|trigger-0-headers_Host-0|headers_Origin|headers_Access_Control_Request_(Method|Headers)";
+    Regex::new(&format!(r"\$tyk_context\.({names})\b")).unwrap()
+});
+
+/// Asserts the invariants for any input, with and without extensions. Returns whether both answers have APIs.
+pub(crate) fn check(sources: &[Source], thorough: bool) -> bool {
+    let served = [Extensions::default(), Extensions::all()].map(|extensions| {
+        let settings = Settings {
+            extensions,
+            ..Settings::default()
+        };
+        check_answer(sources, &settings, thorough)
+    });
+    served == [true; 2]
+}
+
+fn check_answer(sources: &[Source], settings: &Settings, thorough: bool) -> bool {
+    let is_extended = settings.extensions != Extensions::default();
     let values: Vec<Value> = sources
         .iter()
         .flat_map(|source| objects(source).0)
         .map(|one| one.value)
         .collect();
     let input: usize = sources.iter().map(|source| source.text.len()).sum();
-    if thorough {
+    if thorough && !is_extended {
         values.iter().for_each(stable);
     }
-    match answer_for(sources, &settings) {
+    match answer_for(sources, settings) {
         Err(errors) => {
             assert!(!errors.is_empty());
             let said: usize = errors.iter().map(String::len).sum();
@@ -64,11 +88,12 @@ pub(crate) fn check(sources: &[Source], thorough: bool) {
                 said <= 64 * 1024 + 8 * input,
                 "{said} bytes of errors for {input}"
             );
+            false
         }
         Ok(answer) => {
             let buckets = answer.generated.len();
-            whole(&answer);
-            let most = most_apis(&values);
+            whole(&answer, is_extended);
+            let most = most_apis(&values) * if is_extended { APIS_PER_MATCH } else { 1 };
             assert!(
                 answer.apis.len() <= most + buckets * 32,
                 "{} APIs, at most {most}",
@@ -81,7 +106,7 @@ pub(crate) fn check(sources: &[Source], thorough: bool) {
                 assert!(text.len() <= bound, "{} bytes for {input}", text.len());
             }
             if thorough {
-                let again = answer_for(sources, &settings).unwrap();
+                let again = answer_for(sources, settings).unwrap();
                 assert!(again == answer, "the same input, another answer");
                 let yaml = render(&answer, Output::Yaml).unwrap();
                 let read: Value = serde_saphyr::from_str(&yaml).expect("the printed YAML reads back");
@@ -91,17 +116,26 @@ pub(crate) fn check(sources: &[Source], thorough: bool) {
                     "YAML says what JSON says"
                 );
             }
+            !answer.apis.is_empty()
         }
     }
 }
 
 /// Asserts the invariants of every answer.
-fn whole(answer: &Answer) {
+fn whole(answer: &Answer, is_extended: bool) {
     let mut ids = BTreeSet::new();
     for api in &answer.apis {
-        assert_eq!(find_token(&api.document), None, "a document holds a token");
+        let mut text = api.document.to_string();
+        if is_extended {
+            text = OWN_VARIABLES.replace_all(&text, "-").into_owned();
+        }
+        assert_eq!(
+            find_token(&text.parse().unwrap()),
+            None,
+            "a document holds a token"
+        );
         assert!(ids.insert(&api.id), "{} stands twice", api.id);
-        assert!(!api.methods.is_empty());
+        assert!(is_extended || !api.methods.is_empty());
     }
     for object in &answer.statuses {
         let status = &object["status"];

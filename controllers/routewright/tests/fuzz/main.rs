@@ -22,11 +22,8 @@ use std::{
 };
 
 use check::check;
-use routewright::cli::translate::{
-    answer_for,
-    input::{Source, objects},
-};
-use routewright_tyk::{Settings, objects::text::TOKENS};
+use routewright::cli::translate::input::{Source, objects};
+use routewright_tyk::objects::text::TOKENS;
 use serde_json::{Value, json};
 
 /// SplitMix64: small, seedable, the same everywhere.
@@ -75,8 +72,18 @@ fn corpus() -> Vec<Value> {
     let mut found = Vec::new();
     walk(&root.join("tests/translate/stories"), &mut found);
     walk(&root.join("../../samples"), &mut found);
+    found.extend(read_extended());
     assert!(found.len() > 80, "only {} objects", found.len());
     found
+}
+
+/// Returns the objects that use the extensions.
+fn read_extended() -> Vec<Value> {
+    let source = Source {
+        name: "extensions.yaml".to_owned(),
+        text: include_str!("extensions.yaml").to_owned(),
+    };
+    objects(&source).0.into_iter().map(|one| one.value).collect()
 }
 
 /// Returns the platform's objects and a Service, so that routes get a verdict and not only a list of missing objects.
@@ -330,6 +337,13 @@ fn case(seed: u64, corpus: &[Value], platform: &[Value]) -> Vec<Source> {
     let mut random = Random(seed);
     let mut values: Vec<Value> = platform.to_vec();
     let routes: Vec<&Value> = corpus.iter().filter(|one| one["kind"] == "HTTPRoute").collect();
+    if random.one_in(2) {
+        // A second object of the same name would be an error of the input.
+        let extended = read_extended();
+        let is_same = |a: &Value, b: &Value| a["kind"] == b["kind"] && a["metadata"] == b["metadata"];
+        values.retain(|old| !extended.iter().any(|new| is_same(old, new)));
+        values.extend(extended);
+    }
     for _ in 0..1 + random.below(6) {
         let added = if random.one_in(2) {
             *random.pick(&routes)
@@ -389,7 +403,8 @@ fn fuzz() {
     if let Some(seed) = number("FUZZ_CASE") {
         let sources = case(seed, &corpus, &platform);
         eprintln!("{}", sources[0].text);
-        return check(&sources, true);
+        check(&sources, true);
+        return;
     }
     let limit = Duration::from_secs(number("FUZZ_SECONDS").unwrap_or(5));
     let first = number("FUZZ_SEED").unwrap_or(0x5eed);
@@ -400,10 +415,7 @@ fn fuzz() {
     while begun.elapsed() < limit && findings.len() < 20 {
         let seed = Random(first.wrapping_add(runs)).next();
         let sources = case(seed, &corpus, &platform);
-        let result = catch_unwind(AssertUnwindSafe(|| {
-            check(&sources, runs.is_multiple_of(8));
-            answer_for(&sources, &Settings::default()).is_ok_and(|answer| !answer.apis.is_empty())
-        }));
+        let result = catch_unwind(AssertUnwindSafe(|| check(&sources, runs.is_multiple_of(8))));
         match result {
             Ok(some) => served += u64::from(some),
             Err(panic) => {

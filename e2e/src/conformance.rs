@@ -284,7 +284,11 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     cluster.load_part(Part::GatewayApi).await?;
     let namespace = cluster.namespace("tyk").await?;
     let (tyk, usable, values) = if options.extensions {
-        let tyk = Tyk::deploy_for_extensions(cluster, namespace.name(), which).await?;
+        let setup = crate::tyk::Setup {
+            has_extensions: true,
+            takes_time: false,
+        };
+        let tyk = Tyk::start(cluster, namespace.name(), which, setup).await?;
         let usable = planes::apply(cluster, &tyk, CLASS, CONTROLLER).await?;
         (
             tyk,

@@ -86,6 +86,15 @@ impl Which {
     }
 }
 
+/// The optional settings of a Tyk.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Setup {
+    /// The settings that extensions need: raw header names, WebSockets and [`OWN_PORTS`].
+    pub has_extensions: bool,
+    /// The stand-in takes as long as Tyk Gateway: 5 ms to write an API, and 0.5 ms per API for a reload.
+    pub takes_time: bool,
+}
+
 /// A Tyk that runs.
 pub struct Tyk {
     cluster: &'static Cluster,
@@ -122,22 +131,20 @@ impl Tyk {
     /// # Errors
     /// When an image cannot be made or it does not get ready.
     pub async fn deploy(cluster: &'static Cluster, namespace: &str, which: Which) -> Result<Self> {
-        Self::start(cluster, namespace, which, false).await
+        Self::start(cluster, namespace, which, Setup::default()).await
     }
 
-    /// Deploys a Tyk with the settings that extensions need: raw header names, WebSockets and [`OWN_PORTS`].
+    /// Deploys a Tyk with other settings than the default ones.
     ///
     /// # Errors
     /// When an image cannot be made or Tyk does not get ready.
-    pub async fn deploy_for_extensions(
+    pub async fn start(
         cluster: &'static Cluster,
         namespace: &str,
         which: Which,
+        setup: Setup,
     ) -> Result<Self> {
-        Self::start(cluster, namespace, which, true).await
-    }
-
-    async fn start(cluster: &'static Cluster, namespace: &str, which: Which, extended: bool) -> Result<Self> {
+        let extended = setup.has_extensions;
         let secret = random_token()?;
         let (images, own) = (which.clone(), which.clone());
         blocking(move || load(cluster, &images)).await?;
@@ -145,7 +152,7 @@ impl Tyk {
             cluster.load_part(Part::Envoy).await?;
         }
         let mut objects = match own {
-            Which::Double => of_double(namespace, &secret, extended),
+            Which::Double => of_double(namespace, &secret, setup),
             Which::Real { .. } => of_gateway(namespace, &secret, extended)?,
         };
         let port =
@@ -343,9 +350,12 @@ fn confined() -> Value {
     json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}})
 }
 
-fn of_double(namespace: &str, secret: &str, extended: bool) -> Vec<Value> {
+fn of_double(namespace: &str, secret: &str, setup: Setup) -> Vec<Value> {
     let mut args = format!("--listen 0.0.0.0:{CONTROL} --data 0.0.0.0:8000 --tls 0.0.0.0:8443");
-    if extended {
+    if setup.takes_time {
+        args.push_str(" --write-cost 5000 --load-cost 500");
+    }
+    if setup.has_extensions {
         let (from, to) = OWN_PORTS.into_inner();
         args = format!("{args} --raw-header-names --websockets --ports {from}-{to}");
     }

@@ -197,6 +197,32 @@ async fn reloads_happen_at_the_tick() {
 }
 
 #[tokio::test]
+async fn writes_and_reloads_do_not_end_before_their_cost_has_passed() {
+    let (hour, moment) = (Duration::from_secs(3_600), Duration::from_millis(300));
+    let slow = Double::gateway()
+        .secret("s")
+        .write_cost(hour)
+        .start()
+        .await
+        .unwrap();
+    assert!(
+        tokio::time::timeout(moment, post(&slow, "a", "/a"))
+            .await
+            .is_err()
+    );
+    let slow = Double::gateway()
+        .secret("s")
+        .load_cost(hour)
+        .start()
+        .await
+        .unwrap();
+    // The cost is per API, so an empty gateway reloads at once.
+    reload(&slow).await;
+    assert_eq!(post(&slow, "a", "/a").await, 200);
+    assert!(tokio::time::timeout(moment, reload(&slow)).await.is_err());
+}
+
+#[tokio::test]
 async fn the_dashboard_needs_no_reload() {
     let tyk = Double::dashboard()
         .secret("s")

@@ -7,7 +7,7 @@ use crate::bench::LIMIT;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::operator::Operator;
-use crate::tyk::{Tyk, Which};
+use crate::tyk::{Setup, Tyk, Which};
 use crate::wait;
 
 /// The blocking reloads that the operator has waited for since its start.
@@ -51,14 +51,14 @@ impl Installation {
         cluster: &'static Cluster,
         name: &str,
         which: Which,
-        has_extensions: bool,
+        setup: Setup,
     ) -> Result<Self> {
         let (client, ns) = (cluster.client().await?, format!("bench-{name}"));
         let controller = format!("bench.test/{name}");
         namespace(cluster, &ns)?;
-        let tyk = Tyk::deploy(cluster, &ns, which).await?;
+        let tyk = Tyk::start(cluster, &ns, which, setup).await?;
         tyk.class(&ns, &controller)?;
-        let settings = match has_extensions {
+        let settings = match setup.has_extensions {
             true => json!({"enabled": true, "controllerName": controller, "extensions": ["all"]}),
             false => json!({"enabled": true, "controllerName": controller}),
         };

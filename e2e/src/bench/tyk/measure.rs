@@ -14,7 +14,7 @@ use crate::bench::{LIMIT, Tail, cpu, memory};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::sh::Process;
-use crate::tyk::Which;
+use crate::tyk::{Setup, Which};
 
 /// How long routes are edited.
 const EDITING: Duration = Duration::from_secs(60);
@@ -92,7 +92,11 @@ pub(super) struct Served {
 
 /// Creates routes at once, restarts the operator, and deletes the routes.
 pub(super) async fn measure_race(cluster: &'static Cluster, count: usize) -> Result<Burst> {
-    let mut site = Installation::start(cluster, "tyk", Which::Double, false).await?;
+    let setup = Setup {
+        has_extensions: false,
+        takes_time: true,
+    };
+    let mut site = Installation::start(cluster, "tyk", Which::Double, setup).await?;
     let (user, mut log) = (site.operator.user(), Tail::new(cluster)?);
     let mut ours = burst(
         &site.client,
@@ -122,7 +126,11 @@ pub(super) async fn measure_growth(
     has_extensions: bool,
 ) -> Result<Growth> {
     let label = format!("{count}-{}", if has_extensions { "extended" } else { "plain" });
-    let site = Installation::start(cluster, &label, Which::Double, has_extensions).await?;
+    let setup = Setup {
+        has_extensions,
+        takes_time: false,
+    };
+    let site = Installation::start(cluster, &label, Which::Double, setup).await?;
     let (user, mut log) = (site.operator.user(), Tail::new(cluster)?);
     let mut burst = burst(
         &site.client,
@@ -168,7 +176,7 @@ pub(super) async fn measure_served(
     which: Which,
     counts: &[usize],
 ) -> Result<Vec<Served>> {
-    let site = Installation::start(cluster, "served", which, false).await?;
+    let site = Installation::start(cluster, "served", which, Setup::default()).await?;
     let (client, ns, user) = (&site.client, site.ns.as_str(), site.operator.user());
     start_backend(cluster, ns).await?;
     // The first route of a process costs one more reload, and stays, so that the gateway is not empty.
@@ -259,7 +267,7 @@ pub(super) async fn burst(
 }
 
 pub(super) async fn measure_edits(cluster: &'static Cluster, count: usize) -> Result<Edits> {
-    let site = Installation::start(cluster, "edits", Which::Double, false).await?;
+    let site = Installation::start(cluster, "edits", Which::Double, Setup::default()).await?;
     let (client, ns, user) = (&site.client, site.ns.as_str(), &site.operator.user());
     let (mut log, process) = (Tail::new(cluster)?, site.operator.pid()?);
     create(client, ns, 0..count).await?;

@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-11-30T09:28:12Z"
+date: "2026-12-26T10:32:52Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

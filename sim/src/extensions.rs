@@ -1,6 +1,8 @@
 //! Enables the Tyk extensions in a third of the histories with Tyk, and adds the steps that use them. Draws from a sequence
 //! of its own, so that the other histories stay as they are. No step knows what its outcome should be.
 
+mod listener_sets;
+
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -64,6 +66,9 @@ pub fn extend(mut history: History) -> History {
         writer.insert_upgrade(steps, at, installation, &history.installations[installation].0);
     }
     switch_at_upgrades(steps, installation, is_enabled, &mut writer.random);
+    if writer.random.chance(1, 2) {
+        writer.insert_listener_sets(steps);
+    }
     history
 }
 

@@ -99,6 +99,9 @@ fn run(history: &History) -> Verdict {
             world.abandon_creations();
         }
         world.has_lost_records |= bucket_steps::may_lose_record(&step.action);
+        if matches!(&step.action, Action::Create { object, .. } if object["kind"] == "ListenerSet") {
+            universe::install_listener_sets(&world.server);
+        }
         act(&mut world, &step.action, &mut later, &mut old);
     }
     // Everything that is to pass has passed; whatever was broken works again.

@@ -87,7 +87,7 @@ const fn kind(kind: &'static str, api_version: &'static str, plural: &'static st
 }
 
 /// Every kind of the world.
-pub const KINDS: [Kind; 19] = [
+pub const KINDS: [Kind; 20] = [
     kind(
         "GarageBucket",
         "garage.rajsingh.info/v1beta1",
@@ -111,6 +111,12 @@ pub const KINDS: [Kind; 19] = [
     kind("IngressClass", "networking.k8s.io/v1", "ingressclasses", false),
     kind("HTTPRoute", "gateway.networking.k8s.io/v1", "httproutes", true),
     kind("Gateway", "gateway.networking.k8s.io/v1", "gateways", true),
+    kind(
+        "ListenerSet",
+        "gateway.networking.k8s.io/v1",
+        "listenersets",
+        true,
+    ),
     kind(
         "GatewayClass",
         "gateway.networking.k8s.io/v1",
@@ -221,6 +227,14 @@ pub fn install_gateway_api(server: &ApiServer) {
             server.create(gateway_crd(kind, plural, version, scope));
         }
         server.serve(def);
+    }
+}
+
+/// Serves the optional kind ListenerSet, unless it is served already.
+pub fn install_listener_sets(server: &ApiServer) {
+    if !server.serves("ListenerSet") {
+        server.create(gateway_crd("ListenerSet", "listenersets", "v1", "Namespaced"));
+        server.serve(ResourceDef::listener_set());
     }
 }
 

@@ -13,6 +13,7 @@
 //! ```text
 //! matches     matches of a rule, and the requests that they take   requests   who must get a request, and who gets it
 //! interpreter the way of a request through the documents           chains     references, copies and leftovers
+//! listener_sets  the ListenerSets of a Gateway, and their conflicts
 //! ```
 
 mod backends;
@@ -22,6 +23,7 @@ mod connected;
 mod definitions;
 mod documents;
 mod interpreter;
+mod listener_sets;
 mod matches;
 mod platform;
 mod requests;

@@ -13,6 +13,7 @@ use super::{
     },
     Installation, Tri,
     claims::Claims,
+    listener_sets::{self, ListenerSet},
     routes::Route,
 };
 
@@ -83,7 +84,9 @@ pub(super) struct Gateway<'a> {
     pub(super) connection: Option<Connection>,
     pub(super) tags: BTreeSet<String>,
     service: Option<(String, String)>,
+    /// Its own listeners, then those of its ListenerSets.
     pub(super) listeners: Vec<Listener<'a>>,
+    pub(super) sets: Vec<ListenerSet<'a>>,
     /// Why it cannot be judged.
     pub(super) open: Option<&'static str>,
 }
@@ -91,20 +94,29 @@ pub(super) struct Gateway<'a> {
 /// A listener of such a Gateway.
 pub(super) struct Listener<'a> {
     pub(super) value: &'a Value,
+    /// `None` for a listener of the Gateway itself.
+    pub(super) set: Option<Object<'a>>,
     pub(super) name: &'a str,
     pub(super) port: i64,
     /// The port that Tyk opens for it; `None` for Tyk's main port.
     pub(super) tyk_port: Option<i64>,
     pub(super) hostname: Option<String>,
     /// Reasons that `Accepted` may have; `Accepted` for True.
-    accepted: Vec<&'static str>,
+    pub(super) accepted: Vec<&'static str>,
     /// Reasons that `ResolvedRefs` may have; `ResolvedRefs` for True.
     resolved: Vec<&'static str>,
-    conflicts: Vec<&'static str>,
+    pub(super) conflicts: Vec<&'static str>,
     /// Whether APIs are served through it.
     pub(super) valid: Tri,
     /// Whether it is meant for hosts at all, and for HTTPRoutes.
     pub(super) admits: Tri,
+}
+
+impl Listener<'_> {
+    /// Whether this ListenerSet has the listener; `None` stands for the Gateway.
+    pub(super) fn belongs_to(&self, set: Option<Object<'_>>) -> bool {
+        self.set.map(Object::uid) == set.map(Object::uid)
+    }
 }
 
 /// Classes and Gateways of an installation.
@@ -144,6 +156,22 @@ impl<'a> Platform<'a> {
         self.gateways
             .iter()
             .position(|gateway| gateway.object.namespace() == namespace && gateway.object.name() == name)
+    }
+
+    /// The Gateway that a parentRef leads to, and the ListenerSet through which it does.
+    pub(super) fn find_parent(
+        &self,
+        (kind, namespace, name): (&str, &str, &str),
+    ) -> Option<(usize, Option<Object<'a>>)> {
+        let is_named =
+            |set: &Object<'_>| (set.kind(), set.namespace(), set.name()) == (kind, namespace, name);
+        match kind {
+            "Gateway" => Some((self.find(namespace, name)?, None)),
+            _ => self.gateways.iter().enumerate().find_map(|(index, gateway)| {
+                let set = gateway.sets.iter().map(|set| set.object).find(is_named)?;
+                Some((index, Some(set)))
+            }),
+        }
     }
 
     /// Whether a class or a Gateway leads to the Tyk at this normalised URL.
@@ -340,8 +368,17 @@ fn gateway_state<'a>(
         let ports: Vec<i64> = ports.filter_map(|port| at(port, "/port").as_i64()).collect();
         (!ports.is_empty()).then_some(ports)
     });
-    let mut listeners = listeners(world, gateway, ports.as_deref());
-    assign_ports(&mut listeners, entry, state.context());
+    let list_listeners = |owner| {
+        let mut listeners = listeners(world, owner, ports.as_deref());
+        assign_ports(&mut listeners, entry, state.context());
+        listeners
+    };
+    let mut listeners = list_listeners(gateway);
+    let is_refused = bad_context || matches!(state, ClassState::Unreadable);
+    let sets = listener_sets::list_sets(world, installation, gateway, is_refused);
+    for set in sets.iter().filter(|set| set.refusal.is_none()) {
+        listener_sets::append_listeners(&mut listeners, list_listeners(set.object));
+    }
     Gateway {
         object: gateway,
         state,
@@ -350,6 +387,7 @@ fn gateway_state<'a>(
         tags,
         service,
         listeners,
+        sets,
         open: gateway_is_open(installation, gateway, class),
     }
 }
@@ -360,7 +398,13 @@ fn gateway_is_open(
     gateway: Object<'_>,
     class: &Class<'_>,
 ) -> Option<&'static str> {
-    let known = ["gatewayClassName", "listeners", "addresses", "infrastructure"];
+    let known = [
+        "gatewayClassName",
+        "listeners",
+        "addresses",
+        "infrastructure",
+        "allowedListeners",
+    ];
     let odd = |fields: &Value, known: &[&str]| {
         fields
             .as_object()
@@ -384,7 +428,7 @@ fn gateway_is_open(
     }
 }
 
-/// Listeners, each judged by itself and then against the others of its port.
+/// The listeners of a Gateway or ListenerSet, each judged by itself and then against the others of its port.
 fn listeners<'a>(world: &World<'a>, gateway: Object<'a>, ports: Option<&[i64]>) -> Vec<Listener<'a>> {
     let mut all: Vec<Listener<'a>> = list(gateway.spec(), "/listeners")
         .iter()
@@ -442,6 +486,7 @@ fn alone<'a>(
     };
     Listener {
         value,
+        set: Some(gateway).filter(|owner| owner.kind() == "ListenerSet"),
         name: text(value, "/name").unwrap_or_default(),
         port,
         tyk_port: None,
@@ -526,7 +571,7 @@ fn certificate_fault(world: &World<'_>, gateway: Object<'_>, reference: &Value) 
     }
     if !is_granted(
         world,
-        (GATEWAY, "Gateway", gateway.namespace()),
+        (GATEWAY, gateway.kind(), gateway.namespace()),
         ("", "Secret", namespace, name),
     ) {
         return Some("RefNotPermitted");
@@ -568,19 +613,28 @@ pub(super) fn is_granted(
         })
 }
 
-/// Conflicts with other listeners of the port. A listener that is refused for itself takes no part.
+/// Conflicts with other listeners of the same Gateway or ListenerSet.
 fn conflicts_of(one: &Listener<'_>, all: &[Listener<'_>]) -> Vec<&'static str> {
-    let part = |listener: &Listener<'_>| {
-        let apart = ["UnsupportedProtocol", "UnsupportedValue"];
-        !listener.accepted.iter().any(|reason| apart.contains(reason))
-    };
-    let protocol = |listener: &Listener<'_>| text(listener.value, "/protocol").map(str::to_owned);
+    let others = all
+        .iter()
+        .filter(|other| other.name != one.name && takes_part(one));
+    find_conflicts(one, others)
+}
+
+/// A listener that is refused for itself causes no conflict.
+fn takes_part(listener: &Listener<'_>) -> bool {
+    let apart = ["UnsupportedProtocol", "UnsupportedValue"];
+    !listener.accepted.iter().any(|reason| apart.contains(reason))
+}
+
+/// Returns the conflicts of a listener with those of `others` that have its port.
+pub(super) fn find_conflicts<'l>(
+    one: &Listener<'_>,
+    others: impl Iterator<Item = &'l Listener<'l>>,
+) -> Vec<&'static str> {
     let mut reasons = BTreeSet::new();
-    for other in all.iter().filter(|other| other.name != one.name && part(other)) {
-        if !part(one) || other.port != one.port {
-            continue;
-        }
-        if protocol(one) != protocol(other) {
+    for other in others.filter(|other| other.port == one.port && takes_part(other)) {
+        if at(one.value, "/protocol") != at(other.value, "/protocol") {
             reasons.insert("ProtocolConflict");
         } else if one.hostname == other.hostname {
             reasons.insert("HostnameConflict");
@@ -701,6 +755,7 @@ pub(super) fn judge_gateways(
         }
         let unreadable = matches!(gateway.state, ClassState::Unreadable);
         judge_gateway(world, installation, gateway, unreadable, judgement);
+        listener_sets::judge(gateway, judgement);
         if !unreadable && !gateway.bad_context {
             for listener in &gateway.listeners {
                 judge_listener(gateway, listener, judgement);
@@ -725,8 +780,11 @@ fn judge_gateway(
     judgement: &mut Judgement,
 ) {
     let object = gateway.object;
-    let count = |valid: Tri| gateway.listeners.iter().filter(|l| l.valid == valid).count();
-    let (all, good, open) = (gateway.listeners.len(), count(Tri::Yes), count(Tri::Maybe));
+    let (own, added): (Vec<_>, Vec<_>) = gateway.listeners.iter().partition(|l| l.set.is_none());
+    let count = |valid: Tri| own.iter().filter(|l| l.valid == valid).count();
+    let (all, good, open) = (own.len(), count(Tri::Yes), count(Tri::Maybe));
+    // The listeners of a ListenerSet serve while the Gateway's own are broken.
+    let has_set = added.iter().any(|l| l.valid == Tri::Yes);
     let (mut accepted, mut programmed) = (Vec::new(), Vec::new());
     if unreadable {
         accepted.push("Invalid");
@@ -741,10 +799,10 @@ fn judge_gateway(
         for valid in [good, good + open] {
             accepted.push(match valid {
                 valid if valid == all => "Accepted",
-                0 => "ListenersNotValid",
+                0 if !has_set => "ListenersNotValid",
                 _ => "+ListenersNotValid",
             });
-            if valid == 0 {
+            if valid == 0 && !has_set {
                 programmed.push("Invalid");
             }
         }
@@ -753,7 +811,7 @@ fn judge_gateway(
             programmed.push("Pending");
         }
         // Lenient: without connection and without address, either may be the reason.
-        if good + open > 0 && (gateway.connection.is_some() || address != "Programmed") {
+        if (good + open > 0 || has_set) && (gateway.connection.is_some() || address != "Programmed") {
             programmed.push(address);
         }
     }
@@ -839,7 +897,7 @@ fn addresses(
 }
 
 fn judge_listener(gateway: &Gateway<'_>, listener: &Listener<'_>, judgement: &mut Judgement) {
-    let object = gateway.object;
+    let object = listener.set.unwrap_or(gateway.object);
     let entries = list(object.status(), "/listeners").iter();
     let mut named = entries.filter(|entry| text(entry, "/name") == Some(listener.name));
     let entry = named.next().unwrap_or(&Value::Null);
@@ -904,14 +962,15 @@ fn judge_attached(
     (least, most): (i64, i64),
     judgement: &mut Judgement,
 ) {
-    let entries = list(gateway.object.status(), "/listeners").iter();
+    let object = listener.set.unwrap_or(gateway.object);
+    let entries = list(object.status(), "/listeners").iter();
     let mut named = entries.filter(|entry| text(entry, "/name") == Some(listener.name));
     let found = named
         .next()
         .map(|entry| at(entry, "/attachedRoutes").as_i64().unwrap_or_default());
     judgement.check(
         "tyk.attached",
-        gateway.object,
+        object,
         found.is_some_and(|found| (least..=most).contains(&found)),
         format!("{}: {least} to {most} attached routes", listener.name),
         format!("{found:?}"),

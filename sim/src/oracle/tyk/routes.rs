@@ -126,17 +126,14 @@ fn verdict<'a>(
     object: Object<'a>,
 ) -> Option<Route<'a>> {
     let gateways = list(object.spec(), "/parentRefs").iter().filter_map(|reference| {
-        let (namespace, name) = gateway_of(object, reference)?;
-        platform.gateways[platform.find(namespace, name)?].state.context()
+        let (gateway, _) = platform.find_parent(name_parent(object, reference)?)?;
+        platform.gateways[gateway].state.context()
     });
     let settings: Vec<&Value> = gateways.map(|context| at(context.spec(), "/gateway")).collect();
     let rules = rules::rules(object, installation.tyk.extensions.then_some(&settings));
     let mut parents = Vec::new();
     for reference in list(object.spec(), "/parentRefs") {
-        let Some((namespace, name)) = gateway_of(object, reference) else {
-            continue;
-        };
-        if let Some(gateway) = platform.find(namespace, name) {
+        if let Some(gateway) = name_parent(object, reference).and_then(|name| platform.find_parent(name)) {
             parents.push(parent(
                 world,
                 installation,
@@ -160,13 +157,12 @@ fn verdict<'a>(
     })
 }
 
-/// Namespace and name of the Gateway that a parentRef names.
-pub(super) fn gateway_of<'a>(route: Object<'a>, reference: &'a Value) -> Option<(&'a str, &'a str)> {
+/// Kind, namespace and name of the object of Gateway API that a parentRef names.
+fn name_parent<'a>(route: Object<'a>, reference: &'a Value) -> Option<(&'a str, &'a str, &'a str)> {
     let group = at(reference, "/group").as_str().unwrap_or(GATEWAY);
     let kind = text(reference, "/kind").unwrap_or("Gateway");
-    let is_gateway = group == GATEWAY && kind == "Gateway";
     let namespace = text(reference, "/namespace").unwrap_or(route.namespace());
-    is_gateway.then_some((namespace, text(reference, "/name").unwrap_or_default()))
+    (group == GATEWAY).then_some((kind, namespace, text(reference, "/name").unwrap_or_default()))
 }
 
 /// The first reason that holds.
@@ -177,10 +173,10 @@ fn parent<'a>(
     route: Object<'a>,
     rules: &Rules<'_>,
     reference: &'a Value,
-    index: usize,
+    (index, set): (usize, Option<Object<'_>>),
 ) -> Parent<'a> {
     let gateway = &platform.gateways[index];
-    let mut yields = yields(world, gateway, route, reference);
+    let mut yields = yields(world, (gateway, set), route, reference);
     if let (Yields::Hosts(all), true) = (&mut yields, installation.tyk.extensions) {
         all.iter_mut().for_each(|one| isolate(gateway, one));
     }
@@ -281,13 +277,19 @@ impl Yields {
 }
 
 /// sectionName and port, then allowedRoutes, then hostnames. A listener's validity is not asked.
-fn yields(world: &World<'_>, gateway: &Gateway<'_>, route: Object<'_>, reference: &Value) -> Yields {
+fn yields(
+    world: &World<'_>,
+    (gateway, set): (&Gateway<'_>, Option<Object<'_>>),
+    route: Object<'_>,
+    reference: &Value,
+) -> Yields {
     let section = text(reference, "/sectionName");
     let port = at(reference, "/port").as_i64();
     let selected: Vec<usize> = (0..gateway.listeners.len())
         .filter(|&index| {
             let listener = &gateway.listeners[index];
-            section.is_none_or(|section| section == listener.name)
+            listener.belongs_to(set)
+                && section.is_none_or(|section| section == listener.name)
                 && port.is_none_or(|port| port == listener.port)
         })
         .collect();
@@ -303,7 +305,12 @@ fn yields(world: &World<'_>, gateway: &Gateway<'_>, route: Object<'_>, reference
         }
         match (
             listener.admits,
-            allows(world, gateway.object, listener.value, route.namespace()),
+            allows(
+                world,
+                set.unwrap_or(gateway.object),
+                listener.value,
+                route.namespace(),
+            ),
         ) {
             (Tri::No, _) | (_, Tri::No) => {}
             (Tri::Yes, Tri::Yes) => allowed.push(index),
@@ -333,12 +340,13 @@ fn yields(world: &World<'_>, gateway: &Gateway<'_>, route: Object<'_>, reference
     }
 }
 
-/// Applies listener isolation: the most specific listener of a port owns a host.
+/// Applies listener isolation: the most specific listener of a port owns a host. A refused listener of a ListenerSet owns none.
 fn isolate(gateway: &Gateway<'_>, one: &mut Yield) {
     let own = &gateway.listeners[one.listener];
     let others = gateway.listeners.iter();
     let names = others
         .filter(|other| other.port == own.port && other.hostname != own.hostname)
+        .filter(|other| other.set.is_none() || other.accepted == ["Accepted"])
         .filter_map(|other| other.hostname.as_deref())
         .filter(|name| hosts::covers(own.hostname.as_deref(), name));
     for name in names.chain(one.host.is_none().then_some(hosts::ID_HOST)) {
@@ -465,10 +473,10 @@ fn judge_no_entries(installation: &Installation<'_>, route: Object<'_>, judgemen
 
 /// The text of a parentRef that identifies its entry.
 fn key(route: Object<'_>, reference: &Value) -> String {
-    let (namespace, name) = gateway_of(route, reference).unwrap_or_default();
+    let (kind, namespace, name) = name_parent(route, reference).unwrap_or_default();
     let section = text(reference, "/sectionName").unwrap_or_default();
     format!(
-        "{namespace}/{name} section {section:?} port {}",
+        "{kind} {namespace}/{name} section {section:?} port {}",
         at(reference, "/port")
     )
 }

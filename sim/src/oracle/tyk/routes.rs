@@ -596,7 +596,16 @@ fn judge_partially(
         ),
     };
     judgement.check("tyk.route.partial", route.object, fits, shown, found);
-    let serves_none = parent.yields.iter().all(|one| one.valid == Tri::No);
+    // The message counts what the Gateway serves for the parent's hosts, also through another parent of the route.
+    let is_served = |host: &Option<String>| {
+        let same = route
+            .parents
+            .iter()
+            .filter(|other| other.gateway == parent.gateway);
+        let mut yields = same.flat_map(|other| &other.yields);
+        yields.any(|one| one.valid != Tri::No && one.host == *host)
+    };
+    let serves_none = !parent.yields.iter().any(|one| is_served(&one.host));
     let accepted = condition(entry, "Accepted").unwrap_or(&Value::Null);
     if serves_none {
         let message = text(accepted, "/message").unwrap_or_default();

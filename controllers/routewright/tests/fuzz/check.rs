@@ -59,27 +59,28 @@ static OWN_VARIABLES: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Asserts the invariants for any input, with and without extensions. Returns whether both answers have APIs.
 pub(crate) fn check(sources: &[Source], thorough: bool) -> bool {
-    let served = [Extensions::default(), Extensions::all()].map(|extensions| {
-        let settings = Settings {
-            extensions,
-            ..Settings::default()
-        };
-        check_answer(sources, &settings, thorough)
-    });
-    served == [true; 2]
-}
-
-fn check_answer(sources: &[Source], settings: &Settings, thorough: bool) -> bool {
-    let is_extended = settings.extensions != Extensions::default();
     let values: Vec<Value> = sources
         .iter()
         .flat_map(|source| objects(source).0)
         .map(|one| one.value)
         .collect();
-    let input: usize = sources.iter().map(|source| source.text.len()).sum();
-    if thorough && !is_extended {
+    if thorough {
         values.iter().for_each(stable);
     }
+    let most = most_apis(&values);
+    let served = [Extensions::default(), Extensions::all()].map(|extensions| {
+        let settings = Settings {
+            extensions,
+            ..Settings::default()
+        };
+        check_answer(sources, &settings, most, thorough)
+    });
+    served == [true; 2]
+}
+
+fn check_answer(sources: &[Source], settings: &Settings, most: usize, thorough: bool) -> bool {
+    let is_extended = settings.extensions != Extensions::default();
+    let input: usize = sources.iter().map(|source| source.text.len()).sum();
     match answer_for(sources, settings) {
         Err(errors) => {
             assert!(!errors.is_empty());
@@ -93,7 +94,7 @@ fn check_answer(sources: &[Source], settings: &Settings, thorough: bool) -> bool
         Ok(answer) => {
             let buckets = answer.generated.len();
             whole(&answer, is_extended);
-            let most = most_apis(&values) * if is_extended { APIS_PER_MATCH } else { 1 };
+            let most = most * if is_extended { APIS_PER_MATCH } else { 1 };
             assert!(
                 answer.apis.len() <= most + buckets * 32,
                 "{} APIs, at most {most}",

@@ -18,6 +18,7 @@ use std::{
     fs,
     panic::{AssertUnwindSafe, catch_unwind},
     path::Path,
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
@@ -72,19 +73,19 @@ fn corpus() -> Vec<Value> {
     let mut found = Vec::new();
     walk(&root.join("tests/translate/stories"), &mut found);
     walk(&root.join("../../samples"), &mut found);
-    found.extend(read_extended());
+    found.extend_from_slice(&EXTENDED);
     assert!(found.len() > 80, "only {} objects", found.len());
     found
 }
 
-/// Returns the objects that use the extensions.
-fn read_extended() -> Vec<Value> {
+/// The objects that use the extensions.
+static EXTENDED: LazyLock<Vec<Value>> = LazyLock::new(|| {
     let source = Source {
         name: "extensions.yaml".to_owned(),
         text: include_str!("extensions.yaml").to_owned(),
     };
     objects(&source).0.into_iter().map(|one| one.value).collect()
-}
+});
 
 /// Returns the platform's objects and a Service, so that routes get a verdict and not only a list of missing objects.
 fn platform() -> Vec<Value> {
@@ -339,10 +340,9 @@ fn case(seed: u64, corpus: &[Value], platform: &[Value]) -> Vec<Source> {
     let routes: Vec<&Value> = corpus.iter().filter(|one| one["kind"] == "HTTPRoute").collect();
     if random.one_in(2) {
         // A second object of the same name would be an error of the input.
-        let extended = read_extended();
         let is_same = |a: &Value, b: &Value| a["kind"] == b["kind"] && a["metadata"] == b["metadata"];
-        values.retain(|old| !extended.iter().any(|new| is_same(old, new)));
-        values.extend(extended);
+        values.retain(|old| !EXTENDED.iter().any(|new| is_same(old, new)));
+        values.extend_from_slice(&EXTENDED);
     }
     for _ in 0..1 + random.below(6) {
         let added = if random.one_in(2) {

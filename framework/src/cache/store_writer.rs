@@ -145,19 +145,21 @@ impl<K: Cached> StoreWriter<K> {
         let Some(before) = self.cache.sources.lock().get(source).cloned() else {
             return;
         };
-        let is_here = |key: &ObjectName| before.namespace.is_none() || key.namespace == before.namespace;
+        let is_gone = |key: &ObjectName| {
+            (before.namespace.is_none() || key.namespace == before.namespace) && !seen.contains(key)
+        };
         let mut gone: Vec<_> = self.cache.undecodable.lock().keys().cloned().collect();
+        gone.retain(is_gone);
         match &self.first_list {
-            Some(first) => gone.extend(first.keys().cloned()),
-            None => gone.extend(
-                self.cache
+            Some(first) => gone.extend(first.keys().filter(|key| is_gone(key)).cloned()),
+            None => {
+                let stored = self
+                    .cache
                     .store
-                    .filter(|_| true)
-                    .iter()
-                    .map(|o| ObjectName::of(o.meta())),
-            ),
+                    .filter(|old| is_gone(&ObjectName::of(old.meta())));
+                gone.extend(stored.iter().map(|old| ObjectName::of(old.meta())));
+            }
         }
-        gone.retain(|key| is_here(key) && !seen.contains(key));
         for key in gone {
             self.remove_object(&key, notify);
         }
@@ -218,7 +220,9 @@ impl<K: Cached> StoreWriter<K> {
         let version = &object.meta().resource_version;
         let has_changed = old.as_ref().is_none_or(|o| o.meta().resource_version != *version);
         let new = has_changed.then(|| Arc::new(object));
-        self.cache.store.insert_all(new.clone());
+        if let Some(new) = &new {
+            self.cache.store.insert_all([Arc::clone(new)]);
+        }
         // After the write: a reader in between must not find the object absent.
         self.cache.undecodable.lock().remove(&key);
         if let Some(new) = new {

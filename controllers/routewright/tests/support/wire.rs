@@ -94,6 +94,14 @@ impl Answer {
         serde_json::from_str(&self.body).unwrap()
     }
 
+    /// Returns the name of the backend that answered, or else the status code.
+    pub fn name_backend(&self) -> String {
+        match self.header("x-echo") {
+            Some(_) => self.echo()["backend"].as_str().unwrap().to_owned(),
+            None => self.status.to_string(),
+        }
+    }
+
     /// Request target that the backend got.
     pub fn target(&self) -> String {
         self.echo()["target"].as_str().unwrap().to_owned()

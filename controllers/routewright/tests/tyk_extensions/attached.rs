@@ -3,7 +3,7 @@
 use routewright_tyk::{objects::Kind, translate::identity};
 use serde_json::{Value, json};
 
-use crate::site::{Site, context, edge, name_backend, object, on_each_gateway, route, spec, yaml};
+use crate::site::{Site, context, edge, object, on_each_gateway, route, spec, yaml};
 
 /// Builds a definition for `red/shop` that asks for a key, and validates the parameter `n` of `/items`.
 pub(crate) fn with_key() -> [Value; 2] {
@@ -124,7 +124,7 @@ fn authentication_applies_on_every_way_to_a_leaf() {
             &[("Authorization", &key), ("X-Beta", "1")],
         );
         assert_eq!(
-            (name_backend(&answer), answer.target()),
+            (answer.name_backend(), answer.target()),
             ("b".to_owned(), "/orders/beta/x?q".to_owned())
         );
         // The stand-in validates no requests.

@@ -12,7 +12,7 @@ use proptest::{
 use routewright_tyk::objects::Kind;
 use serde_json::{Value, json};
 
-use crate::site::{BACKENDS, edge, name_backend, on_each_gateway, route};
+use crate::site::{BACKENDS, edge, on_each_gateway, route};
 
 const REQUESTS: usize = 50;
 const ROUTES: [&str; 6] = ["red/r0", "blue/r1", "red/r2", "blue/r3", "red/r4", "blue/r5"];
@@ -277,7 +277,7 @@ fn every_request_reaches_the_rule_that_the_reference_matcher_names() {
                 };
                 let mark = &rule["filters"][0]["requestHeaderModifier"]["set"][0]["value"];
                 assert_eq!(
-                    name_backend(&answer),
+                    answer.name_backend(),
                     rule["backendRefs"][0]["name"],
                     "{mark} of {}",
                     story()

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use routewright_tyk::translate::translate;
 use serde_json::{Value, json};
 
-use crate::site::{Cluster, name_backend, object, on_each_gateway, route, service, yaml};
+use crate::site::{Cluster, object, on_each_gateway, route, service, yaml};
 
 /// Builds the route `red/r`. A rule gets the backend `a` unless it has backends or redirects.
 fn with_rules(rules: &str) -> Value {
@@ -157,7 +157,7 @@ fn weighted_backends_take_turns_only_with_the_extension() {
             site.apply([with_rules(
                 "[{backendRefs: [{name: a, port: 80, weight: 70}, {name: b, port: 80, weight: 30}]}]",
             )]);
-            let turns: String = (0..20).map(|_| name_backend(&site.ask("GET h/", &[]))).collect();
+            let turns: String = (0..20).map(|_| site.ask("GET h/", &[]).name_backend()).collect();
             assert_eq!(turns.matches('a').count(), 14, "{turns}");
             assert_eq!(turns.split('b').map(str::len).max(), Some(longest), "{turns}");
         });
@@ -225,7 +225,7 @@ fn cors_answers_preflights_and_marks_answers_for_allowed_origins_only() {
                 .iter()
                 .filter_map(|(name, value)| Some((name.strip_prefix("access-control-")?, value)));
             let own: Vec<String> = own.map(|(name, value)| format!("{name}: {value}")).collect();
-            format!("{}; {}", name_backend(&answer), own.join("; "))
+            format!("{}; {}", answer.name_backend(), own.join("; "))
         };
         let asking = [
             ("Access-Control-Request-Method", "PUT"),

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{
     attached::with_key,
-    site::{Cluster, edge, name_backend, on_each_gateway, route, spec, yaml},
+    site::{Cluster, edge, on_each_gateway, route, spec, yaml},
     wire,
 };
 
@@ -33,7 +33,7 @@ fn a_url_that_tyk_cannot_parse_does_not_skip_a_rewrite() {
             let path = format!("/rw-{}/admin", &id[6..]);
             let answer = site.ask(&format!("GET h{path}?q#%zz"), &[]);
             assert_eq!(
-                (name_backend(&answer), answer.target()),
+                (answer.name_backend(), answer.target()),
                 ("a".to_owned(), format!("{path}?q"))
             );
         }
@@ -60,7 +60,7 @@ fn a_client_cannot_reach_an_api_by_its_id_as_the_host() {
                 &[("Host", "h")],
                 b"",
             );
-            assert_ne!(name_backend(&answer), "a", "{host}");
+            assert_ne!(answer.name_backend(), "a", "{host}");
         }
         site.expect(&[], &[(&format!("GET {id}/"), "404"), ("GET gwapi.test/", "b")]);
         site.cluster

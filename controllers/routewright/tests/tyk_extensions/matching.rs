@@ -4,7 +4,7 @@ use routewright_tyk::{objects::Kind, translate::identity};
 use serde_json::json;
 
 use crate::{
-    site::{Cluster, context, edge, name_backend, on_each_gateway, route, spec, yaml},
+    site::{Cluster, context, edge, on_each_gateway, route, spec, yaml},
     tyk_gateway::allowed_port,
 };
 
@@ -79,7 +79,7 @@ fn a_client_can_neither_name_a_leaf_nor_read_a_secret() {
             for path in [format!("/rw-{}/x", &id[6..]), format!("/{id}/x")] {
                 for request in ["GET h", "PROPFIND h", &format!("GET {id}.invalid")] {
                     assert_ne!(
-                        name_backend(&site.ask(&format!("{request}{path}"), &[])),
+                        site.ask(&format!("{request}{path}"), &[]).name_backend(),
                         "b",
                         "{request}{path}"
                     );
@@ -174,7 +174,7 @@ fn listeners_with_ports_of_their_own_serve_the_same_path_differently() {
             site.ask_at(one, "GET shop.test/x", &[]).header("location"),
             Some("http://shop.test:81/x")
         );
-        assert_eq!(name_backend(&site.ask_at(two, "GET shop.test:81/x", &[])), "a");
+        assert_eq!(site.ask_at(two, "GET shop.test:81/x", &[]).name_backend(), "a");
         site.expect(&[], &[("GET shop.test/x", "404")]);
     });
 }

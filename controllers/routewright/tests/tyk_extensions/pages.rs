@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use serde_json::{Value, json};
 
 use crate::{
-    site::{Site, context, edge, name_backend, object, on_each_gateway, service, yaml},
+    site::{Site, context, edge, object, on_each_gateway, service, yaml},
     tyk_gateway::allowed_port,
     wire::Echo,
 };
@@ -107,7 +107,7 @@ fn every_task_page_does_what_its_table_says() {
                 if row.contains("` gets `") {
                     let got = &answer.echo()["headers"];
                     let arrived = format!("{}{}", got["host"].as_str().unwrap(), answer.target());
-                    assert_eq!(cells[2][..2], [name_backend(&answer), arrived], "{row}");
+                    assert_eq!(cells[2][..2], [answer.name_backend(), arrived], "{row}");
                     assert_headers(&cells[2][2..], |name| got[name].as_str(), row);
                     continue;
                 }

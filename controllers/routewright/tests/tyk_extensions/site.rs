@@ -283,7 +283,7 @@ impl Site {
     pub(crate) fn expect(&self, headers: &[(&str, &str)], cases: &[(&str, &str)]) {
         let found = cases
             .iter()
-            .map(|(request, _)| (*request, name_backend(&self.ask(request, headers))));
+            .map(|(request, _)| (*request, self.ask(request, headers).name_backend()));
         let wanted = cases
             .iter()
             .map(|(request, wanted)| (*request, (*wanted).to_owned()));
@@ -292,14 +292,6 @@ impl Site {
             wanted.collect::<Vec<_>>(),
             "{headers:?}"
         );
-    }
-}
-
-/// Returns the name of the backend that answered, or else the status code.
-pub(crate) fn name_backend(answer: &Answer) -> String {
-    match answer.header("x-echo") {
-        Some(_) => answer.echo()["backend"].as_str().unwrap().to_owned(),
-        None => answer.status.to_string(),
     }
 }
 

@@ -34,11 +34,7 @@ fn create_route(real: &Real, name: &'static str, gateway: &str) {
 
 /// Returns the name of the backend that answers through this Tyk, or else the status code.
 fn ask(tyk: &Place) -> String {
-    let answer = wire::send(tyk.data_address(), "GET", "/", &[("Host", "a.example.com")], b"");
-    match answer.header("x-echo") {
-        Some(_) => answer.echo()["backend"].as_str().unwrap().to_owned(),
-        None => answer.status.to_string(),
-    }
+    wire::send(tyk.data_address(), "GET", "/", &[("Host", "a.example.com")], b"").name_backend()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

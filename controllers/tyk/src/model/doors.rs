@@ -15,7 +15,8 @@ use crate::{
     ranked::{ID_HOSTS, TykPort},
 };
 
-/// The most guards of one route, unless its Gateways' own listeners need more. Any team with a ListenerSet can add hostnames, so an excess must not refuse the route.
+/// The most guards of one route, unless its Gateways' own listeners need more. Any team with a ListenerSet can add hostnames,
+/// so an excess must not refuse the route.
 pub(super) const MAX_GUARDS: usize = 512;
 
 /// The listeners of a route that Tyk serves on one port.

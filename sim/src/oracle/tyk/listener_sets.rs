@@ -57,10 +57,7 @@ fn is_allowed(world: &World<'_>, gateway: Object<'_>, namespace: &str) -> bool {
 
 /// Appends the listeners of one set. They lose a conflict with the Gateway, and with the accepted listeners of older sets.
 pub(super) fn append_listeners<'a>(all: &mut Vec<Listener<'a>>, mut added: Vec<Listener<'a>>) {
-    let earlier = || {
-        all.iter()
-            .filter(|one| one.set.is_none() || one.accepted == ["Accepted"])
-    };
+    let earlier = || all.iter().filter(|one| one.holds_hostname());
     for listener in &mut added {
         let conflicts = find_conflicts(listener, earlier());
         if !conflicts.is_empty() {

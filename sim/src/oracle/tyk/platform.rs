@@ -117,6 +117,11 @@ impl Listener<'_> {
     pub(super) fn belongs_to(&self, set: Option<Object<'_>>) -> bool {
         self.set.map(Object::uid) == set.map(Object::uid)
     }
+
+    /// Whether other listeners must respect its hostname. A refused listener of a ListenerSet claims nothing.
+    pub(super) fn holds_hostname(&self) -> bool {
+        self.set.is_none() || self.accepted == ["Accepted"]
+    }
 }
 
 /// Classes and Gateways of an installation.

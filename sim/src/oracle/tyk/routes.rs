@@ -346,7 +346,7 @@ fn isolate(gateway: &Gateway<'_>, one: &mut Yield) {
     let others = gateway.listeners.iter();
     let names = others
         .filter(|other| other.port == own.port && other.hostname != own.hostname)
-        .filter(|other| other.set.is_none() || other.accepted == ["Accepted"])
+        .filter(|other| other.holds_hostname())
         .filter_map(|other| other.hostname.as_deref())
         .filter(|name| hosts::covers(own.hostname.as_deref(), name));
     for name in names.chain(one.host.is_none().then_some(hosts::ID_HOST)) {

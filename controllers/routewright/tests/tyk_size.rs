@@ -29,6 +29,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use fake_apiserver::{Fault, Matcher, Times};
 use routewright::cli::translate::{Output, answer_for, input::Source, render};
 use routewright_tyk::{
     Settings,
@@ -339,7 +340,7 @@ async fn a_thousand_routes_come_in_two_reloads_and_take_little_memory() {
     // and deletions did not wait for each other, yet shared their reloads
     assert!((3..=5).contains(&deleted), "{deleted} reloads");
     // The goal is half of 10 750.
-    assert!(bytes < 5_450, "{bytes} bytes for each route");
+    assert!(bytes <= 5_375, "{bytes} bytes for each route");
 }
 
 #[tokio::test(start_paused = true)]
@@ -354,4 +355,40 @@ async fn a_route_that_waits_for_a_reload_takes_little_memory() {
     let bytes = measure_start(&mut burst, 400).await;
     println!("400 waiting routes: {bytes} bytes each");
     assert!(bytes < 18_000, "{bytes} bytes for each route");
+}
+
+#[tokio::test(start_paused = true)]
+async fn patches_and_statuses_that_hang_fill_only_their_own_limits() {
+    let _alone = COUNTS.lock().await;
+    let routes = || Matcher::writes().user(support::OPERATOR).resource("httproutes");
+    let (patches, statuses) = (routes().subresource(""), routes().subresource("status"));
+    for (hanging, limit) in [(patches, 32), (statuses, 16)] {
+        // given routes that will get their status at the next reload
+        let burst = Burst::begin().await;
+        let create = |n: usize| {
+            let route = tyk_objects::route_named(&format!("r{n}"), &format!("h{n}.example.com"), &["/"]);
+            burst.server.create(route);
+        };
+        (0..100).for_each(create);
+        sleep(Duration::from_millis(100)).await;
+        // when the API server stops answering, and more routes arrive
+        let mark = burst.server.mark();
+        burst.server.fault(hanging.clone(), Fault::Hang, Times::Always);
+        (100..200).for_each(create);
+        sleep(Duration::from_secs(5)).await;
+        // then the open requests stay within their limit
+        let calls = burst.server.calls_since(mark);
+        let writes = || {
+            calls
+                .iter()
+                .filter(|call| call.verb.is_write() && call.resource == "httproutes")
+        };
+        assert_eq!(
+            writes().filter(|call| call.code().is_none()).count(),
+            limit,
+            "{hanging:?}"
+        );
+        // and the other kind of write still passes
+        assert!(writes().any(|call| call.succeeded()), "{hanging:?}");
+    }
 }

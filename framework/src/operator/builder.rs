@@ -197,7 +197,7 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
     }
 
     /// Overrides the operator's number of concurrent reconciles. A higher number suits reconciles that wait for an
-    /// external system: status writes and owner patches keep the operator's number.
+    /// external system: status writes keep the operator's number, and owner patches get twice that number.
     pub fn concurrency(mut self, concurrency: u16) -> Self {
         self.registration.concurrency = concurrency;
         self

@@ -23,6 +23,9 @@ use crate::stack::{Parts, Timeouts};
 use crate::status::writer::KubeStatusWriter;
 use crate::status::{Reporter, StatusContract, StatusMemory};
 
+/// Concurrent owner patches per usual reconcile. Effects and deletions wait for these patches; a status only reports.
+const OWNER_PATCH_FACTOR: u16 = 2;
+
 pub(super) type BuildStack<C> =
     Box<dyn FnOnce(Parts<C>, Arc<dyn OwnerWriter>) -> BoxReconcile<<C as Controller>::Object> + Send>;
 type Readiness = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
@@ -122,7 +125,8 @@ impl<C: Controller> Registration<C> {
         let trigger = self.build_presence_trigger(operator);
         let parts = self.build_parts(operator, contract, &written, Arc::clone(&trigger));
         context.on_gone::<C>(Arc::new(parts.forget()));
-        let writer = self.limit_writes(&context, KubeOwnerWriter(context.client.clone()));
+        let most = context.concurrency().saturating_mul(OWNER_PATCH_FACTOR);
+        let writer = self.limit_writes(&context, most, KubeOwnerWriter(context.client.clone()));
         let stack = build(parts, writer);
         operator.listeners.extend(self.attach_listeners(&written));
         let watches = self.resolve_dependencies(operator, &trigger);
@@ -230,7 +234,11 @@ impl<C: Controller> Registration<C> {
             blockers: Some(Blockers::new(context.watch_client.clone(), enqueue)),
             ..Applier::new(client, &manager, &settings.domain, caches, &context.metrics)
         };
-        let writer = self.limit_writes(context, KubeStatusWriter(context.client.clone()));
+        let writer = self.limit_writes(
+            context,
+            context.concurrency(),
+            KubeStatusWriter(context.client.clone()),
+        );
         let mut reporter = Reporter::new(contract, writer, Arc::new(context.events::<C>())).sharing(written);
         if let Some(interval) = self.status_interval {
             reporter = reporter.paced(interval);
@@ -254,9 +262,14 @@ impl<C: Controller> Registration<C> {
         }
     }
 
-    fn limit_writes<W>(&self, context: &Context, writer: W) -> Arc<ConcurrencyLimit<W>> {
-        let usual = context.concurrency();
-        let permits = if self.concurrency > usual { usual } else { u16::MAX };
+    /// Limits a writer of a controller that has more reconciles than usual. Each writer has its own limit, so status writes
+    /// that hang do not hold up an effect.
+    fn limit_writes<W>(&self, context: &Context, most: u16, writer: W) -> Arc<ConcurrencyLimit<W>> {
+        let permits = if self.concurrency > context.concurrency() {
+            most
+        } else {
+            u16::MAX
+        };
         Arc::new(ConcurrencyLimit::new(writer, permits))
     }
 }

@@ -184,14 +184,27 @@ async fn a_crowd_that_trickles_in_shares_one_reload() {
 
 #[tokio::test(start_paused = true)]
 async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
-    // given routes that come for four seconds, none of them long after the one before
-    let (answered, reloads) = crowd(400, Duration::from_millis(10)).await;
+    // given routes that come for four seconds, a little too slowly to keep a batch open
+    let (answered, reloads) = crowd(235, Duration::from_millis(17)).await;
     // then each tick serves some jobs, and no job waits longer than the rest of a tick, the gathering and another tick
     assert!((4..=6).contains(&reloads), "{reloads} reloads");
     for one in &answered {
         let took = one.answered - one.handed_in;
         assert!(took < Duration::from_millis(2350), "{one:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thousand_routes_from_a_slow_api_server_take_two_reloads() {
+    let (_, reloads) = crowd(1_000, Duration::from_millis(12)).await;
+    assert!(reloads <= 2, "{reloads} reloads");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fast_crowd_without_end_keeps_a_batch_open_for_fifteen_seconds_at_most() {
+    let (answered, _) = crowd(3_400, Duration::from_millis(12)).await;
+    let longest = answered.iter().map(|one| one.answered - one.handed_in).max();
+    assert!(longest < Some(Duration::from_millis(16_350)), "{longest:?}");
 }
 
 /// Returns a gateway that serves API 0 of route `first`, and its actors.
@@ -233,6 +246,42 @@ async fn jobs_that_arrive_during_the_writes_of_a_large_batch_share_its_reload() 
     submit_burst(&actors).await;
     assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
     assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_new_routes_does_not_keep_a_deleted_or_changed_api_served() {
+    for change in ["removal", "orphan", "update", "second job"] {
+        let (tyk, actors) = start_serving(Duration::ZERO).await;
+        let submit = async |job| assert!(actors.submit(&connection(), job).await.is_clean());
+        // given a batch that new routes keep open for ten seconds
+        let burst = join_all((1..=1_000).map(async |n| {
+            sleep(Duration::from_millis(10) * n).await;
+            submit(job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])).await;
+        }));
+        // when another route loses its API, or one of the new routes does
+        let changing = async {
+            sleep(Duration::from_secs(3)).await;
+            match change {
+                "removal" => submit(removal("first", &[0])).await,
+                "orphan" => actors.forget(&Key::new("shop", "first")),
+                "update" => submit(job("first", vec![api(0, "/second")])).await,
+                _ => submit(removal("r200", &[200])).await,
+            }
+        };
+        // then Tyk stops serving it after one second of joining and a tick; an orphan and a second job need the next batch
+        let checking = async {
+            let (seconds, n, path) = match change {
+                "second job" => (7, 200, "/p200"),
+                "orphan" => (7, 0, "/first"),
+                _ => (6, 0, "/first"),
+            };
+            sleep(Duration::from_secs(seconds)).await;
+            let served = tyk.loaded.lock().unwrap().get(&id(n)).map(Value::to_string);
+            assert!(served.is_none_or(|text| !text.contains(path)), "{change}");
+            assert!(tyk.loaded.lock().unwrap().contains_key(&id(250)), "{change}");
+        };
+        tokio::join!(burst, changing, checking);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -90,9 +90,11 @@ impl ActorPool {
                 return Err(due.fail_all(&error));
             }
         }
+        let known = running.shared.state().documents.known_ids(&job.owner.route);
         let (reply, answer) = oneshot::channel();
         let queued = Queued {
             connection: Arc::clone(connection),
+            is_urgent: !known.is_empty() || !job.remove.is_empty(),
             job,
             reply,
             since: Instant::now(),

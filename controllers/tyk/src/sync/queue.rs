@@ -18,11 +18,17 @@ pub(crate) struct Queued {
     pub(super) job: Job,
     pub(super) reply: oneshot::Sender<Done>,
     pub(super) since: Instant,
+    /// The job changes or removes APIs that Tyk may serve. Its route may have lost the right to them.
+    pub(super) is_urgent: bool,
 }
 
 impl Queued {
     pub(super) fn has_apis(&self) -> bool {
         !self.job.apis.is_empty()
+    }
+
+    pub(super) fn urgent_since(&self) -> Option<Instant> {
+        self.is_urgent.then_some(self.since)
     }
 }
 
@@ -43,6 +49,11 @@ impl JobQueue {
 
     pub(super) fn count_with_apis(&self) -> usize {
         self.queue.iter().filter(|queued| queued.has_apis()).count()
+    }
+
+    /// Returns the arrival of the oldest urgent job.
+    pub(super) fn urgent_since(&self) -> Option<Instant> {
+        self.queue.iter().filter_map(Queued::urgent_since).min()
     }
 
     /// Queues a job in place of an earlier job of its route.

@@ -19,6 +19,8 @@ pub struct SyncSettings {
     pub join_from: usize,
     /// Such a batch stays open for the first duration per job, and at most for the second, counted from its oldest job.
     pub join_for: (Duration, Duration),
+    /// An open batch reloads at most this long after the arrival of a change or removal of an API that Tyk may serve.
+    pub join_urgent: Duration,
     /// An open batch reloads after this time without a new job.
     pub join_quiet: Duration,
     /// A reload whose call fails after the first duration still runs, as long as Tyk answers reads. The actor gives up
@@ -64,7 +66,8 @@ impl Default for SyncSettings {
             gather: Duration::from_millis(20),
             crowd: Duration::from_millis(300),
             join_from: 32,
-            join_for: (Duration::from_millis(8), Duration::from_secs(15)),
+            join_for: (Duration::from_millis(15), Duration::from_secs(15)),
+            join_urgent: Duration::from_secs(1),
             join_quiet: Duration::from_millis(150),
             slow_reload: (Duration::from_secs(5), Duration::from_secs(600)),
             gather_most: Duration::from_secs(5),

@@ -38,14 +38,25 @@ impl Batch<'_> {
     }
 
     /// Returns the end of the time for joining; `None` for a small batch. The time grows with the number of jobs, so a steady
-    /// trickle cannot keep a batch open. Jobs that only remove do not count: a deleted route must not be served for longer.
+    /// trickle cannot keep a batch open. Jobs that only remove do not count.
     fn closes_at(&self) -> Option<Instant> {
         let oldest = self.jobs.iter().map(|queued| queued.since).min()?;
         let count =
             self.jobs.iter().filter(|queued| queued.has_apis()).count() + self.queue.lock().count_with_apis();
         let (per_job, longest) = self.settings.join_for;
         let open = per_job.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX));
-        (count >= self.settings.join_from).then(|| oldest + open.min(longest))
+        let end = (count >= self.settings.join_from).then(|| oldest + open.min(longest))?;
+        let deadline = self.urgent_since().map(|since| since + self.settings.join_urgent);
+        Some(deadline.map_or(end, |deadline| end.min(deadline)))
+    }
+
+    /// Returns since when a change or removal waits for a reload, in this batch or behind it. One tenant's new routes must not
+    /// keep another tenant's deleted route or revoked backend served.
+    fn urgent_since(&self) -> Option<Instant> {
+        let queued = self.queue.lock().urgent_since();
+        let orphans = self.shared.state().orphans.next_at();
+        let joined = self.jobs.iter().filter_map(Queued::urgent_since);
+        joined.chain(queued).chain(orphans).min()
     }
 
     fn take_joining(&self) -> Vec<Queued> {

@@ -673,8 +673,10 @@ impl Node {
                  --advertise-client-urls http://127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380 \
                  --unsafe-no-fsync --logger zap --log-level warn"
             ),
+            // With Go's default, the garbage collector takes a quarter of the API server's CPU time.
             Service::Apiserver => format!(
-                "kube-apiserver --etcd-servers http://127.0.0.1:2379 --secure-port 6443 --bind-address 0.0.0.0 \
+                "env GOGC=400 GOMEMLIMIT=4GiB \
+                 kube-apiserver --etcd-servers http://127.0.0.1:2379 --secure-port 6443 --bind-address 0.0.0.0 \
                  --advertise-address {node} --tls-cert-file {p}/apiserver.crt --tls-private-key-file {p}/apiserver.key \
                  --client-ca-file {p}/ca.crt --token-auth-file {p}/tokens.csv \
                  --service-account-key-file {p}/sa.pub --service-account-signing-key-file {p}/sa.key \

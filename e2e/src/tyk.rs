@@ -91,7 +91,7 @@ impl Which {
 pub struct Setup {
     /// The settings that extensions need: raw header names, WebSockets and [`OWN_PORTS`].
     pub has_extensions: bool,
-    /// The stand-in takes as long as Tyk Gateway: 5 ms to write an API, and 0.5 ms per API for a reload.
+    /// The stand-in takes as long as Tyk Gateway: 4.1 ms to write an API, one after the other, and 0.5 ms per API for a reload.
     pub takes_time: bool,
 }
 
@@ -353,7 +353,7 @@ fn confined() -> Value {
 fn of_double(namespace: &str, secret: &str, setup: Setup) -> Vec<Value> {
     let mut args = format!("--listen 0.0.0.0:{CONTROL} --data 0.0.0.0:8000 --tls 0.0.0.0:8443");
     if setup.takes_time {
-        args.push_str(" --write-cost 5000 --load-cost 500");
+        args.push_str(" --write-cost 4100 --load-cost 500");
     }
     if setup.has_extensions {
         let (from, to) = OWN_PORTS.into_inner();

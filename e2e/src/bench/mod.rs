@@ -26,7 +26,7 @@ use crate::wait;
 
 /// Writes in flight at once: what the operator has by default, and so the raw writer.
 const CONCURRENCY: usize = 16;
-/// Writes in flight while objects are prepared; not measured.
+/// The user's writes in flight, while a benchmark creates or deletes its objects.
 const PREPARING: usize = 32;
 /// Nothing written for so long: done.
 const QUIET: Duration = Duration::from_secs(4);

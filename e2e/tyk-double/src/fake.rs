@@ -111,7 +111,8 @@ impl Double {
         self
     }
 
-    /// Time that a POST or PUT of a document takes; a real gateway needs about 5 ms. Zero by default.
+    /// Time that a POST or PUT of a document takes, one after the other. A real gateway on two cores needs about 4 ms, however
+    /// many clients write. Zero by default.
     pub fn write_cost(mut self, per_document: Duration) -> Self {
         self.write_cost = per_document;
         self

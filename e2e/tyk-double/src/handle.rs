@@ -127,6 +127,8 @@ pub(crate) struct Shared {
     pub(crate) served: Arc<Served>,
     pub(crate) faults: Mutex<Vec<Fault>>,
     pub(crate) journal: Mutex<Journal>,
+    /// The end of the last write that takes time.
+    pub(crate) writes_end: Mutex<tokio::time::Instant>,
     /// Requests that are being answered.
     pub(crate) pending: AtomicUsize,
     pub(crate) steps: Steps,
@@ -145,6 +147,13 @@ pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
+    /// Queues a write behind the earlier writes, and returns its end.
+    pub(crate) fn book_write(&self) -> tokio::time::Instant {
+        let mut end = locked(&self.writes_end);
+        *end = (*end).max(tokio::time::Instant::now()) + self.settings.write_cost;
+        *end
+    }
+
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         locked(&self.state)
     }

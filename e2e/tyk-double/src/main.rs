@@ -25,7 +25,7 @@ tyk-double: a stand-in for Tyk, for tests
   --duplicate-slugs on|off   the Dashboard takes a listen path twice (on)
   --tick MS                  distance of reloads (1000)
   --load-cost US             microseconds that a load takes per API (0)
-  --write-cost US            microseconds that writing a document takes (0)
+  --write-cost US            microseconds that writing a document takes, one after the other (0)
   --latency MS               time that each call takes (0)
 ";
 

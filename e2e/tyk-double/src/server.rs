@@ -95,6 +95,7 @@ fn shared(
         served: Default::default(),
         faults: Default::default(),
         journal: Default::default(),
+        writes_end: tokio::time::Instant::now().into(),
         pending: Default::default(),
         steps: Default::default(),
         counters: Default::default(),
@@ -478,7 +479,7 @@ async fn worked(
     let writes = matches!(request.method.as_str(), "POST" | "PUT")
         && request.segments.first().is_some_and(|first| first == "apis");
     if writes && !shared.settings.write_cost.is_zero() {
-        tokio::time::sleep(shared.settings.write_cost).await;
+        tokio::time::sleep_until(shared.book_write()).await;
     }
     let reply = match shared.settings.mode {
         _ if let Some(tyk) = behind => listener::answer(&shared, tyk, &request, &path).await?,

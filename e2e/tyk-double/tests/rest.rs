@@ -223,6 +223,25 @@ async fn writes_and_reloads_do_not_end_before_their_cost_has_passed() {
 }
 
 #[tokio::test]
+async fn concurrent_writes_do_not_share_their_cost() {
+    let cost = Duration::from_millis(200);
+    let slow = Double::gateway()
+        .secret("s")
+        .write_cost(cost)
+        .start()
+        .await
+        .unwrap();
+    let all = async {
+        tokio::join!(
+            post(&slow, "a", "/a"),
+            post(&slow, "b", "/b"),
+            post(&slow, "c", "/c")
+        )
+    };
+    assert!(tokio::time::timeout(2 * cost, all).await.is_err());
+}
+
+#[tokio::test]
 async fn the_dashboard_needs_no_reload() {
     let tyk = Double::dashboard()
         .secret("s")

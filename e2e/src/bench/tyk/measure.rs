@@ -9,8 +9,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::installation::{Installation, Reloads, running};
-use super::objects::{counted, create, host, name, remove, route, routes, start_backend};
-use crate::bench::{LIMIT, Tail, cpu, memory};
+use super::objects::{Deletion, counted, create, host, name, remove, route, routes, start_backend};
+use super::raw::{RawWrites, measure_raw_writes};
+use crate::bench::{LIMIT, Seen, Tail, cpu, memory};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::sh::Process;
@@ -40,10 +41,10 @@ pub(super) struct Burst {
     pub(super) cpu_seconds: f64,
     /// Writes in a start of the process with nothing to do, Lease and Events apart.
     pub(super) restart_writes: usize,
-    /// From the answer to the last DELETE to the count being 0.
-    pub(super) detached_seconds: f64,
-    /// From the answer to the last DELETE to the last route being gone.
-    pub(super) gone_seconds: f64,
+    #[serde(flatten)]
+    pub(super) deletion: Deletion,
+    /// The same writes without the operator; only in Routewright's race.
+    pub(super) raw: Option<RawWrites>,
     /// Reloads of Tyk for the creation and for the deletion; `None` for another gateway.
     pub(super) reloads: Option<(Reloads, Reloads)>,
 }
@@ -90,7 +91,7 @@ pub(super) struct Served {
     pub(super) reloads: Reloads,
 }
 
-/// Creates routes at once, restarts the operator, and deletes the routes.
+/// Creates routes at once, restarts the operator, and deletes the routes. Then repeats the writes without the operator.
 pub(super) async fn measure_race(cluster: &'static Cluster, count: usize) -> Result<Burst> {
     let setup = Setup {
         has_extensions: false,
@@ -113,8 +114,12 @@ pub(super) async fn measure_race(cluster: &'static Cluster, count: usize) -> Res
     site.operator.restart()?;
     running(&site.operator).await?;
     ours.restart_writes = log.until_quiet(&user, 0).await?.writes;
-    (ours.detached_seconds, ours.gone_seconds) = remove(&site.client, &site.ns).await?;
+    let sample = routes(&site.client, &site.ns).get(&name(0)).await?;
+    ours.deletion = remove(&site.client, &site.ns).await?;
     ours.reloads = Some((creating, site.count_reloads().await?));
+    site.operator.terminate()?;
+    log.until_quiet(&user, 0).await?;
+    ours.raw = Some(measure_raw_writes(&site.client, (&site.ns, count), &sample).await?);
     site.stop(cluster)?;
     Ok(ours)
 }
@@ -156,7 +161,7 @@ pub(super) async fn measure_growth(
     let idle = log.read(&user)?.requests.iter();
     let idle = idle.filter(|(what, _)| !what.starts_with("watch ") && !what.contains(" leases "));
     let idle_requests = idle.map(|(_, count)| count).sum();
-    (burst.detached_seconds, burst.gone_seconds) = remove(&site.client, &site.ns).await?;
+    burst.deletion = remove(&site.client, &site.ns).await?;
     burst.reloads = Some((created, site.count_reloads().await?.since(edited)));
     let final_peak_mib = memory(site.operator.pid()?, "VmHWM:")?;
     site.stop(cluster)?;
@@ -227,6 +232,12 @@ async fn await_served(site: &Installation, n: usize, begun: Instant) -> Result<f
     }
 }
 
+fn count_requests(seen: &Seen, resource: &str) -> usize {
+    let requests = seen.requests.iter();
+    let matching = requests.filter(|(key, _)| key.split(' ').nth(1) == Some(resource));
+    matching.map(|(_, count)| count).sum()
+}
+
 pub(super) async fn burst(
     client: &kube::Client,
     (ns, count): (&str, usize),
@@ -240,16 +251,12 @@ pub(super) async fn burst(
     create(client, ns, 0..count).await?;
     let (last, last_stamp) = (Instant::now(), Timestamp::now());
     let attached = counted(client, ns, count).await?;
-    let seen = log.until_quiet(user, count).await?;
-    let of = |resource: &str| -> usize {
-        let words = |key: &&String| key.split(' ').nth(1).is_some_and(|r| r == resource);
-        seen.requests
-            .iter()
-            .filter(|(k, _)| words(k))
-            .map(|(_, n)| n)
-            .sum()
-    };
-    let (gateway, route) = (of("gateways/status"), of("httproutes/status"));
+    let mut seen = log.until_quiet(user, count).await?;
+    // A slow reload is quiet too, and must not end the measurement.
+    while count_requests(&seen, "httproutes/status") < count {
+        seen = log.until_quiet(user, seen.writes + 1).await?;
+    }
+    let [gateway, route] = ["gateways/status", "httproutes/status"].map(|of| count_requests(&seen, of));
     Ok(Burst {
         routes: count,
         create_seconds: last.duration_since(begun).as_secs_f64(),

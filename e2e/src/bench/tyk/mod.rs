@@ -4,6 +4,7 @@ mod installation;
 mod measure;
 mod objects;
 mod peer;
+mod raw;
 mod tables;
 
 use std::fs;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::{Value, json};
 
@@ -129,38 +129,45 @@ pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> R
     }
 }
 
-pub(super) async fn create(client: &kube::Client, ns: &str, numbers: std::ops::Range<usize>) -> Result<()> {
-    let api = routes(client, ns);
-    futures::stream::iter(numbers)
-        .map(Ok)
-        .try_for_each_concurrent(PREPARING, |n| {
-            let api = api.clone();
-            async move {
-                api.create(&PostParams::default(), &object(route(n, "/"))?)
-                    .await?;
-                Ok::<_, Error>(())
-            }
-        })
+/// Sends one request for each item, [`PREPARING`] at once.
+pub(super) async fn send_each<T, A>(
+    items: impl IntoIterator<Item = T>,
+    send: impl AsyncFn(T) -> Result<A>,
+) -> Result<()> {
+    let items = futures::stream::iter(items).map(Ok);
+    items
+        .try_for_each_concurrent(PREPARING, |item| send(item).map_ok(drop))
         .await
 }
 
-/// Deletes all routes; returns the seconds from the last DELETE to a count of 0, and to the last route being gone.
-pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<(f64, f64)> {
-    let api = routes(client, ns);
+pub(super) async fn create(client: &kube::Client, ns: &str, numbers: std::ops::Range<usize>) -> Result<()> {
+    let (api, params) = (routes(client, ns), PostParams::default());
+    send_each(numbers, async |n| {
+        Ok(api.create(&params, &object(route(n, "/"))?).await?)
+    })
+    .await
+}
+
+/// The times of deleting all routes.
+#[derive(Debug, Clone, Copy, Default, serde::Serialize)]
+pub(super) struct Deletion {
+    /// All DELETEs.
+    pub(super) delete_seconds: f64,
+    /// From the answer to the last DELETE to the count being 0.
+    pub(super) detached_seconds: f64,
+    /// From the answer to the last DELETE to the last route being gone.
+    pub(super) gone_seconds: f64,
+}
+
+/// Deletes all routes, and waits until they are gone.
+pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<Deletion> {
+    let (api, params) = (routes(client, ns), DeleteParams::default());
     let all = api.list_metadata(&ListParams::default()).await?;
     let names = all.items.into_iter().filter_map(|r| r.metadata.name);
-    futures::stream::iter(names)
-        .map(Ok)
-        .try_for_each_concurrent(PREPARING, |name| {
-            let api = api.clone();
-            async move {
-                api.delete(&name, &DeleteParams::default()).await?;
-                Ok::<_, Error>(())
-            }
-        })
-        .await?;
+    let begun = Instant::now();
+    send_each(names, async |name| Ok(api.delete(&name, &params).await?)).await?;
     let last = Instant::now();
-    let seconds = counted(client, ns, 0).await?.duration_since(last).as_secs_f64();
+    let detached_seconds = counted(client, ns, 0).await?.duration_since(last).as_secs_f64();
     wait::eventually("every route gone", LIMIT, || async {
         let left = api
             .list_metadata(&ListParams::default().limit(1))
@@ -173,5 +180,9 @@ pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<(f64, f64)
         }
     })
     .await?;
-    Ok((seconds, last.elapsed().as_secs_f64()))
+    Ok(Deletion {
+        delete_seconds: last.duration_since(begun).as_secs_f64(),
+        detached_seconds,
+        gone_seconds: last.elapsed().as_secs_f64(),
+    })
 }

@@ -42,7 +42,7 @@ pub(super) async fn measure_envoy_gateway(cluster: &'static Cluster, count: usiz
     rollout("restart")?;
     rollout("status")?;
     theirs.restart_writes = log.until_quiet(&user, 0).await?.writes;
-    (theirs.detached_seconds, theirs.gone_seconds) = remove(client, ns).await?;
+    theirs.deletion = remove(client, ns).await?;
     Ok(theirs)
 }
 

@@ -43,9 +43,12 @@ pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
     row("CPU time", " s", &|b| b.cpu_seconds);
     row("resident memory", " MiB", &|b| b.rss_mib);
     row("its peak", " MiB", &|b| b.peak_rss_mib);
-    row("last DELETE to a count of 0", " s", &|b| b.detached_seconds);
+    row("all DELETEs", " s", &|b| b.deletion.delete_seconds);
+    row("last DELETE to a count of 0", " s", &|b| {
+        b.deletion.detached_seconds
+    });
     row("last DELETE to the last route gone (goal ≤ 4 s)", " s", &|b| {
-        b.gone_seconds
+        b.deletion.gone_seconds
     });
     let (creating, deleting) = ours.reloads.unwrap_or_default();
     for (what, reloads) in [("create (goal ≤ 2)", creating), ("delete", deleting)] {
@@ -55,7 +58,29 @@ pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
             format_reloads(reloads)
         );
     }
-    text
+    text + &format_totals(ours, theirs)
+}
+
+/// Formats the times from the first request. A busy API server can move time between the user's requests and the
+/// controller's, but cannot hide it from these sums.
+fn format_totals(ours: &Burst, theirs: Option<&Burst>) -> String {
+    let Some(raw) = ours.raw else {
+        return String::new();
+    };
+    let row = |what: &str, raw: f64, total: fn(&Burst) -> f64| {
+        let peer = theirs.map_or("–".to_owned(), |theirs| format!("{:.2} s", total(theirs)));
+        let ours = total(ours);
+        format!(
+            "| {what} | {ours:.2} s | {raw:.2} s | {:.2} | {peer} |\n",
+            ours / raw
+        )
+    };
+    [
+        "\n| in total | Routewright | its writes without it | ratio | Envoy Gateway |\n|---|---|---|---|---|\n".to_owned(),
+        row("first POST to the last write", raw.creation_seconds, |b| b.create_seconds + b.last_status_seconds),
+        row("first DELETE to the last route gone", raw.deletion_seconds, |b| b.deletion.delete_seconds + b.deletion.gone_seconds),
+    ]
+    .concat()
 }
 
 fn format_reloads(reloads: Reloads) -> String {
@@ -107,7 +132,7 @@ pub(super) fn format_growth(all: &[Growth]) -> String {
             format!("{:.2} s", one.edit_seconds),
             format_reloads(one.edit_reloads),
             one.idle_requests.to_string(),
-            format!("{:.2} s", burst.gone_seconds),
+            format!("{:.2} s", burst.deletion.gone_seconds),
             format_reloads(deleting),
             format!("{:.0} MiB", one.final_peak_mib),
         ];
@@ -138,6 +163,7 @@ pub(super) fn format_served(all: &[Served]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bench::tyk::raw::RawWrites;
 
     #[test]
     fn a_ratio_is_theirs_over_ours_and_none_without_them() {
@@ -153,5 +179,19 @@ mod tests {
         assert!(text.contains("| 0.50 s | 16.50 s | 33.0 |"), "{text}");
         let text = format_race(&ours, None);
         assert!(text.contains("| 0.50 s | – | – |"), "{text}");
+    }
+
+    #[test]
+    fn a_total_includes_the_requests_of_the_user_and_is_divided_by_the_raw_writes() {
+        let mut ours = Burst::default();
+        (ours.create_seconds, ours.last_status_seconds) = (4.0, 2.0);
+        (ours.deletion.delete_seconds, ours.deletion.gone_seconds) = (2.0, 1.0);
+        ours.raw = Some(RawWrites {
+            creation_seconds: 5.0,
+            deletion_seconds: 2.0,
+        });
+        let text = format_race(&ours, None);
+        assert!(text.contains("write | 6.00 s | 5.00 s | 1.20 | – |"), "{text}");
+        assert!(text.contains("gone | 3.00 s | 2.00 s | 1.50 | – |"), "{text}");
     }
 }

@@ -6,14 +6,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use futures::{TryStreamExt as _, stream};
+use futures::TryStreamExt as _;
 use kube::ResourceExt as _;
 use kube::api::{Api, DynamicObject};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{CONCURRENCY, LIMIT, cpu, folder, kind, machine, memory};
+use super::{CONCURRENCY, LIMIT, cpu, folder, kind, machine, memory, send_each};
 use crate::cluster::{Cluster, Scenario};
 use crate::error::{Error, IoContext, Result};
 use crate::garage::{ADMIN, Garage, GarageOptions};
@@ -175,7 +175,7 @@ impl KeyTrial {
         );
         let api =
             Api::<DynamicObject>::namespaced_with(self.cluster.client().await?, self.stage.ns(), &resource);
-        let create = run_concurrently(size, async |n| {
+        let create = send_each(CONCURRENCY, 0..size, async |n| {
             let metadata = json!({"name": name_object(n)});
             let object = json!({"apiVersion": resource.api_version, "kind": kind_name, "metadata": metadata, "spec": spec(n)});
             self.stage.apply(object).await.map(drop)
@@ -215,15 +215,6 @@ impl KeyTrial {
 
 fn name_object(n: usize) -> String {
     format!("app-{n:05}")
-}
-
-async fn run_concurrently<F: Future<Output = Result<()>>>(
-    size: usize,
-    work: impl FnMut(usize) -> F,
-) -> Result<()> {
-    stream::iter((0..size).map(Ok))
-        .try_for_each_concurrent(CONCURRENCY, work)
-        .await
 }
 
 /// Returns the name of each call in Garage's log, in order.
@@ -268,12 +259,9 @@ struct RawLoop {
 }
 
 impl RawLoop {
-    async fn measure<F: Future<Output = Result<()>>>(
-        &self,
-        work: impl FnMut(usize) -> F,
-    ) -> Result<PhaseCost> {
+    async fn measure(&self, work: impl AsyncFn(usize) -> Result<()>) -> Result<PhaseCost> {
         let (before, begun) = (read_calls(self.cluster, &self.garage)?.len(), Instant::now());
-        run_concurrently(self.size, work).await?;
+        send_each(CONCURRENCY, 0..self.size, work).await?;
         Ok(PhaseCost {
             seconds: begun.elapsed().as_secs_f64(),
             garage: count_calls(self.cluster, &self.garage, before)?,

@@ -11,7 +11,7 @@ use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
@@ -208,29 +208,24 @@ async fn prepare(cluster: &'static Cluster, client: &kube::Client, ns: &str, siz
         .to_string(),
     )?;
     let api = buckets(client, ns);
-    futures::stream::iter(0..size)
-        .map(Ok)
-        .try_for_each_concurrent(PREPARING, |n| {
-            let api = api.clone();
-            async move {
-                let bucket = object(json!({
-                    "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
-                    "metadata": {"name": name(n)},
-                    "spec": {
-                        "clusterRef": {"name": "garage"}, "website": {"enabled": true},
-                        "websiteExposure": {"ingress": {"ingressClassName": CLASS}},
-                    },
-                }))?;
-                api.create(&PostParams::default(), &bucket).await?;
-                let status = json!({"status": {
-                    "bucketId": format!("id-{n}"), "globalAlias": name(n), "phase": "Ready",
-                }});
-                api.patch_status(&name(n), &PatchParams::default(), &Patch::Merge(&status))
-                    .await?;
-                Ok::<_, Error>(())
-            }
-        })
-        .await
+    send_each(PREPARING, 0..size, async |n| {
+        let bucket = object(json!({
+            "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
+            "metadata": {"name": name(n)},
+            "spec": {
+                "clusterRef": {"name": "garage"}, "website": {"enabled": true},
+                "websiteExposure": {"ingress": {"ingressClassName": CLASS}},
+            },
+        }))?;
+        api.create(&PostParams::default(), &bucket).await?;
+        let status = json!({"status": {
+            "bucketId": format!("id-{n}"), "globalAlias": name(n), "phase": "Ready",
+        }});
+        Ok(api
+            .patch_status(&name(n), &PatchParams::default(), &Patch::Merge(&status))
+            .await?)
+    })
+    .await
 }
 
 /// The cluster says that it runs: now every bucket can be exposed.
@@ -357,24 +352,18 @@ async fn raw_writes(
     log.read(&user)?;
     log.forget();
     let begun = Timestamp::now();
-    futures::stream::iter(uids.iter().enumerate())
-        .map(Ok)
-        .try_for_each_concurrent(CONCURRENCY, |(n, (_, uid))| {
-            let (children, owners, params) = (children.clone(), owners.clone(), params.clone());
-            async move {
-                let child = template.child(n, uid)?;
-                let child_name = format!("{}-website", name(n));
-                children
-                    .patch(&child_name, &params, &Patch::Apply(&child))
-                    .await?;
-                let status = template.status(n)?;
-                owners
-                    .patch_status(&name(n), &params, &Patch::Apply(&status))
-                    .await?;
-                Ok::<_, Error>(())
-            }
-        })
-        .await?;
+    send_each(CONCURRENCY, uids.iter().enumerate(), async |(n, (_, uid))| {
+        let child = template.child(n, uid)?;
+        let child_name = format!("{}-website", name(n));
+        children
+            .patch(&child_name, &params, &Patch::Apply(&child))
+            .await?;
+        let status = template.status(n)?;
+        Ok(owners
+            .patch_status(&name(n), &params, &Patch::Apply(&status))
+            .await?)
+    })
+    .await?;
     let seen = log.until_quiet(&user, 2 * size).await?;
     Ok((seen.since(begun), seen.writes))
 }
@@ -393,15 +382,25 @@ async fn time_raw_events(cluster: &Cluster, from: &str, ns: &str, size: usize) -
     sample.regarding.get_or_insert_default().namespace = Some(ns.into());
     let events = &Api::<Event>::namespaced(cluster.client_as(ns, "raw").await?, ns);
     let begun = Instant::now();
-    futures::stream::iter(0..size)
-        .map(Ok)
-        .try_for_each_concurrent(CONCURRENCY, |n| {
-            let mut event = sample.clone();
-            event.metadata.name = Some(name(n));
-            async move { events.create(&Default::default(), &event).await.map(drop) }
-        })
-        .await?;
+    send_each(CONCURRENCY, 0..size, async |n| {
+        let mut event = sample.clone();
+        event.metadata.name = Some(name(n));
+        Ok(events.create(&Default::default(), &event).await?)
+    })
+    .await?;
     Ok(begun.elapsed().as_secs_f64())
+}
+
+/// Sends one request for each item, `limit` at once.
+async fn send_each<T, A>(
+    limit: usize,
+    items: impl IntoIterator<Item = T>,
+    send: impl AsyncFn(T) -> Result<A>,
+) -> Result<()> {
+    let items = futures::stream::iter(items).map(Ok);
+    items
+        .try_for_each_concurrent(limit, |item| send(item).map_ok(drop))
+        .await
 }
 
 /// The requests of one user since the last [`Tail::forget`].

@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::{Value, json};
 
-use crate::bench::{LIMIT, PREPARING, kind, object};
+use crate::bench::{LIMIT, PREPARING, kind, object, send_each};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::tools::Part;
@@ -129,20 +128,9 @@ pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> R
     }
 }
 
-/// Sends one request for each item, [`PREPARING`] at once.
-pub(super) async fn send_each<T, A>(
-    items: impl IntoIterator<Item = T>,
-    send: impl AsyncFn(T) -> Result<A>,
-) -> Result<()> {
-    let items = futures::stream::iter(items).map(Ok);
-    items
-        .try_for_each_concurrent(PREPARING, |item| send(item).map_ok(drop))
-        .await
-}
-
 pub(super) async fn create(client: &kube::Client, ns: &str, numbers: std::ops::Range<usize>) -> Result<()> {
     let (api, params) = (routes(client, ns), PostParams::default());
-    send_each(numbers, async |n| {
+    send_each(PREPARING, numbers, async |n| {
         Ok(api.create(&params, &object(route(n, "/"))?).await?)
     })
     .await
@@ -165,7 +153,10 @@ pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<Deletion> 
     let all = api.list_metadata(&ListParams::default()).await?;
     let names = all.items.into_iter().filter_map(|r| r.metadata.name);
     let begun = Instant::now();
-    send_each(names, async |name| Ok(api.delete(&name, &params).await?)).await?;
+    send_each(PREPARING, names, async |name| {
+        Ok(api.delete(&name, &params).await?)
+    })
+    .await?;
     let last = Instant::now();
     let detached_seconds = counted(client, ns, 0).await?.duration_since(last).as_secs_f64();
     wait::eventually("every route gone", LIMIT, || async {

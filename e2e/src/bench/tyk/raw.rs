@@ -6,7 +6,8 @@ use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, ValidationDirec
 use serde::Serialize;
 use serde_json::json;
 
-use super::objects::{create, name, routes, send_each};
+use super::objects::{create, name, routes};
+use crate::bench::{PREPARING, send_each};
 use crate::error::Result;
 
 /// The time that the API server needs for the user's and the operator's writes.
@@ -37,17 +38,20 @@ pub(super) async fn measure_raw_writes(
 
     let begun = Instant::now();
     create(client, ns, 0..count).await?;
-    send_each(names(), async |name| Ok(api.patch(&name, &params, &mark).await?)).await?;
-    send_each(names(), async |name| {
+    send_each(PREPARING, names(), async |name| {
+        Ok(api.patch(&name, &params, &mark).await?)
+    })
+    .await?;
+    send_each(PREPARING, names(), async |name| {
         Ok(api.patch_status(&name, &params, &status).await?)
     })
     .await?;
     let created = Instant::now();
-    send_each(names(), async |name| {
+    send_each(PREPARING, names(), async |name| {
         Ok(api.delete(&name, &DeleteParams::default()).await?)
     })
     .await?;
-    send_each(names(), async |name| {
+    send_each(PREPARING, names(), async |name| {
         Ok(api.patch(&name, &params, &release).await?)
     })
     .await?;

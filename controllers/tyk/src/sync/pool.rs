@@ -90,11 +90,17 @@ impl ActorPool {
                 return Err(due.fail_all(&error));
             }
         }
-        let known = running.shared.state().documents.known_ids(&job.owner.route);
+        let is_known = running
+            .shared
+            .state()
+            .documents
+            .known_ids(&job.owner.route)
+            .next()
+            .is_some();
         let (reply, answer) = oneshot::channel();
         let queued = Queued {
             connection: Arc::clone(connection),
-            is_urgent: !known.is_empty() || !job.remove.is_empty(),
+            is_urgent: is_known || !job.remove.is_empty(),
             job,
             reply,
             since: Instant::now(),
@@ -207,7 +213,7 @@ impl Syncing for ActorPool {
     fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
         let actors = self.actors.lock();
         let known = actors.values().map(|running| {
-            let ids = running.shared.state().documents.known_ids(route);
+            let ids: BTreeSet<_> = running.shared.state().documents.known_ids(route).collect();
             (running.shared.latest(), ids)
         });
         known.filter(|(_, ids)| !ids.is_empty()).collect()

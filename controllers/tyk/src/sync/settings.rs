@@ -19,7 +19,7 @@ pub struct SyncSettings {
     pub join_from: usize,
     /// Such a batch stays open for the first duration per job, and at most for the second, counted from its oldest job.
     pub join_for: (Duration, Duration),
-    /// An open batch reloads at most this long after the arrival of a change or removal of an API that Tyk may serve.
+    /// An open batch stops taking jobs this long after the arrival of a change or removal of an API that Tyk may serve.
     pub join_urgent: Duration,
     /// An open batch reloads after this time without a new job.
     pub join_quiet: Duration,

@@ -372,9 +372,9 @@ impl Documents {
     }
 
     /// Returns the ids under which the route may have a document in Tyk.
-    pub(crate) fn known_ids(&self, route: &Key) -> BTreeSet<String> {
+    pub(crate) fn known_ids(&self, route: &Key) -> impl Iterator<Item = String> {
         let ids = self.by_route.get(route).into_iter().flat_map(|ids| &ids.0);
-        ids.filter(|id| {
+        ids.filter(move |id| {
             let record = self
                 .records
                 .get(*id)
@@ -382,7 +382,6 @@ impl Documents {
             record.is_some_and(|record| !matches!(record.state, DocumentState::Gone | DocumentState::Leaving))
         })
         .map(ToString::to_string)
-        .collect()
     }
 
     /// Records that a call about one document failed while Tyk answers other calls. The document then gets batches of its
@@ -443,8 +442,8 @@ mod tests {
         documents.record_own(&"a".into(), &first, DocumentState::Found);
         documents.record_own(&"a".into(), &second, DocumentState::Gone);
         documents.attach(&"a".into(), &second.route);
-        assert_eq!(documents.known_ids(&first.route).len(), 1);
-        assert!(documents.known_ids(&second.route).is_empty());
+        assert_eq!(documents.known_ids(&first.route).count(), 1);
+        assert_eq!(documents.known_ids(&second.route).count(), 0);
     }
 
     #[test]

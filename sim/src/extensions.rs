@@ -68,6 +68,8 @@ pub fn extend(mut history: History) -> History {
     switch_at_upgrades(steps, installation, is_enabled, &mut writer.random);
     if writer.random.chance(1, 2) {
         writer.insert_listener_sets(steps);
+    } else if writer.random.chance(1, 2) {
+        writer.insert_two_sections(steps);
     }
     history
 }
@@ -128,6 +130,30 @@ impl Writer {
             surge: self.random.chance(1, 2),
         };
         self.insert(steps, at, Action::Cluster(upgrade));
+    }
+
+    /// Gives a Gateway two listeners, often on two ports of Tyk, and makes each of them a parent of one route.
+    fn insert_two_sections(&mut self, steps: &mut Vec<Step>) {
+        let (gateway, (namespace, name)) = (self.gateways()[0], *self.random.pick(&ROUTES));
+        let parents = ["web", "other"]
+            .map(|section| json!({"namespace": "infra", "name": gateway, "sectionName": section}));
+        for (target, spec) in [
+            (Target::new("Gateway", "infra", gateway), self.draw_listeners()),
+            (self.context(), self.draw_data_planes()),
+            (
+                Target::new("HTTPRoute", namespace, name),
+                json!({"parentRefs": parents}),
+            ),
+        ] {
+            let at = steps.len() - self.draw_below(steps.len() / 3);
+            let (user, patch) = ("user", json!({"spec": spec}));
+            self.insert(steps, at, Action::Edit { user, target, patch });
+        }
+    }
+
+    fn context(&self) -> Target {
+        let name = if self.is_dashboard { "second" } else { "main" };
+        Target::new("OperatorContext", "tyk", name)
     }
 
     fn gateways(&self) -> [&'static str; 2] {
@@ -289,13 +315,7 @@ impl Writer {
                 Target::new("Gateway", "infra", self.gateways()[0]),
                 self.draw_listeners(),
             ),
-            8..=10 => {
-                let name = if self.is_dashboard { "second" } else { "main" };
-                (
-                    Target::new("OperatorContext", "tyk", name),
-                    self.draw_data_planes(),
-                )
-            }
+            8..=10 => (self.context(), self.draw_data_planes()),
             11 => (route, json!({"hostnames": self.draw_hosts()})),
             12 => (route, json!({"parentRefs": self.draw_parents()})),
             _ => (route, json!({"rules": self.draw_rules(namespace)})),

@@ -57,3 +57,16 @@ fn histories_with_keys_break_no_rule() {
         "{told}"
     );
 }
+
+/// These seeds lie beyond those that the tier plays. In each, two parents of one route lead to one Gateway.
+#[test]
+fn histories_that_once_broke_a_rule_pass() {
+    for seed in [676, 912, 3904, 5668, 7900, 8739, 10_144] {
+        let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+            .args(["--counts", "--seed", &seed.to_string()])
+            .output()
+            .unwrap();
+        let counts: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert!(output.status.success(), "{}", counts["text"]);
+    }
+}

@@ -26,12 +26,23 @@ pub(super) struct Door<'a> {
     pub(super) entrances: Entrances,
     /// The route's hosts, also on listeners that are invalid.
     pub(super) reach: BTreeSet<Option<String>>,
-    /// The hosts of valid listeners, each with the position of the first parent that yields it.
-    pub(super) hosts: BTreeMap<Option<String>, usize>,
+    /// The hosts of valid listeners, each with the positions of the parents that yield it.
+    pub(super) hosts: BTreeMap<Option<String>, Vec<usize>>,
+    pub(super) taken: BTreeSet<TakenHost>,
     /// The valid listeners.
     pub(super) listeners: Vec<&'a ListenerFacts>,
     /// The hostnames of other listeners that the route must not serve. In the order of the listeners, after the guard for ids.
     pub(super) guards: IndexMap<&'a str, Guard>,
+}
+
+/// A host that a parent does not serve, because it belongs to a listener that the parent does not attach to.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TakenHost {
+    /// The parent's position.
+    pub(super) parent: usize,
+    pub(super) host: Option<String>,
+    /// The listener's port.
+    pub(super) port: u16,
 }
 
 /// Keeps a route away from one hostname.
@@ -39,6 +50,8 @@ pub(super) struct Door<'a> {
 pub(super) struct Guard {
     /// The route's host that covers the hostname.
     pub(super) host: Option<String>,
+    /// The positions of the parents that yield any such host.
+    pub(super) parents: BTreeSet<usize>,
     /// The index of a ListenerSet's listener, which grows with the set's youth. `None`: the guard is never dropped.
     set_listener: Option<usize>,
 }
@@ -51,51 +64,82 @@ pub(super) fn find_port(listener: &ListenerFacts) -> Option<TykPort> {
     listener.tyk_port.map(|number| TykPort { number, is_secure })
 }
 
-/// `attached` yields the position of a parent and the index of one of its listeners, in the order of the parents.
+/// A listener that has a more specific hostname than another one on its port.
+struct NarrowerListener<'a> {
+    hostname: &'a str,
+    index: usize,
+    is_of_set: bool,
+}
+
+fn list_narrower<'a>(gateway: &'a GatewayFacts, own: &ListenerFacts) -> Vec<NarrowerListener<'a>> {
+    let wide = own.hostname.as_deref();
+    let siblings = gateway
+        .claiming_listeners()
+        .filter(|(_, other)| other.port == own.port);
+    siblings
+        .filter_map(|(index, other)| {
+            Some(NarrowerListener {
+                hostname: other.hostname.as_deref()?,
+                index,
+                is_of_set: other.set.is_some(),
+            })
+        })
+        .filter(|other| Some(other.hostname) != wide && host::covers(wide, other.hostname))
+        .collect()
+}
+
+impl<'a> Door<'a> {
+    /// Adds a host that a parent serves, and a guard for each narrower hostname that the host covers.
+    fn add_host(&mut self, host: &Option<String>, parent: usize, narrower: &[NarrowerListener<'a>]) {
+        if host.is_none() {
+            let mut guard = self.guards.shift_remove(ID_HOSTS).unwrap_or_default();
+            guard.parents.insert(parent);
+            self.guards.shift_insert(0, ID_HOSTS, guard);
+        }
+        let is_covered = |other: &&NarrowerListener<'_>| host::covers(host.as_deref(), other.hostname);
+        for other in narrower.iter().filter(is_covered) {
+            let guard = self.guards.entry(other.hostname).or_insert_with(|| Guard {
+                host: host.clone(),
+                parents: BTreeSet::new(),
+                set_listener: other.is_of_set.then_some(other.index),
+            });
+            guard.parents.insert(parent);
+        }
+        self.hosts.entry(host.clone()).or_default().push(parent);
+    }
+}
+
+/// `attached` has pairs of the position of a parent and the index of one of its listeners.
 pub(super) fn find_doors<'a>(
     route: &HttpRoute,
     gateway: &'a GatewayFacts,
-    attached: impl Iterator<Item = (usize, usize)>,
+    attached: &BTreeSet<(usize, usize)>,
 ) -> Doors<'a> {
     let mut doors = Doors::new();
-    for (parent, listener) in
-        attached.filter_map(|(parent, index)| Some((parent, gateway.listeners.get(index)?)))
-    {
+    let listeners = attached
+        .iter()
+        .filter_map(|(parent, index)| Some((*parent, gateway.listeners.get(*index)?)));
+    for (parent, listener) in listeners {
         let door = doors.entry(find_port(listener)).or_default();
         door.entrances.insert((listener.secure, listener.port));
         let is_valid = listener.broken.is_none();
         door.listeners.extend(is_valid.then_some(listener));
-        let siblings = gateway
-            .claiming_listeners()
-            .filter(|(_, other)| other.port == listener.port);
-        let narrower: Vec<(&str, Option<usize>)> = siblings
-            .filter_map(|(index, other)| {
-                Some((other.hostname.as_deref()?, other.set.as_ref().map(|_| index)))
-            })
-            .filter(|(name, _)| {
-                Some(*name) != listener.hostname.as_deref()
-                    && host::covers(listener.hostname.as_deref(), name)
-            })
-            .collect();
+        let narrower = list_narrower(gateway, listener);
         for host in listener.effective(&route.hostnames) {
-            let is_owned = |name: &str| host.as_deref().is_some_and(|host| host::covers(Some(name), host));
-            if narrower.iter().any(|(name, _)| is_owned(name)) {
-                continue;
-            }
-            if is_valid {
-                if host.is_none() {
-                    door.guards.shift_insert(0, ID_HOSTS, Guard::default());
+            let is_owner = |other: &&NarrowerListener<'_>| {
+                host.as_deref()
+                    .is_some_and(|host| host::covers(Some(other.hostname), host))
+            };
+            let mut owners = narrower.iter().filter(is_owner).peekable();
+            if owners.peek().is_none() {
+                if is_valid {
+                    door.add_host(&host, parent, &narrower);
                 }
-                for &(name, set_listener) in narrower
-                    .iter()
-                    .filter(|(name, _)| host::covers(host.as_deref(), name))
-                {
-                    let host = host.clone();
-                    door.guards.entry(name).or_insert(Guard { host, set_listener });
-                }
-                door.hosts.entry(host.clone()).or_insert(parent);
+                door.reach.insert(host);
+            } else if !owners.any(|owner| attached.contains(&(parent, owner.index))) {
+                let port = listener.port;
+                door.taken.insert(TakenHost { parent, host, port });
             }
-            door.reach.insert(host);
         }
     }
     for Door { hosts, guards, .. } in doors.values_mut() {

@@ -9,6 +9,7 @@ use reconcile_kit::Condition;
 
 use super::{
     claims::{Claim, Claimant},
+    doors::TakenHost,
     facts::{GatewayFacts, ListenerFacts},
     fronts::Offer,
     parent::{DraftParent, ParentRefusal},
@@ -22,17 +23,22 @@ use crate::{
     verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice},
 };
 
+/// The parents whose valid listeners yield one host on one port of Tyk, as ascending positions in [`Draft::parents`].
+pub(super) type Parents = Arc<[usize]>;
+
 /// The combined draft for all parents that name one Gateway.
 #[derive(Debug, Default)]
 pub(super) struct DraftGateway {
     /// No rule is supported, or the attached definition cannot be used.
     pub(super) refusal: Option<ParentRefusal>,
     /// Sorted by host and path.
-    pub(super) plans: Vec<(ApiPlan, Claim)>,
-    /// The hosts and ids of APIs that get no plan now, but stay while their host is kept and their claim is not lost.
-    pub(super) unplanned: Vec<(Option<String>, String, Option<Claim>)>,
+    pub(super) plans: Vec<(ApiPlan, Claim, Parents)>,
+    /// The parents and ids of APIs that get no plan now, but stay while a parent keeps them and their claim is not lost.
+    pub(super) unplanned: Vec<(Parents, String, Option<Claim>)>,
     /// The route's contributions to decision lists; empty without extensions.
     pub(super) offers: Vec<Offer>,
+    /// The hosts that a more specific listener takes from a parent; empty without extensions.
+    pub(super) taken: BTreeSet<TakenHost>,
     /// Planned with extensions: a claim is a match, which may have several APIs.
     pub(super) is_ranked: bool,
     /// Why a claim has no document, by the claim's path.
@@ -60,13 +66,13 @@ impl Draft {
     pub(super) fn claims(&self) -> Vec<Claim> {
         let plans = self.gateways.values().flat_map(|gateway| &gateway.plans);
         plans
-            .filter(|(plan, _)| {
+            .filter(|(plan, ..)| {
                 // An API that is gone from a Tyk blocks no other route there, even while the route waits for another Tyk.
                 self.remembers.as_ref().is_none_or(|memory| {
                     memory.has_at_tyk(&plan.connection.digest(), &translate::identity(plan))
                 })
             })
-            .map(|(_, claim)| claim.clone())
+            .map(|(_, claim, _)| claim.clone())
             .collect()
     }
 }
@@ -119,17 +125,17 @@ impl DraftGateway {
     }
 }
 
-/// `index`: the position of the parent among the route's parents.
+/// Builds the claimant of a host. It ranks by the first of its `parents`.
 pub(super) fn build_claimant(
     route: &HttpRoute,
     gateway: &GatewayFacts,
     mode: Mode,
-    index: usize,
+    parents: &[usize],
 ) -> Arc<Claimant> {
     Arc::new(Claimant {
         created: route.meta.created,
         route: route.meta.key.clone(),
-        index,
+        index: parents.first().copied().unwrap_or_default(),
         gateway: gateway.key.clone(),
         open_source: mode == Mode::OpenSource,
         tags: Arc::clone(&gateway.tags),

@@ -9,6 +9,7 @@ use reconcile_kit::Condition;
 
 use super::{
     claims::{Claim, Claimant, Claims},
+    doors::TakenHost,
     draft::{Draft, DraftGateway},
     facts::RouteAnswer,
     fronts::Offer,
@@ -27,8 +28,6 @@ const RULES: usize = 16;
 /// The conditions of an accepted parent: Accepted, and PartiallyInvalid if rules are dropped.
 type Acceptance = (Condition, Option<Condition>);
 
-type Hosts<'a> = BTreeSet<&'a Option<String>>;
-
 /// Turns a draft into the route's verdict, now that the claims are settled. Also returns the offers that the route makes.
 pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>) {
     let own_claims = draft.claims();
@@ -38,11 +37,10 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
     };
     let mut dispositions = BTreeMap::new();
     let mut counted: BTreeSet<(Key, usize)> = BTreeSet::new();
-    let mut hosts: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
-    let mut kept: BTreeMap<&Key, Hosts<'_>> = BTreeMap::new();
-    for parent in &draft.parents {
+    let mut by_parent = Vec::new();
+    for (position, parent) in draft.parents.iter().enumerate() {
         let (disposition, (accepted, partially)) =
-            match judge(parent, draft.gateways.get(&parent.gateway), claims) {
+            match judge((position, parent), draft.gateways.get(&parent.gateway), claims) {
                 Ok(acceptance) => (Disposition::Serve, acceptance),
                 Err(refusal) => (refusal.disposition, (refusal.into_condition(), None)),
             };
@@ -54,11 +52,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         if accepted.status == true.into() && !draft.deleting {
             counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
         }
-        match disposition {
-            Disposition::Serve => hosts.entry(&parent.gateway).or_default().extend(&parent.hosts),
-            Disposition::Keep => kept.entry(&parent.gateway).or_default().extend(&parent.hosts),
-            Disposition::Remove => {}
-        }
+        by_parent.push(disposition);
         let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let mut conditions = vec![accepted, draft.resolved.clone()];
@@ -71,15 +65,10 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
     }
     let mut offers = Vec::new();
     for (key, gateway) in draft.gateways {
-        // A deleting route has no hosts here.
-        let (served, kept) = (hosts.remove(&key).unwrap_or_default(), kept.remove(&key));
-        offers.extend(sort_out(
-            &mut verdict,
-            (key, gateway),
-            &served,
-            kept.as_ref(),
-            claims,
-        ));
+        let mut parents = draft.parents.iter().zip(&by_parent);
+        let is_kept = parents.any(|(parent, one)| parent.gateway == key && *one == Disposition::Keep);
+        let kept_ids = sort_out(&mut verdict, &mut offers, gateway, &by_parent, claims);
+        verdict.keep.extend(is_kept.then_some((key, kept_ids)));
     }
     let answer = RouteAnswer {
         verdict: compact(verdict, dispositions),
@@ -93,36 +82,37 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
     (answer, offers)
 }
 
-/// Moves the plans of a Gateway that won their claims into the verdict, to be served or kept. Returns the offers that won.
+/// Moves the served plans of a Gateway into the verdict, and the offers that won into `offers`. Returns the ids of the kept
+/// APIs. `by_parent` has the disposition of each parent of the route.
 fn sort_out(
     verdict: &mut RouteVerdict,
-    (key, gateway): (Key, DraftGateway),
-    served: &Hosts<'_>,
-    kept: Option<&Hosts<'_>>,
+    offers: &mut Vec<Offer>,
+    gateway: DraftGateway,
+    by_parent: &[Disposition],
     claims: &Claims,
-) -> Vec<Offer> {
-    let keeps =
-        |host: &Option<String>| kept.is_some_and(|kept| kept.contains(host)) && !served.contains(host);
-    let is_won = |claim: &Option<Claim>| claim.as_ref().is_none_or(|claim| claims.lost_to(claim).is_none());
+) -> BTreeSet<String> {
+    let decide = |parents: &[usize], claim: Option<&Claim>| {
+        if claim.is_some_and(|claim| claims.lost_to(claim).is_some()) {
+            return Disposition::Remove;
+        }
+        let all = parents.iter().filter_map(|position| by_parent.get(*position));
+        all.copied().fold(Disposition::Remove, stronger)
+    };
     let unplanned = gateway
         .unplanned
         .into_iter()
-        .filter(|(host, _, claim)| keeps(host) && is_won(claim));
+        .filter(|(parents, _, claim)| decide(parents, claim.as_ref()) == Disposition::Keep);
     let mut ids: BTreeSet<String> = unplanned.map(|(_, id, _)| id).collect();
-    for (plan, claim) in gateway.plans {
-        if claims.lost_to(&claim).is_some() {
-            continue;
-        }
-        if served.contains(&plan.host) {
-            verdict.apis.push(plan);
-        } else if keeps(&plan.host) {
-            ids.insert(identity(&plan));
+    for (plan, claim, parents) in gateway.plans {
+        match decide(&parents, Some(&claim)) {
+            Disposition::Serve => verdict.apis.push(plan),
+            Disposition::Keep => _ = ids.insert(identity(&plan)),
+            Disposition::Remove => {}
         }
     }
-    verdict.keep.extend(kept.map(|_| (key, ids)));
-    let mut offers = gateway.offers;
-    offers.retain(|offer| (served.contains(&offer.host) || keeps(&offer.host)) && is_won(&offer.claim));
-    offers
+    let is_made = |offer: &Offer| decide(&offer.parents, offer.claim.as_ref()) != Disposition::Remove;
+    offers.extend(gateway.offers.into_iter().filter(is_made));
+    ids
 }
 
 /// Adds the dispositions and drops spare capacity: the model keeps a verdict for each route.
@@ -142,9 +132,9 @@ fn stronger(a: Disposition, b: Disposition) -> Disposition {
     }
 }
 
-/// Decides whether one parent is accepted.
+/// Decides whether one parent is accepted. Its conditions cover only the plans that its own listeners yield.
 fn judge(
-    parent: &DraftParent,
+    (position, parent): (usize, &DraftParent),
     gateway: Option<&DraftGateway>,
     claims: &Claims,
 ) -> Result<Acceptance, ParentRefusal> {
@@ -165,14 +155,9 @@ fn judge(
         rules.and_then(|rules| rules.first()).copied().unwrap_or_default()
     };
     let no_document = |path: &str, why: &str| format!("spec.rules[{}]: path {path}: {why}", rule_of(path));
-    // Acceptance must not depend on listener validity, so failures count even if no valid listener serves the route.
-    if parent.hosts.is_empty() {
-        let all = gateway.failed.iter();
-        failed.extend(all.map(|(path, why)| (path.as_str(), no_document(path, why))));
-    }
     let mut seen = BTreeSet::new();
-    for (plan, claim) in &gateway.plans {
-        if !parent.hosts.contains(&plan.host) || !seen.insert(&claim.place) {
+    for (plan, claim, parents) in &gateway.plans {
+        if !parents.contains(&position) || !seen.insert(&claim.place) {
             continue;
         }
         let path = &*claim.place.path;
@@ -189,6 +174,11 @@ fn judge(
                 to_others.push((rule, describe_loss(rule, plan, winner)));
             }
         }
+    }
+    // Acceptance must not depend on listener validity, so failures count even if no valid listener serves the route.
+    if seen.is_empty() {
+        let all = gateway.failed.iter();
+        failed.extend(all.map(|(path, why)| (path.as_str(), no_document(path, why))));
     }
     // Losing to another route is no refusal in Gateway API: all routes with the same match are accepted, and one serves.
     // `PartiallyInvalid` names the winner.
@@ -208,6 +198,8 @@ fn judge(
         (true, _) => format!("{served} matches"),
     }];
     notes.extend(parent.unserved.iter().cloned());
+    let taken = gateway.taken.iter().filter(|taken| taken.parent == position);
+    notes.extend(taken.map(describe_taken));
     notes.extend(to_own);
     let mut dropped = gateway.dropped.clone();
     dropped.extend(to_others);
@@ -239,4 +231,12 @@ fn describe_loss(rule: usize, plan: &ApiPlan, winner: &Claimant) -> String {
 fn describe_shared(plan: &ApiPlan, winner: &Claimant) -> String {
     let (host, path, gateway) = (text::host(plan.host.as_deref()), &plan.path, &winner.gateway);
     format!("{host}, path {path} is served through Gateway {gateway} on the same data plane")
+}
+
+/// Describes a host of another listener. The text does not name that listener, which may belong to another tenant.
+fn describe_taken(TakenHost { host, port, .. }: &TakenHost) -> String {
+    format!(
+        "{} belongs to a more specific listener on port {port}; attach the route to that listener, or take another host",
+        text::host(host.as_deref())
+    )
 }

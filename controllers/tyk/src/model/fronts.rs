@@ -10,10 +10,11 @@ use reconcile_kit::Condition;
 use super::{
     claims::Claim,
     decisions::{Contribution, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
+    draft::Parents,
     text,
 };
 use crate::{
-    objects::{Key, route::Method},
+    objects::route::Method,
     ranked::{Entrance, RankedApi, Role},
     translate::identity,
     verdict::{ApiPlan, Notice, OperationPlan, RouteVerdict},
@@ -27,8 +28,8 @@ const FALL_THROUGH_BYTES: usize = 256 << 10;
 #[derive(Debug)]
 pub(super) struct Offer {
     pub(super) contribution: Arc<Contribution>,
-    /// The route's host, which for a guard is the wider one that it protects against.
-    pub(super) host: Option<String>,
+    /// For a guard, the parents of the wider hosts that it protects against.
+    pub(super) parents: Parents,
     /// `None` for a guard.
     pub(super) claim: Option<Claim>,
     /// A guard, the selector without its list, or the forwarder of a kept match. Otherwise `None`.
@@ -84,18 +85,20 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
             .len()
             .max(1);
     for Offer {
-        contribution, front, ..
+        contribution,
+        parents,
+        front,
+        ..
     } in offers
     {
         let Some(mut front) = front else { continue };
         let label = format!("{}, path {}", text::host(front.host.as_deref()), front.path);
         if !decisions.is_admitted(&contribution) {
             // Other routes write a guard that is not admitted.
-            crowded.extend(contribution.is_conditional().then_some((
-                front.gateway,
-                contribution.position.0,
-                label,
-            )));
+            if contribution.is_conditional() {
+                let rule = contribution.position.0;
+                crowded.extend(parents.iter().map(|parent| (*parent, rule, label.clone())));
+            }
             continue;
         }
         if !seen.insert(identity(&front)) {
@@ -145,10 +148,10 @@ fn warn_of_cut_list(label: &str) -> Notice {
     Notice::warning("TooManyMatches", message)
 }
 
-/// Reports the matches that did not fit at their place: (Gateway, rule, host and path).
-fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(Key, usize, String)>) {
-    for parent in &mut verdict.parents {
-        let own = crowded.iter().filter(|(gateway, ..)| *gateway == parent.gateway);
+/// Reports the matches that did not fit at their place: (position of the parent, rule, host and path).
+fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(usize, usize, String)>) {
+    for (position, parent) in verdict.parents.iter_mut().enumerate() {
+        let own = crowded.iter().filter(|(at, ..)| *at == position);
         let message = text::list(own.map(|(_, rule, label)| {
             format!(
                 "Dropped Rule {rule}: spec.rules[{rule}]: {label}: older matches with conditions use up the limit of {} \

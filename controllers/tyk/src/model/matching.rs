@@ -11,8 +11,8 @@ use super::{
     backend::Resolved,
     claims::{ApiAddress, Claim, Claimant},
     decisions::{Contribution, Load, PLACE_LIMIT, Place},
-    doors::{Door, Doors},
-    draft::{Base, DraftGateway, build_claimant, certificates},
+    doors::{Door, Doors, Guard},
+    draft::{Base, DraftGateway, Parents, build_claimant, certificates},
     facts::GatewayFacts,
     fronts::{Offer, derive_plan, name_fronts},
     leaves::{Choice, Companion, name_on_port},
@@ -134,6 +134,12 @@ impl<'a> Matching<'a> {
     pub(super) fn plan_gateway(&self, base: Base) -> DraftGateway {
         let mut draft = DraftGateway {
             dropped: self.dropped.clone(),
+            taken: self
+                .doors
+                .values()
+                .flat_map(|door| &door.taken)
+                .cloned()
+                .collect(),
             is_ranked: true,
             ..DraftGateway::default()
         };
@@ -167,30 +173,29 @@ impl<'a> Matching<'a> {
         }
         draft
             .plans
-            .sort_by(|(a, _), (b, _)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
+            .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
     }
 
     /// Lists the APIs that may have been written earlier, and must stay while the connection is missing.
     fn list_unplanned(&self, draft: &mut DraftGateway, port: Option<TykPort>, door: &Door<'_>) {
-        let mut keep = |own: &Option<String>, host: Option<&str>, key: &str| {
+        let mut keys = Vec::new();
+        for (_, choice) in self.list_choices(port) {
+            keys.extend(choice.list_keys());
+            keys.extend(name_fronts(&choice.name_place()));
+        }
+        for (host, parents) in &door.hosts {
+            let parents = Parents::from(parents.as_slice());
+            let ids = keys.iter().map(|key| self.identify(host.as_deref(), key));
             draft
                 .unplanned
-                .push((own.clone(), self.identify(host, key), None));
-        };
-        for (_, choice) in self.list_choices(port) {
-            for key in choice
-                .list_keys()
-                .into_iter()
-                .chain(name_fronts(&choice.name_place()))
-            {
-                door.hosts
-                    .keys()
-                    .for_each(|host| keep(host, host.as_deref(), &key));
-            }
+                .extend(ids.map(|id| (Arc::clone(&parents), id, None)));
         }
         for (name, guard) in &door.guards {
-            keep(&guard.host, Some(name), &name_guard(port));
+            let id = self.identify(Some(name), &name_guard(port));
+            draft
+                .unplanned
+                .push((guard.parents.iter().copied().collect(), id, None));
         }
     }
 
@@ -233,8 +238,9 @@ impl<'a> Matching<'a> {
     ) {
         let certificates = certificates(self.route, door.listeners.iter().copied());
         let choices = self.list_choices(port);
-        for (number, (host, parent)) in door.hosts.iter().enumerate() {
-            let claimant = build_claimant(self.route, self.gateway, frame.connection.mode, *parent);
+        for (number, (host, parents)) in door.hosts.iter().enumerate() {
+            let parents = Parents::from(parents.as_slice());
+            let claimant = build_claimant(self.route, self.gateway, frame.connection.mode, &parents);
             let mut frame = ApiPlan {
                 host: host.clone(),
                 ..frame.clone()
@@ -258,13 +264,13 @@ impl<'a> Matching<'a> {
                     if number == 0 && draft.refusal.is_none() {
                         draft.check_translation(&plan, &key, self.view.settings);
                     }
-                    draft.plans.push((plan, claim.clone()));
+                    draft.plans.push((plan, claim.clone(), Arc::clone(&parents)));
                 }
                 if draft.refusal.is_some() {
                     // Without the definition, the plans lack the forwarders that it needed.
                     let keep = |key: String| {
                         (
-                            host.clone(),
+                            Arc::clone(&parents),
                             self.identify(host.as_deref(), &key),
                             Some(claim.clone()),
                         )
@@ -282,15 +288,15 @@ impl<'a> Matching<'a> {
                 let front = self.plan_front(choice, &frame, &contribution, draft.refusal.is_some());
                 draft.offers.push(Offer {
                     contribution,
-                    host: host.clone(),
+                    parents: Arc::clone(&parents),
                     claim: Some(claim),
                     front,
                 });
             }
-            for (name, _) in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
+            for (name, guard) in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
                 draft
                     .offers
-                    .push(offer_guard(name, &frame, port, site, &claimant));
+                    .push(offer_guard((name, guard), &frame, port, site, &claimant));
             }
         }
     }
@@ -323,7 +329,7 @@ impl<'a> Matching<'a> {
 }
 
 fn offer_guard(
-    host: &str,
+    (host, Guard { parents, .. }): (&str, &Guard),
     frame: &ApiPlan,
     port: Option<TykPort>,
     site: &Arc<str>,
@@ -346,7 +352,7 @@ fn offer_guard(
     });
     Offer {
         contribution,
-        host: frame.host.clone(),
+        parents: parents.iter().copied().collect(),
         claim: None,
         front: Some(guard),
     }

@@ -65,6 +65,8 @@ mod keep_tests;
 #[cfg(test)]
 mod listener_set_tests;
 #[cfg(test)]
+mod parent_tests;
+#[cfg(test)]
 mod random;
 #[cfg(test)]
 mod route_tests;

@@ -9,7 +9,7 @@ use super::{
     backend::{self, Resolved},
     claims::{ApiAddress, Claim},
     doors,
-    draft::{Base, Draft, DraftGateway, build_claimant, certificates},
+    draft::{Base, Draft, DraftGateway, Parents, build_claimant, certificates},
     facts::{Attached, DocumentFault, GatewayFacts},
     graph::TargetKind,
     host,
@@ -98,7 +98,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             .claiming_listeners()
             .any(|(_, listener)| listener.tyk_port.is_none())
         {
-            for (plan, _) in &draft.plans {
+            for (plan, ..) in &draft.plans {
                 warn_of_reserved_path(&plan.path, &mut notices);
             }
         }
@@ -207,7 +207,7 @@ impl<'a> RoutePlanner<'a> {
         let attached =
             || parents().flat_map(|(at, parent)| parent.listeners.iter().map(move |index| (at, *index)));
         if self.view.settings.extensions.has(Extension::Precedence) {
-            let mut doors = doors::find_doors(self.route, gateway, attached());
+            let mut doors = doors::find_doors(self.route, gateway, &attached().collect());
             if doors::limit_guards(&mut doors, &mut self.room_for_guards) {
                 let message = format!(
                     "spec.hostnames: the route covers the hostnames of more than {} other listeners, so it serves the \
@@ -253,25 +253,28 @@ impl<'a> RoutePlanner<'a> {
         let mut draft = DraftGateway::default();
         let Rules { groups, dropped } = rules;
         draft.dropped = dropped;
-        // Each host with the first parent that serves it: that is its place among the route's parents.
-        let mut hosts: BTreeMap<&Option<String>, usize> = BTreeMap::new();
+        let mut hosts: BTreeMap<&Option<String>, Vec<usize>> = BTreeMap::new();
         let mut listeners: BTreeSet<usize> = BTreeSet::new();
         for (index, parent) in attached_parents(self.parents, &gateway.key) {
             listeners.extend(&parent.listeners);
             for host in &parent.hosts {
-                hosts.entry(host).or_insert(index);
+                hosts.entry(host).or_default().push(index);
             }
         }
+        let hosts: Vec<(_, Parents)> = hosts
+            .into_iter()
+            .map(|(host, parents)| (host, parents.into()))
+            .collect();
         let (Ok(connection), Some(site)) = (&gateway.connection, &gateway.site) else {
             let identify = |host: &Option<String>, path| {
                 identity_of(&route.meta.key, &gateway.key, host.as_deref(), path)
             };
             draft.unplanned = hosts
-                .keys()
-                .flat_map(|host| {
+                .iter()
+                .flat_map(|(host, parents)| {
                     groups
                         .keys()
-                        .map(|path| ((*host).clone(), identify(host, path), None))
+                        .map(|path| (Arc::clone(parents), identify(host, path), None))
                 })
                 .collect();
             return draft;
@@ -302,10 +305,10 @@ impl<'a> RoutePlanner<'a> {
             if draft.refusal.is_none() {
                 draft.check_translation(&plan, path, self.view.settings);
             }
-            for (host, index) in &hosts {
+            for (host, parents) in &hosts {
                 let claimant = claimants
-                    .entry(*index)
-                    .or_insert_with(|| build_claimant(route, gateway, connection.mode, *index));
+                    .entry(parents.first())
+                    .or_insert_with(|| build_claimant(route, gateway, connection.mode, parents));
                 let mut plan = plan.clone();
                 plan.host = (*host).clone();
                 plan.certificates = host
@@ -318,13 +321,15 @@ impl<'a> RoutePlanner<'a> {
                     path: (*path).into(),
                 });
                 let claimant = Arc::clone(claimant);
-                draft.plans.push((plan, Claim { place, claimant }));
+                draft
+                    .plans
+                    .push((plan, Claim { place, claimant }, Arc::clone(parents)));
             }
             draft.rules.insert(plan.path, group.rules.clone());
         }
         draft
             .plans
-            .sort_by(|(a, _), (b, _)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
+            .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
     }
 }
@@ -347,10 +352,13 @@ fn warn_of_reserved_path(path: &str, notices: &mut BTreeSet<(&'static str, Strin
 }
 
 /// A wildcard host and one that it covers: Tyk looks at the path first, and does not rank hosts.
-fn warn_of_overlapping_hosts(plans: &[(ApiPlan, Claim)], notices: &mut BTreeSet<(&'static str, String)>) {
+fn warn_of_overlapping_hosts(
+    plans: &[(ApiPlan, Claim, Parents)],
+    notices: &mut BTreeSet<(&'static str, String)>,
+) {
     let hosts: BTreeSet<&str> = plans
         .iter()
-        .filter_map(|(plan, _)| plan.host.as_deref())
+        .filter_map(|(plan, ..)| plan.host.as_deref())
         .collect();
     for wild in hosts.iter().filter(|host| host.starts_with('*')) {
         let covered: Vec<String> = hosts

@@ -57,8 +57,8 @@ pub(super) struct Held<'a> {
 pub(super) struct Claims {
     /// By route and place.
     outcomes: BTreeMap<(usize, Place), Outcome>,
-    /// Place of each parent of each route.
-    parents: BTreeMap<(usize, usize), Vec<Place>>,
+    /// The places of each parent of each route, and whether one of that parent's listeners serves the place.
+    parents: BTreeMap<(usize, usize), BTreeMap<Place, Tri>>,
     answering: BTreeSet<String>,
     urls: BTreeMap<usize, Option<String>>,
     crowded: BTreeSet<(usize, usize)>,
@@ -148,18 +148,22 @@ impl Claims {
     fn assign(&mut self, routes: &[Route<'_>]) {
         for (index, route) in routes.iter().enumerate() {
             for (number, parent) in route.parents.iter().enumerate() {
-                let mut places = BTreeSet::new();
+                let mut places = BTreeMap::new();
                 for one in parent.yields.iter() {
                     for path in route.paths() {
-                        places.insert(Place {
+                        let place = Place {
                             gateway: parent.gateway,
                             port: one.port,
                             host: one.host.clone(),
                             path,
-                        });
+                        };
+                        let valid = places.entry(place).or_insert(Tri::No);
+                        if *valid != Tri::Yes && one.valid != Tri::No {
+                            *valid = one.valid;
+                        }
                     }
                 }
-                self.parents.insert((index, number), places.into_iter().collect());
+                self.parents.insert((index, number), places);
             }
         }
     }
@@ -176,7 +180,7 @@ impl Claims {
                         && held.path == place.path
                 })
             };
-            if places.iter().any(foreign) {
+            if places.keys().any(foreign) {
                 self.crowded.insert(*place_of);
             }
         }
@@ -192,9 +196,20 @@ impl Claims {
         self.crowded.contains(&(route, parent))
     }
 
+    /// Lists the outcomes of the places that a parent's own listeners may serve.
     fn of_parent(&self, route: usize, parent: usize) -> impl Iterator<Item = (&Place, &Outcome)> {
         let places = self.parents.get(&(route, parent)).into_iter().flatten();
-        places.filter_map(move |place| Some((place, self.outcomes.get(&(route, place.clone()))?)))
+        places.filter_map(move |(place, valid)| match valid {
+            Tri::Yes => Some((place, self.outcome(route, place)?)),
+            Tri::Maybe => Some((place, &Outcome::Open)),
+            Tri::No => None,
+        })
+    }
+
+    /// Counts the places that a parent serves for sure.
+    pub(super) fn count_served(&self, route: usize, parent: usize) -> usize {
+        let all = self.of_parent(route, parent);
+        all.filter(|(_, outcome)| **outcome == Outcome::Served).count()
     }
 
     /// Places that a parent lost for sure: host, path, winner.

@@ -555,14 +555,14 @@ fn judge_parent(
         judgement,
     );
     if accepted == ["Accepted"] {
-        judge_partially(route, parent, entry, claims, (index, number), judgement);
+        judge_partially(route, entry, claims, (index, number), judgement);
+        judge_message(route, parent, entry, claims, (index, number), judgement);
     }
 }
 
 /// PartiallyInvalid: True while a rule is dropped or a place is lost, else absent; the message names the winner.
 fn judge_partially(
     route: &Route<'_>,
-    parent: &Parent<'_>,
     entry: &Value,
     claims: &Claims,
     (index, number): (usize, usize),
@@ -596,32 +596,42 @@ fn judge_partially(
         ),
     };
     judgement.check("tyk.route.partial", route.object, fits, shown, found);
-    // The message counts what the Gateway serves for the parent's hosts, also through another parent of the route.
-    let is_served = |host: &Option<String>| {
-        let same = route
-            .parents
-            .iter()
-            .filter(|other| other.gateway == parent.gateway);
-        let mut yields = same.flat_map(|other| &other.yields);
-        yields.any(|one| one.valid != Tri::No && one.host == *host)
-    };
-    let serves_none = !parent.yields.iter().any(|one| is_served(&one.host));
-    let accepted = condition(entry, "Accepted").unwrap_or(&Value::Null);
-    if serves_none {
-        let message = text(accepted, "/message").unwrap_or_default();
-        let none = if route.rules.is_extended {
-            "0 matches"
-        } else {
-            "0 APIs"
-        };
-        judgement.check(
-            "tyk.route.message",
-            route.object,
-            message.contains(none),
-            none,
-            message,
-        );
+}
+
+/// The message of Accepted counts what the parent's own listeners serve, and says why if none of them serves.
+fn judge_message(
+    route: &Route<'_>,
+    parent: &Parent<'_>,
+    entry: &Value,
+    claims: &Claims,
+    (index, number): (usize, usize),
+    judgement: &mut Judgement,
+) {
+    let serves_none = parent.yields.iter().all(|one| one.valid == Tri::No);
+    // Lenient: `Claims` does not rank the Gateways of one route against each other.
+    let has_rivals = route.parents.iter().any(|other| other.gateway != parent.gateway);
+    if claims.is_open(index, number) || (has_rivals && !serves_none) {
+        return;
     }
+    let count = claims.count_served(index, number);
+    let unit = if route.rules.is_extended { "match" } else { "API" };
+    let accepted = condition(entry, "Accepted").unwrap_or(&Value::Null);
+    let message = text(accepted, "/message").unwrap_or_default();
+    let has_reason = ["serves nothing", "more specific listener"]
+        .iter()
+        .any(|reason| message.contains(reason));
+    let serves_all = parent.yields.iter().all(|one| one.valid == Tri::Yes);
+    let is_explained = if has_reason { !serves_all } else { !serves_none };
+    judgement.check(
+        "tyk.route.message",
+        route.object,
+        message.starts_with(&format!("{count} {unit}")) && is_explained,
+        format!(
+            "{}: the count {count}, and a reason only for a host that is not served",
+            key(route.object, parent.reference)
+        ),
+        message,
+    );
 }
 
 /// The finalizer holds a route that has APIs; a route without APIs and without memory has none.

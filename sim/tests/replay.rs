@@ -58,10 +58,11 @@ fn histories_with_keys_break_no_rule() {
     );
 }
 
-/// These seeds lie beyond those that the tier plays. In each, two parents of one route lead to one Gateway.
+/// These seeds lie beyond those that the tier plays. In 5012, a tenant removes the conditions of a paused bucket. In the
+/// others, two parents of one route lead to one Gateway.
 #[test]
 fn histories_that_once_broke_a_rule_pass() {
-    for seed in [676, 912, 3904, 5668, 7900, 8739, 10_144] {
+    for seed in [676, 912, 3904, 5012, 5668, 7900, 8739, 10_144] {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))
             .args(["--counts", "--seed", &seed.to_string()])
             .output()

@@ -17,6 +17,7 @@ use crate::{
         triggers::watch_facts,
     },
     key::{self, Clock, KeyController, KeyEffects, metrics::KeyMeter},
+    status_edits::{has_lost_ready, is_edited_in_pause},
 };
 
 /// The feature that enables the controllers of buckets and clusters.
@@ -96,7 +97,7 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let queue = builder.queue();
     watch_facts(builder, caches)
         .enabled_by(FEATURE, options.buckets)
-        .predicate(|_, _| false)
+        .predicate(|old, new| has_lost_ready(old, new) || is_edited_in_pause(old, new))
         .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .effects(BucketEffects::new(options.access.clone(), rivals, events))
@@ -109,7 +110,7 @@ fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> 
     let feature = if options.keys { KEYS_FEATURE } else { FEATURE };
     builder
         .enabled_by(feature, options.buckets || options.keys)
-        .predicate(|_, _| false)
+        .predicate(has_lost_ready)
         .listens(&caches.clusters, on_target)
         .effects(Probe {
             access: options.access.clone(),

@@ -16,6 +16,7 @@ pub mod exposure;
 pub mod facts;
 pub mod key;
 mod pause;
+mod status_edits;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 

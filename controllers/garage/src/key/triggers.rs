@@ -16,6 +16,7 @@ use crate::{
         reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
         triggers::{find_relabelled, is_same_cluster},
     },
+    status_edits::{has_lost_ready, is_edited_in_pause},
 };
 
 /// Lets the controller of keys follow everything that its plan reads.
@@ -57,8 +58,10 @@ pub(crate) fn watch_inputs(
     };
     builder
         .owns::<Secret>()
-        // A reconcile on a stale cache may have missed a recorded permission.
-        .predicate(|old, new| read_trigger(old) != read_trigger(new))
+        .predicate(|old, new| {
+            // A reconcile on a stale cache may have missed a recorded permission.
+            read_trigger(old) != read_trigger(new) || has_lost_ready(old, new) || is_edited_in_pause(old, new)
+        })
         .watches_cache(&caches.clusters, on_cluster)
         .watches_cache(&caches.buckets, on_bucket)
         .listens(&caches.buckets, on_request)

@@ -27,4 +27,5 @@ mod rivals;
 mod rows;
 mod rules;
 mod sight;
+mod status_edits;
 mod world;

@@ -12,7 +12,7 @@ use super::{
     doors::TakenHost,
     facts::{GatewayFacts, ListenerFacts},
     fronts::Offer,
-    parent::{DraftParent, ParentRefusal},
+    parent::{DraftParent, ParentRefusal, Parents},
     text,
 };
 use crate::{
@@ -22,9 +22,6 @@ use crate::{
     translate,
     verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice},
 };
-
-/// The parents whose valid listeners yield one host on one port of Tyk, as ascending positions in [`Draft::parents`].
-pub(super) type Parents = Arc<[usize]>;
 
 /// The combined draft for all parents that name one Gateway.
 #[derive(Debug, Default)]

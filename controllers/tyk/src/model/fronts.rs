@@ -10,7 +10,7 @@ use reconcile_kit::Condition;
 use super::{
     claims::Claim,
     decisions::{Contribution, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
-    draft::Parents,
+    parent::Parents,
     text,
 };
 use crate::{

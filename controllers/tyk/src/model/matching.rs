@@ -12,11 +12,12 @@ use super::{
     claims::{ApiAddress, Claim, Claimant},
     decisions::{Contribution, Load, PLACE_LIMIT, Place},
     doors::{Door, Doors, Guard},
-    draft::{Base, DraftGateway, Parents, build_claimant, certificates},
+    draft::{Base, DraftGateway, build_claimant, certificates},
     facts::GatewayFacts,
     fronts::{Offer, derive_plan, name_fronts},
     leaves::{Choice, Companion, name_on_port},
     limits::RouteSize,
+    parent::Parents,
     rules, text,
     view::View,
 };

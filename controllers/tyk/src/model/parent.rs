@@ -1,6 +1,6 @@
 //! Attaches one parentRef of a route to the listeners of a Gateway. Rules and backends play no part here.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use reconcile_kit::Condition;
 
@@ -61,6 +61,9 @@ impl ParentRefusal {
         Condition::new("Accepted", self.is_accepted(), self.reason, self.message)
     }
 }
+
+/// The parents whose valid listeners yield one host on one port of Tyk, as ascending positions among the route's parents.
+pub(super) type Parents = Arc<[usize]>;
 
 /// A parentRef that names one of our Gateways, or one of its ListenerSets.
 #[derive(Debug)]

@@ -9,13 +9,13 @@ use super::{
     backend::{self, Resolved},
     claims::{ApiAddress, Claim},
     doors,
-    draft::{Base, Draft, DraftGateway, Parents, build_claimant, certificates},
+    draft::{Base, Draft, DraftGateway, build_claimant, certificates},
     facts::{Attached, DocumentFault, GatewayFacts},
     graph::TargetKind,
     host,
     limits::RouteSize,
     matching::Matching,
-    parent::{self, DraftParent, ParentRefusal},
+    parent::{self, DraftParent, ParentRefusal, Parents},
     redirect::Entrances,
     rules::{self, Rules},
     text,
@@ -127,6 +127,18 @@ fn attached_parents<'a>(
 ) -> impl Iterator<Item = (usize, &'a DraftParent)> {
     let parents = parents.iter().enumerate();
     parents.filter(move |(_, parent)| parent.gateway == *gateway && parent.is_attached())
+}
+
+/// Lists the hosts that the valid listeners of a Gateway yield without isolation, each with its parents.
+fn list_hosts<'a>(parents: &'a [DraftParent], gateway: &'a Key) -> Vec<(&'a Option<String>, Parents)> {
+    let mut hosts: BTreeMap<&Option<String>, Vec<usize>> = BTreeMap::new();
+    for (position, parent) in attached_parents(parents, gateway) {
+        for host in &parent.hosts {
+            hosts.entry(host).or_default().push(position);
+        }
+    }
+    let hosts = hosts.into_iter();
+    hosts.map(|(host, parents)| (host, parents.into())).collect()
 }
 
 /// The APIs of a route that is being deleted which may still be in a Tyk; `None`: not known.
@@ -253,17 +265,9 @@ impl<'a> RoutePlanner<'a> {
         let mut draft = DraftGateway::default();
         let Rules { groups, dropped } = rules;
         draft.dropped = dropped;
-        let mut hosts: BTreeMap<&Option<String>, Vec<usize>> = BTreeMap::new();
-        let mut listeners: BTreeSet<usize> = BTreeSet::new();
-        for (index, parent) in attached_parents(self.parents, &gateway.key) {
-            listeners.extend(&parent.listeners);
-            for host in &parent.hosts {
-                hosts.entry(host).or_default().push(index);
-            }
-        }
-        let hosts: Vec<(_, Parents)> = hosts
-            .into_iter()
-            .map(|(host, parents)| (host, parents.into()))
+        let hosts = list_hosts(self.parents, &gateway.key);
+        let listeners: BTreeSet<usize> = attached_parents(self.parents, &gateway.key)
+            .flat_map(|(_, parent)| parent.listeners.iter().copied())
             .collect();
         let (Ok(connection), Some(site)) = (&gateway.connection, &gateway.site) else {
             let identify = |host: &Option<String>, path| {

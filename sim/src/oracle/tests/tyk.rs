@@ -409,6 +409,7 @@ fn with_loser() -> Snapshot {
     let conditions = loser["status"]["parents"][0]["conditions"]
         .as_array_mut()
         .unwrap();
+    conditions[0]["message"] = json!("0 APIs");
     conditions.push(json!({"type": "PartiallyInvalid", "status": "True", "reason": "UnsupportedValue", "observedGeneration": 1,
         "message": "Dropped Rule 0: host shop.example.com, path /orders belong to HTTPRoute web/shop"}));
     snapshot.objects.push(loser);
@@ -420,6 +421,11 @@ fn with_loser() -> Snapshot {
         json!(2),
     );
     snapshot
+}
+
+fn set_accepted_message(snapshot: &mut Snapshot, message: &str) {
+    let pointer = "/status/parents/0/conditions/0/message";
+    set(snapshot, "HTTPRoute", "younger", pointer, json!(message));
 }
 
 #[test]
@@ -441,6 +447,10 @@ fn the_oldest_route_has_a_place() {
                 )
             }),
             ("tyk.document", |s| remove(s, "HTTPRoute", "shop")),
+            ("tyk.route.message", |s| set_accepted_message(s, "1 API")),
+            ("tyk.route.message", |s| {
+                set_accepted_message(s, "0 APIs; listener web serves nothing")
+            }),
             ("tyk.route.partial", |s| {
                 set(
                     s,

@@ -67,6 +67,8 @@ fn build_route(name: &str, service: &str, numbers: &[u32]) -> Value {
     let mut rules = vec![json!({"matches": matches, "backendRefs": backends})];
     rules.extend(numbers.contains(&PLAIN).then(|| json!({"backendRefs": backends})));
     route["spec"]["rules"] = json!(rules);
+    let count = if rules.len() == 1 { "1 match" } else { "2 matches" };
+    route["status"]["parents"][0]["conditions"][0]["message"] = json!(count);
     let ids: Vec<String> = numbers.iter().map(|number| format!("{number:020}")).collect();
     route["metadata"]["annotations"] =
         json!({"routewright.dev/tyk-apis": format!("web/tyk@1={};#1", ids.join(","))});

@@ -4,13 +4,13 @@
 //! kinds of edit count: those that we never make, and those whose reconcile calls nothing. Other edits wait for the next
 //! periodic check.
 
-use reconcile_kit::Object;
+use reconcile_kit::{Object, status::condition::find};
 
 use crate::pause::find_pause;
 
 /// Whether the condition `Ready` was removed.
 pub(crate) fn has_lost_ready<K: Object>(old: &K, new: &K) -> bool {
-    let has_ready = |object: &K| object.conditions().iter().any(|one| one.type_ == "Ready");
+    let has_ready = |object: &K| find(object.conditions(), "Ready").is_some();
     has_ready(old) && !has_ready(new)
 }
 

@@ -43,6 +43,17 @@ enum Tri {
     No,
 }
 
+impl Tri {
+    /// Whether at least one of the two holds.
+    fn or(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Yes, _) | (_, Self::Yes) => Self::Yes,
+            (Self::Maybe, _) | (_, Self::Maybe) => Self::Maybe,
+            (Self::No, Self::No) => Self::No,
+        }
+    }
+}
+
 impl From<bool> for Tri {
     fn from(yes: bool) -> Self {
         if yes { Self::Yes } else { Self::No }

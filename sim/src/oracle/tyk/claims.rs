@@ -158,9 +158,7 @@ impl Claims {
                             path,
                         };
                         let valid = places.entry(place).or_insert(Tri::No);
-                        if *valid != Tri::Yes && one.valid != Tri::No {
-                            *valid = one.valid;
-                        }
+                        *valid = valid.or(one.valid);
                     }
                 }
                 self.parents.insert((index, number), places);
@@ -286,11 +284,7 @@ impl Claims {
                     (true, ["DataPlaneShared"]) if self.loses(index) => Tri::Maybe,
                     (true, _) => Tri::No,
                 };
-                attached = match (attached, this) {
-                    (Tri::Yes, _) | (_, Tri::Yes) => Tri::Yes,
-                    (Tri::Maybe, _) | (_, Tri::Maybe) => Tri::Maybe,
-                    _ => Tri::No,
-                };
+                attached = attached.or(this);
             }
             least += i64::from(attached == Tri::Yes);
             most += i64::from(attached != Tri::No);

@@ -9,7 +9,7 @@
 //! store       objects, kinds, event history           write         create, PUT, patch, apply: checks and their order
 //! ssa, fields field ownership                         control       deletion, garbage, namespaces, CRDs
 //! kinds       what is served, as data                 schema        types, defaults, limits
-//! faults, log what is disturbed, what was asked       watch, selector, patch, discovery, failure, cause
+//! faults, log what is disturbed, what was asked       watch, selector, patch, discovery, failure, cause, stall
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -33,6 +33,7 @@ pub mod schema;
 mod selector;
 mod server;
 mod ssa;
+mod stall;
 mod store;
 mod verbs;
 mod watch;

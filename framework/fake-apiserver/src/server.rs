@@ -14,6 +14,7 @@ use crate::{
     kinds::ResourceDef,
     log::{Call, Mark},
     patch,
+    stall::Stall,
     store::{DeleteOptions, Gc, Id, Store, Target, Written},
     watch,
 };
@@ -405,20 +406,19 @@ impl ApiServer {
         })
     }
 
-    /// Replaces an object (PUT) as this field manager. Without resourceVersion in the body the live one is taken.
+    /// Replaces an object (PUT) as this field manager. Without a resourceVersion in the body, it never conflicts.
     ///
     /// # Panics
     /// When the server refuses it.
-    pub fn update_as(&self, manager: &str, mut object: Value) -> Value {
-        if object["metadata"]["resourceVersion"].is_null() {
-            let field = |v: &Value| v.as_str().unwrap_or_default().to_owned();
-            let (kind, meta) = (field(&object["kind"]), &object["metadata"]);
-            if let Some(live) = self.get(&kind, &field(&meta["namespace"]), &field(&meta["name"])) {
+    pub fn update_as(&self, manager: &str, object: Value) -> Value {
+        self.direct(manager, &object, "", |store, target| {
+            let mut object = object.clone();
+            if object["metadata"]["resourceVersion"].is_null()
+                && let Some(live) = store.get(&target.id())
+            {
                 object["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
             }
-        }
-        self.direct(manager, &object, "", |store, target| {
-            store.put(target, object.clone())
+            store.put(target, object)
         })
     }
 
@@ -529,6 +529,7 @@ impl ApiServer {
 
     /// Deletes an object in the background; false when it is not there. With finalizers it stays, terminating.
     pub fn delete(&self, kind: &str, namespace: &str, name: &str) -> bool {
+        let _stall = Stall::begin();
         let mut inner = self.lock();
         let Some(def) = inner.store.def_of_kind(kind) else {
             return false;
@@ -542,6 +543,20 @@ impl ApiServer {
             dry_run: false,
         };
         inner.store.delete(&target, &DeleteOptions::default()).is_ok()
+    }
+
+    /// Applies a merge patch and deletes the object in one step, so no client can undo the patch before the deletion.
+    /// Watches see both changes.
+    ///
+    /// # Panics
+    /// When the server refuses either write.
+    pub fn edit_and_delete(&self, kind: &str, namespace: &str, name: &str, change: Value) {
+        let head = self.head(kind, namespace, name);
+        self.direct(TEST_MANAGER, &head, "", |store, target| {
+            let edited = store.patch(target, |o| patch::merge(o, &change))?;
+            store.delete(target, &DeleteOptions::default())?;
+            Ok(edited)
+        });
     }
 
     /// Decides when dependents of deleted owners go.
@@ -584,6 +599,7 @@ impl ApiServer {
             field(&object["metadata"]["namespace"]),
             field(&object["metadata"]["name"]),
         );
+        let _stall = Stall::begin();
         let mut inner = self.lock();
         let def = inner.store.def_of(&api_version, &kind);
         let Some(def) = def else {

@@ -480,3 +480,49 @@ async fn thousands_of_objects_under_a_watch() {
     }
     assert_eq!(server.calls().len(), 3002);
 }
+
+/// Runs `story` while another thread edits the ConfigMap `a` as fast as it can, whenever it exists.
+fn race_with_edits(server: &ApiServer, change: &Value, story: impl FnOnce() + Send) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    std::thread::scope(|scope| {
+        let story = scope.spawn(story);
+        runtime.block_on(async {
+            let api = maps(server.client());
+            while !story.is_finished() {
+                // The object may be absent or terminating.
+                drop(
+                    api.patch("a", &PatchParams::default(), &Patch::Merge(change))
+                        .await,
+                );
+            }
+        });
+    });
+}
+
+#[test]
+fn an_update_without_a_resource_version_never_conflicts_with_a_client() {
+    let server = server();
+    server.create(config_map("a", json!({})));
+    race_with_edits(&server, &json!({ "data": { "k": "client" } }), || {
+        for _ in 0..2000 {
+            let stored = server.update(config_map("a", json!({ "k": "test" })));
+            assert_eq!(stored["data"]["k"], "test");
+        }
+    });
+}
+
+#[test]
+fn no_client_restores_a_finalizer_between_an_edit_and_its_deletion() {
+    let server = server();
+    let finalizers = |list: Value| json!({ "metadata": { "finalizers": list } });
+    race_with_edits(&server, &finalizers(json!(["example.com/keep"])), || {
+        for _ in 0..2000 {
+            server.create(config_map("a", json!({})));
+            server.edit_and_delete("ConfigMap", "shop", "a", finalizers(Value::Null));
+            assert_eq!(server.get("ConfigMap", "shop", "a"), None);
+        }
+    });
+}

@@ -12,8 +12,7 @@ use super::{
 };
 
 /// Replaces the whole route, like a client that ignores other writers: no finalizer, no annotation, no status.
-fn overwrite(real: &Real, mut object: Value) {
-    object["metadata"]["resourceVersion"] = real.route().unwrap()["metadata"]["resourceVersion"].clone();
+fn overwrite(real: &Real, object: Value) {
     real.server.update(object);
 }
 
@@ -93,8 +92,8 @@ async fn one_that_is_created_again_at_once_has_its_apis_and_keeps_them() {
                 real.until("an event", |r| r.event("DeletionFailed") > 0).await;
                 overwrite(&real, route(&["/a", "/b"]));
             } else {
-                real.edit(json!({"metadata": {"finalizers": null, "annotations": null}}));
-                real.server.delete("HTTPRoute", "shop", "r");
+                let none = json!({"metadata": {"finalizers": null, "annotations": null}});
+                real.server.edit_and_delete("HTTPRoute", "shop", "r", none);
             }
             // when one of the same name comes at once, and wants one of two
             real.server.create(route(&["/b", "/c"]));

@@ -21,6 +21,7 @@ mod pages;
 mod pages_beyond_routes;
 mod platform;
 mod refusals;
+mod scopes;
 mod site;
 #[path = "../support/tyk_gateway.rs"]
 mod tyk_gateway;

@@ -42,7 +42,7 @@ fn encode_base64url(bytes: &[u8]) -> String {
     standard.replace('+', "-").replace('/', "_")
 }
 
-fn sign_token(key: &KeyPair, claims: &Value) -> String {
+pub(crate) fn sign_token(key: &KeyPair, claims: &Value) -> String {
     let parts = [&json!({"alg": "RS256", "typ": "JWT", "kid": "one"}), claims];
     let signed = parts.map(|part| encode_base64url(part.to_string().as_bytes()));
     let signed = signed.join(".");

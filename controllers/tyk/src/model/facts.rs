@@ -164,6 +164,8 @@ pub(super) enum DocumentFault {
     Unresolved(String),
     /// The definition or its document is invalid.
     Invalid(String),
+    /// Tyk would not enforce the document's authorisation. Its last version in Tyk may have the same gap.
+    Unenforceable(String),
 }
 
 /// The definition that applies to a target: the oldest, even if invalid. Falling back to a younger one would let a typo change

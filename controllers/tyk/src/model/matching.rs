@@ -17,7 +17,7 @@ use super::{
     fronts::{Offer, derive_plan, name_fronts},
     leaves::{Choice, Companion, name_on_port},
     limits::RouteSize,
-    parent::Parents,
+    parent::{ParentRefusal, Parents},
     rules, text,
     view::View,
 };
@@ -239,6 +239,8 @@ impl<'a> Matching<'a> {
     ) {
         let certificates = certificates(self.route, door.listeners.iter().copied());
         let choices = self.list_choices(port);
+        let is_closed = draft.refusal.as_ref().is_some_and(ParentRefusal::is_closing);
+        let hop_port = self.gateway.abilities.hop_port.filter(|_| !is_closed);
         for (number, (host, parents)) in door.hosts.iter().enumerate() {
             let parents = Parents::from(parents.as_slice());
             let claimant = build_claimant(self.route, self.gateway, frame.connection.mode, &parents);
@@ -261,13 +263,17 @@ impl<'a> Matching<'a> {
                     place: Arc::new(place),
                     claimant: Arc::clone(&claimant),
                 };
-                for plan in choice.plan_apis(&frame, public, self.gateway.abilities.hop_port) {
+                for mut plan in choice.plan_apis(&frame, public, hop_port) {
+                    if is_closed {
+                        plan.targets.clear();
+                    }
                     if number == 0 && draft.refusal.is_none() {
                         draft.check_translation(&plan, &key, self.view.settings);
                     }
                     draft.plans.push((plan, claim.clone(), Arc::clone(&parents)));
                 }
-                if draft.refusal.is_some() {
+                let is_kept = draft.refusal.is_some() && !is_closed;
+                if is_kept {
                     // Without the definition, the plans lack the forwarders that it needed.
                     let keep = |key: String| {
                         (
@@ -286,7 +292,7 @@ impl<'a> Matching<'a> {
                     specificity: choice.specificity(),
                     branches: choice.list_branches(|key| self.identify(host.as_deref(), key).into()),
                 });
-                let front = self.plan_front(choice, &frame, &contribution, draft.refusal.is_some());
+                let front = self.plan_front(choice, &frame, &contribution, is_kept);
                 draft.offers.push(Offer {
                     contribution,
                     parents: Arc::clone(&parents),

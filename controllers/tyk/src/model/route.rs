@@ -175,12 +175,12 @@ fn base(attached: Option<&Attached>) -> Base {
         return Ok(None);
     };
     attached.document.clone().map(Some).map_err(|fault| {
-        let (reason, why) = match fault {
-            DocumentFault::Unresolved(why) => ("BaseDocumentUnresolved", why),
-            DocumentFault::Invalid(why) => ("BaseDocumentInvalid", why),
-        };
-        let message = format!("TykOasApiDefinition {}: {why}", attached.definition);
-        ParentRefusal::keep(reason, message)
+        let message = |why| format!("TykOasApiDefinition {}: {why}", attached.definition);
+        match fault {
+            DocumentFault::Unresolved(why) => ParentRefusal::keep("BaseDocumentUnresolved", message(why)),
+            DocumentFault::Invalid(why) => ParentRefusal::keep("BaseDocumentInvalid", message(why)),
+            DocumentFault::Unenforceable(why) => ParentRefusal::close("BaseDocumentInvalid", message(why)),
+        }
     })
 }
 

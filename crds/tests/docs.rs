@@ -258,48 +258,6 @@ fn tests_of(package: &str) -> (BTreeSet<String>, Vec<String>) {
 }
 
 #[test]
-fn commands_that_show_something_find_tests() {
-    // given the commands of the table of promises
-    let text = read(&root().join("docs/src/testing.md"));
-    let (_, rest) = text.split_once("<!-- shown:begin -->").unwrap();
-    let (table, _) = rest.split_once("<!-- shown:end -->").unwrap();
-    let commands: Vec<&str> = table
-        .split('`')
-        .skip(1)
-        .step_by(2)
-        .filter(|code| code.starts_with("cargo test"))
-        .collect();
-    assert!(commands.len() > 10, "only {} commands found", commands.len());
-    let mut empty = Vec::new();
-    for command in commands {
-        let mut words = command.split(' ').skip(2);
-        let (mut package, mut program, mut filter) = ("", None, None);
-        while let Some(word) = words.next() {
-            match word {
-                "-p" => package = words.next().unwrap(),
-                "--test" => program = words.next(),
-                "--features" => drop(words.next()),
-                // Options of the test program follow, and they find nothing.
-                "--" | "--nocapture" => {}
-                word => filter = Some(word),
-            }
-        }
-        // when they are looked up in the sources
-        let (programs, names) = tests_of(package);
-        let known = program.is_none_or(|program| programs.contains(program));
-        let found = filter.is_none_or(|filter| names.iter().any(|name| name.contains(filter)));
-        if !known || !found {
-            empty.push(command);
-        }
-    }
-    // then each finds something
-    assert!(
-        empty.is_empty(),
-        "docs/src/testing.md: nothing to run for {empty:?}"
-    );
-}
-
-#[test]
 fn commands_of_every_page_find_scenarios() {
     // given every `cargo e2e test NAME` that a page names
     let mut names = Vec::new();

@@ -11,7 +11,7 @@
     clippy::print_stdout
 )]
 
-#[path = "tyk_sync/stage.rs"]
+#[path = "tyk/tyk_sync/stage.rs"]
 mod stage;
 mod support;
 #[path = "support/tyk_burst.rs"]

@@ -1,5 +1,5 @@
 //! `kubectl routewright` on a real cluster, with one installation for both halves: each command before a good and a broken
-//! set-up, and the next step of each cause. Bad input and large clusters are in controllers/routewright/tests/diagnose.
+//! set-up, and the next step of each cause. Bad input and large clusters are in controllers/routewright/tests/commands/diagnose.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -8,8 +8,8 @@ use routewright_tyk_double as double;
 use serde_json::Value;
 
 pub(crate) use crate::tyk_gateway::Switches;
-use crate::{
-    tyk_gateway::{self, TykGateway},
+use crate::tyk_gateway::{
+    self, TykGateway,
     wire::{self, Answer},
 };
 

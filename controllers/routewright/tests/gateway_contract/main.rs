@@ -25,7 +25,7 @@ mod hosts;
 mod methods;
 mod rest;
 mod stories;
-#[path = "../tyk_translate/support.rs"]
+#[path = "../pure/tyk_translate/support.rs"]
 mod support;
 #[path = "../support/tyk_gateway.rs"]
 mod tyk_gateway;

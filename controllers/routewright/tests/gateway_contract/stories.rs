@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::{Backends, Case, support::target};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/translate/stories");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pure/translate/stories");
 
 /// The objects of a folder; what does not read is another test's matter.
 fn objects(folder: &Path) -> Vec<Object> {

@@ -1,0 +1,9 @@
+//! The commands that read a cluster, as a process against the in-process API server. The causes and their next steps are
+//! played on a real cluster, in e2e/tests/diagnose.
+
+mod bad_input;
+mod commands;
+mod findings;
+mod probes;
+mod reasons;
+mod terminal;

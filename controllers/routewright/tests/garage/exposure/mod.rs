@@ -1,0 +1,19 @@
+//! Stories of website exposure. Each runs the whole operator on the in-process API server and checks the exact request log.
+//! One file per subject; the helpers are in `support`.
+
+mod alone;
+mod children;
+mod classes;
+mod clusters;
+mod crash;
+mod faults;
+mod flags;
+mod foreign;
+mod grid;
+mod namespaces;
+mod observed;
+mod opponents;
+mod presence;
+mod routes;
+mod rows;
+mod tenants;

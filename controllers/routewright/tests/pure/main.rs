@@ -1,0 +1,14 @@
+//! The tests that need no server: the translation, the fuzzer, and what the manual says about the program.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing,
+    clippy::print_stderr
+)]
+
+mod docs;
+mod fuzz;
+mod translate;
+mod tyk_translate;
+mod tyk_translate_statements;

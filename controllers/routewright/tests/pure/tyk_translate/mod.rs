@@ -1,0 +1,11 @@
+//! The translation of a plan for Tyk, row by row of the source's tables: identity, configuration, filters, backends,
+//! attachment. Against a running gateway: `gateway_contract`.
+
+mod attached;
+mod configuration;
+mod filters;
+mod identity;
+mod manifests;
+mod methods;
+mod properties;
+mod support;

@@ -1,0 +1,17 @@
+//! The extensions from manifest to traffic: the model's documents go into a gateway, and real requests go through it.
+//!
+//! Every story runs against the stand-in, and also against a Tyk Gateway if `TYK_GATEWAY_BIN` gives one.
+
+mod attached;
+mod differential;
+mod filters;
+mod hostile;
+mod matching;
+mod pages;
+mod pages_beyond_routes;
+mod platform;
+mod refusals;
+mod scopes;
+mod site;
+
+use crate::tyk_gateway::wire;

@@ -1,0 +1,172 @@
+//! The task pages whose tables need more than one plain request: tokens, rate limits and WebSockets.
+//! The stand-in verifies no token and counts no request, so only a real gateway gets those requests.
+
+use std::{
+    io::{BufRead as _, BufReader, Write as _},
+    net::{TcpListener, TcpStream},
+    time::Duration,
+};
+
+use k8s_openapi::ByteString;
+use rcgen::{KeyPair, PKCS_RSA_SHA256, SigningKey as _};
+use routewright_tyk::translate::identity;
+use serde_json::{Value, json};
+
+use super::{
+    pages::{apply_manifests, find_block, furnish, list_rows, read_page},
+    site::{on_each_gateway, service},
+};
+
+/// Starts a server on loopback, and returns its authority. `answer` gets the request's head in lower case.
+fn start_server(answer: impl Fn(&[String], &mut BufReader<TcpStream>) + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let authority = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let mut reader = BufReader::new(stream);
+            answer(&read_head(&mut reader), &mut reader);
+        }
+    });
+    authority
+}
+
+fn read_head(reader: &mut BufReader<TcpStream>) -> Vec<String> {
+    let lines = reader.lines().map_while(Result::ok);
+    let head = lines.take_while(|line| !line.is_empty());
+    head.map(|line| line.to_lowercase()).collect()
+}
+
+fn encode_base64url(bytes: &[u8]) -> String {
+    let standard = serde_json::to_value(ByteString(bytes.to_vec())).unwrap();
+    let standard = standard.as_str().unwrap().trim_end_matches('=');
+    standard.replace('+', "-").replace('/', "_")
+}
+
+pub(crate) fn sign_token(key: &KeyPair, claims: &Value) -> String {
+    let parts = [&json!({"alg": "RS256", "typ": "JWT", "kid": "one"}), claims];
+    let signed = parts.map(|part| encode_base64url(part.to_string().as_bytes()));
+    let signed = signed.join(".");
+    let signature = encode_base64url(&key.sign(signed.as_bytes()).unwrap());
+    format!("Bearer {signed}.{signature}")
+}
+
+/// Serves the public key as a key set, and returns the URL.
+fn publish_key(key: &KeyPair) -> String {
+    // The DER of a 2048-bit key has 9 bytes before the modulus, and ends with the exponent 65537.
+    let modulus = encode_base64url(&key.public_key_raw()[9..9 + 256]);
+    let key = json!({"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "one", "n": modulus, "e": "AQAB"});
+    let keys = json!({"keys": [key]});
+    let authority = start_server(move |_, stream| {
+        let _ = write!(
+            stream.get_mut(),
+            "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{keys}"
+        );
+    });
+    format!("http://{authority}/keys")
+}
+
+#[test]
+fn the_page_about_tokens_admits_only_a_valid_token() {
+    let [key, other_key] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap());
+    let page = read_page("jwt").replace("https://login.example.com/keys", &publish_key(&key));
+    let sign = |key: &KeyPair, claim: &str, value: Value| {
+        let mut claims = json!({"iss": "https://login.example.com", "aud": "shop", "exp": 4_000_000_000_u64});
+        claims["sub"] = json!("ada");
+        claims[claim] = value;
+        sign_token(key, &claims)
+    };
+    on_each_gateway("", |site| {
+        furnish(site, false);
+        apply_manifests(site, &page);
+        if !site.is_real {
+            return;
+        }
+        let ask = |token: Option<String>| {
+            let header = token.iter().map(|token| ("Authorization", token.as_str()));
+            site.ask("GET shop.example.com/orders", &header.collect::<Vec<_>>())
+        };
+        let valid = sign(&key, "sub", json!("ada"));
+        assert_eq!(ask(Some(valid.clone())).status, 500, "without the policy");
+        let id = identity(&site.cluster.verdict("shop/shop").apis[0]);
+        let policy = find_block(&page, "json")
+            .replace("API_ID", &id)
+            .replace("ORG", "");
+        let answer = site.gateway.control("POST", "/tyk/policies", policy.as_bytes());
+        assert_eq!(answer.status, 200, "{}", answer.body);
+        site.gateway.reload();
+        for (row, cells) in list_rows(&page) {
+            let answer = ask(match cells[0][0] {
+                "valid" => Some(valid.clone()),
+                "missing" => None,
+                "expired" => Some(sign(&key, "exp", json!(1_000_000_000))),
+                "signed with another key" => Some(sign(&other_key, "sub", json!("ada"))),
+                "of another issuer" => Some(sign(&key, "iss", json!("https://other.example.com"))),
+                "for another audience" => Some(sign(&key, "aud", json!("bank"))),
+                other => panic!("no token is {other}"),
+            });
+            assert_eq!(answer.status.to_string(), cells[1][0], "{row}: {}", answer.body);
+        }
+    });
+}
+
+#[test]
+fn the_page_about_rate_limits_counts_each_api_by_itself() {
+    let page = read_page("rate-limits");
+    on_each_gateway("", |site| {
+        furnish(site, false);
+        apply_manifests(site, &page);
+        if !site.is_real {
+            return;
+        }
+        for (row, cells) in list_rows(&page) {
+            for count in 1..=cells[1][0].parse::<u32>().unwrap() {
+                let status = site.ask(cells[0][0], &[]).status;
+                assert_eq!(status.to_string(), cells[2][0], "request {count} of {row}");
+            }
+        }
+    });
+}
+
+#[test]
+fn the_page_about_websockets_upgrades_a_connection() {
+    let page = read_page("websockets");
+    let chat = start_server(|head, stream| {
+        let mut out = stream.get_ref().try_clone().unwrap();
+        if head.iter().any(|line| line == "upgrade: websocket") {
+            let _ = out.write_all(
+                b"HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n",
+            );
+            if let Some(Ok(line)) = stream.lines().next() {
+                let _ = writeln!(out, "{line}");
+            }
+        } else {
+            let _ = out.write_all(b"HTTP/1.1 426 Upgrade Required\r\nConnection: close\r\n\r\n");
+        }
+    });
+    on_each_gateway("", |site| {
+        furnish(site, false);
+        site.cluster.set(service("shop/chat", &chat));
+        apply_manifests(site, &page);
+        for (row, cells) in list_rows(&page) {
+            let (host, path) = cells[0][0].trim_start_matches("GET ").split_once('/').unwrap();
+            let mut stream = TcpStream::connect(site.gateway.address()).unwrap();
+            stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+            let headers = cells[1].join("\r\n");
+            write!(
+                stream,
+                "GET /{path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n"
+            )
+            .unwrap();
+            let mut reader = BufReader::new(stream);
+            assert_eq!(
+                read_head(&mut reader)[0].split(' ').nth(1),
+                Some(cells[2][0]),
+                "{row}"
+            );
+            if cells[2][0] == "101" {
+                reader.get_mut().write_all(b"ping\n").unwrap();
+                assert_eq!(reader.lines().next().unwrap().unwrap(), "ping");
+            }
+        }
+    });
+}

@@ -1,0 +1,22 @@
+//! Stories of routes in Tyk: what `tyk-httproute` writes to Tyk and to the route, in which order, and what is left when
+//! something fails in between. Told by the controller's whole stack on the in-process API server.
+
+mod bench;
+mod claims;
+mod coexistence;
+mod crash;
+mod deletion;
+mod http;
+mod lifecycle;
+mod moving;
+mod orphans;
+mod pace;
+mod real;
+mod second_tyk;
+mod secrecy;
+mod stale;
+mod table;
+mod trouble;
+mod tyk;
+mod tyks;
+mod whole;

@@ -1,0 +1,386 @@
+//! Many routes at once, by a clock of the test: how long they wait for one another before Tyk is asked to reload, and for
+//! how long a Tyk is asked that does not answer.
+
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use routewright_tyk::{
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError, TykErrorClass},
+    objects::{Fingerprint, Key},
+    sync::{ActorPool, Connector, SyncSettings, Syncing as _},
+    verdict::{CertificateUse, Connection, Mode},
+};
+use serde_json::Value;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::stage::{api, id, job, removal};
+
+/// A gateway that loads what it was given at the next tick of a second, as Tyk does.
+#[derive(Default)]
+struct Ticking {
+    began: Option<Instant>,
+    files: Mutex<HashMap<String, Value>>,
+    loaded: Mutex<HashMap<String, Value>>,
+    reloads: AtomicUsize,
+    /// The time of each write.
+    write_time: Duration,
+    /// If set: a call for a reload is cut off after 30 s, and the files are loaded at this time.
+    loads_at: Mutex<Option<Instant>>,
+    /// If set: another client edits every document before the next reload, and later reloads fail at once.
+    is_edited: Mutex<bool>,
+    /// If set: a call for a reload fails with this class after this time, and loads nothing.
+    refusal: Mutex<Option<(TykErrorClass, Duration)>>,
+}
+
+#[async_trait]
+impl TykClient for Ticking {
+    fn mode(&self) -> Mode {
+        Mode::OpenSource
+    }
+    async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
+        let is_due = |at: &mut Instant| *at <= Instant::now();
+        if self.loads_at.lock().unwrap().as_mut().is_some_and(is_due) {
+            *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
+        }
+        Ok(self.loaded.lock().unwrap().get(id).cloned())
+    }
+    async fn list(&self) -> Result<Vec<Listed>, TykError> {
+        Ok(Vec::new())
+    }
+    async fn write_document(&self, id: &str, document: &Value, _: bool) -> Result<(), TykError> {
+        if !self.write_time.is_zero() {
+            sleep(self.write_time).await;
+        }
+        self.files.lock().unwrap().insert(id.to_owned(), document.clone());
+        Ok(())
+    }
+    async fn delete(&self, id: &str) -> Result<bool, TykError> {
+        self.files.lock().unwrap().remove(id);
+        Ok(false)
+    }
+    async fn reload(&self) -> Result<(), TykError> {
+        self.reloads.fetch_add(1, Ordering::SeqCst);
+        let refusal = *self.refusal.lock().unwrap();
+        if let Some((class, after)) = refusal {
+            sleep(after).await;
+            return Err(TykError::new(class, "no reload"));
+        }
+        if *self.is_edited.lock().unwrap() {
+            for document in self.files.lock().unwrap().values_mut() {
+                document["x-tyk-api-gateway"]["upstream"]["url"] = "http://elsewhere".into();
+            }
+            *self.refusal.lock().unwrap() = Some((TykErrorClass::Failing, Duration::ZERO));
+        }
+        if self.loads_at.lock().unwrap().is_some() {
+            sleep(Duration::from_secs(30)).await;
+            return Err(TykError::new(TykErrorClass::Unreachable, "connection closed"));
+        }
+        let began = self.began.unwrap();
+        sleep_until(began + Duration::from_secs(began.elapsed().as_secs() + 1)).await;
+        *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
+        Ok(())
+    }
+    async fn certificate(&self, _: &str) -> Result<Option<StoredCertificate>, TykError> {
+        Ok(None)
+    }
+    async fn upload(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
+        panic!("there are no certificates")
+    }
+    async fn replace(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
+        panic!("there are no certificates")
+    }
+}
+
+struct Reached(Arc<Ticking>);
+
+#[async_trait]
+impl Connector for Reached {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::clone(&self.0) as Arc<dyn TykClient>)
+    }
+    async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
+        panic!("there are no certificates")
+    }
+}
+
+fn connection() -> Arc<Connection> {
+    Arc::new(Connection {
+        url: "http://tyk".to_owned(),
+        org: "org1".to_owned(),
+        mode: Mode::OpenSource,
+        context: Key::new("tyk", "main"),
+        fingerprint: Fingerprint("f".into()),
+    })
+}
+
+/// The times at which one route was submitted and answered, measured from the start.
+#[derive(Debug)]
+struct Answered {
+    handed_in: Duration,
+    answered: Duration,
+}
+
+/// Routes that come one after the other, `apart`; how long each took, and how often Tyk was asked to reload since.
+async fn crowd(routes: u32, apart: Duration) -> (Vec<Answered>, usize) {
+    let tyk = Arc::new(Ticking {
+        began: Some(Instant::now()),
+        ..Ticking::default()
+    });
+    let actors = ActorPool::new(
+        Arc::new(Reached(Arc::clone(&tyk))),
+        Arc::new(|_| ()),
+        Arc::new(|| true),
+        SyncSettings::default(),
+    );
+    let connection = connection();
+    // given an actor that has been at work before: the first batch of a process reloads once more
+    let done = actors
+        .submit(&connection, job("first", vec![api(0, "/first")]))
+        .await;
+    assert!(done.is_clean(), "{done:?}");
+    let (before, began) = (tyk.reloads.load(Ordering::SeqCst), Instant::now());
+    // when they come
+    let waits = (1..=routes).map(|n| {
+        let (actors, connection) = (actors.clone(), Arc::clone(&connection));
+        async move {
+            sleep(apart * n).await;
+            let handed_in = began.elapsed();
+            let job = job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]);
+            let done = actors.submit(&connection, job).await;
+            assert!(done.is_clean(), "{done:?}");
+            Answered {
+                handed_in,
+                answered: began.elapsed(),
+            }
+        }
+    });
+    let answered = join_all(waits).await;
+    // then all of them are served
+    assert_eq!(tyk.loaded.lock().unwrap().len(), routes as usize + 1);
+    (answered, tyk.reloads.load(Ordering::SeqCst) - before)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_alone_waits_for_nobody() {
+    let (answered, reloads) = crowd(1, Duration::from_millis(500)).await;
+    assert_eq!(reloads, 1);
+    // It came in the middle between two ticks, and was there for the next.
+    assert!(answered[0].answered < Duration::from_millis(1050), "{answered:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crowd_that_trickles_in_shares_one_reload() {
+    let (answered, reloads) = crowd(25, Duration::from_millis(10)).await;
+    assert_eq!(reloads, 1, "{answered:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
+    // given routes that come for four seconds, a little too slowly to keep a batch open
+    let (answered, reloads) = crowd(235, Duration::from_millis(17)).await;
+    // then each tick serves some jobs, and no job waits longer than the rest of a tick, the gathering and another tick
+    assert!((4..=6).contains(&reloads), "{reloads} reloads");
+    for one in &answered {
+        let took = one.answered - one.handed_in;
+        assert!(took < Duration::from_millis(2350), "{one:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_thousand_routes_from_a_slow_api_server_take_two_reloads() {
+    let (_, reloads) = crowd(1_000, Duration::from_millis(12)).await;
+    assert!(reloads <= 2, "{reloads} reloads");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fast_crowd_without_end_keeps_a_batch_open_for_fifteen_seconds_at_most() {
+    let (answered, _) = crowd(3_400, Duration::from_millis(12)).await;
+    let longest = answered.iter().map(|one| one.answered - one.handed_in).max();
+    assert!(longest < Some(Duration::from_millis(16_350)), "{longest:?}");
+}
+
+/// Returns a gateway that serves API 0 of route `first`, and its actors.
+async fn start_serving(write_time: Duration) -> (Arc<Ticking>, ActorPool) {
+    let tyk = Arc::new(Ticking {
+        began: Some(Instant::now()),
+        write_time,
+        ..Ticking::default()
+    });
+    let connector = Arc::new(Reached(Arc::clone(&tyk)));
+    let actors = ActorPool::new(
+        connector,
+        Arc::new(|_| ()),
+        Arc::new(|| true),
+        SyncSettings::default(),
+    );
+    let done = actors
+        .submit(&connection(), job("first", vec![api(0, "/first")]))
+        .await;
+    assert!(done.is_clean(), "{done:?}");
+    tyk.reloads.store(0, Ordering::SeqCst);
+    (tyk, actors)
+}
+
+/// Submits 1 000 routes within two seconds, and waits until Tyk serves them.
+async fn submit_burst(actors: &ActorPool) {
+    let waits = (1..=1_000).map(async |n| {
+        sleep(Duration::from_millis(2) * n).await;
+        let job = job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]);
+        let done = actors.submit(&connection(), job).await;
+        assert!(done.is_clean(), "{done:?}");
+    });
+    join_all(waits).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_arrive_during_the_writes_of_a_large_batch_share_its_reload() {
+    let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+    submit_burst(&actors).await;
+    assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
+    assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_of_new_routes_does_not_keep_a_deleted_or_changed_api_served() {
+    for change in ["removal", "orphan", "update", "second job"] {
+        let (tyk, actors) = start_serving(Duration::ZERO).await;
+        let submit = async |job| assert!(actors.submit(&connection(), job).await.is_clean());
+        // given a batch that new routes keep open for ten seconds
+        let burst = join_all((1..=1_000).map(async |n| {
+            sleep(Duration::from_millis(10) * n).await;
+            submit(job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])).await;
+        }));
+        // when another route loses its API, or one of the new routes does
+        let changing = async {
+            sleep(Duration::from_secs(3)).await;
+            match change {
+                "removal" => submit(removal("first", &[0])).await,
+                "orphan" => actors.forget(&Key::new("shop", "first")),
+                "update" => submit(job("first", vec![api(0, "/second")])).await,
+                _ => submit(removal("r200", &[200])).await,
+            }
+        };
+        // then Tyk stops serving it after one second of joining and a tick; an orphan and a second job need the next batch
+        let checking = async {
+            let (seconds, n, path) = match change {
+                "second job" => (7, 200, "/p200"),
+                "orphan" => (7, 0, "/first"),
+                _ => (6, 0, "/first"),
+            };
+            sleep(Duration::from_secs(seconds)).await;
+            let served = tyk.loaded.lock().unwrap().get(&id(n)).map(Value::to_string);
+            assert!(served.is_none_or(|text| !text.contains(path)), "{change}");
+            assert!(tyk.loaded.lock().unwrap().contains_key(&id(250)), "{change}");
+        };
+        tokio::join!(burst, changing, checking);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_returns_while_an_open_batch_deletes_its_api_waits_for_the_reload() {
+    for is_orphan in [false, true] {
+        let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+        let connection = connection();
+        // given a large batch that has deleted an API, which the gateway still shows
+        let removing = async {
+            match is_orphan {
+                true => actors.forget(&Key::new("shop", "first")),
+                false => drop(actors.submit(&connection, removal("first", &[0])).await),
+            }
+        };
+        // when its route wants the same document again
+        let returning = async {
+            sleep(Duration::from_millis(700)).await;
+            assert!(!tyk.files.lock().unwrap().contains_key(&id(0)));
+            assert!(tyk.loaded.lock().unwrap().contains_key(&id(0)));
+            actors
+                .submit(&connection, job("first", vec![api(0, "/first")]))
+                .await
+        };
+        let ((), (), done) = tokio::join!(submit_burst(&actors), removing, returning);
+        // then the document is written again
+        assert!(done.is_clean(), "{done:?}");
+        assert!(
+            tyk.files.lock().unwrap().contains_key(&id(0)),
+            "orphan: {is_orphan}"
+        );
+        assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_that_outlasts_its_call_is_over_when_the_written_api_is_served() {
+    for (seconds, is_served) in [(200, true), (100_000, false)] {
+        let (tyk, actors) = start_serving(Duration::ZERO).await;
+        *tyk.loads_at.lock().unwrap() = Some(Instant::now() + Duration::from_secs(seconds));
+        let done = actors.submit(&connection(), job("r", vec![api(1, "/a")])).await;
+        assert_eq!(done.is_clean(), is_served, "{done:?}");
+        assert_eq!(tyk.loaded.lock().unwrap().contains_key(&id(1)), is_served);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_mark_of_an_edited_document_does_not_prove_the_reload_of_its_repair() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.is_edited.lock().unwrap() = true;
+    let done = actors
+        .submit(&connection(), job("first", vec![api(0, "/second")]))
+        .await;
+    assert!(!done.is_clean(), "{done:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_asks_for_a_pause_is_not_asked_for_a_reload_every_second() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.refusal.lock().unwrap() = Some((TykErrorClass::Busy, Duration::from_secs(6)));
+    let done = actors.submit(&connection(), job("r", vec![api(1, "/a")])).await;
+    assert!(!done.is_clean(), "{done:?}");
+    assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
+}
+
+/// A connector whose Tyk is always unreachable. Counts the attempts.
+struct FailingConnector(AtomicUsize);
+
+#[async_trait]
+impl Connector for FailingConnector {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        self.0.fetch_add(1, Ordering::SeqCst);
+        Err(TykError::new(TykErrorClass::Unreachable, "no such host"))
+    }
+    async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
+        panic!("there are no certificates")
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
+    let failing = Arc::new(FailingConnector(AtomicUsize::new(0)));
+    let connector: Arc<dyn Connector> = failing.clone();
+    let actors = ActorPool::new(
+        connector,
+        Arc::new(|_| ()),
+        Arc::new(|| true),
+        SyncSettings::default(),
+    );
+    let route = Key::new("shop", "r");
+    // given a route that wants a Tyk which never answers: it is asked for as long as the route comes back
+    for _ in 0..10 {
+        actors.reach(&connection(), &route).await.unwrap_err();
+        sleep(Duration::from_secs(300)).await;
+    }
+    let asked = failing.0.load(Ordering::SeqCst);
+    assert!(asked >= 40, "{asked} questions in 50 minutes");
+    // when the route's connection is corrected and leads elsewhere, then the probes end
+    sleep(Duration::from_secs(1800)).await;
+    let asked = failing.0.load(Ordering::SeqCst);
+    sleep(Duration::from_secs(3600)).await;
+    assert_eq!(failing.0.load(Ordering::SeqCst), asked);
+}

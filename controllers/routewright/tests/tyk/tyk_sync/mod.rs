@@ -1,0 +1,17 @@
+//! ActorPool and clients against the stand-in for Tyk, both APIs: what is written, what is asked, what comes of it, and what
+//! happens when anything of it goes wrong.
+
+mod alone;
+mod between;
+mod certificates;
+mod cluster;
+mod crash;
+mod crowd;
+mod faults;
+mod life;
+mod orphans;
+mod panics;
+mod patience;
+mod real;
+mod stage;
+mod takeover;

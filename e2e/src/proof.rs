@@ -1,4 +1,4 @@
-//! Shows that the simulator finds faults. One build of a copy of the sources holds every known fault (`sim/faults/*.patch`),
+//! Shows that the simulator finds faults. One build of a copy of the sources holds every known fault (`e2e/sim/faults/*.patch`),
 //! each behind a switch. With one switch on, the simulator must break a rule within a number of seeds; with none, the same
 //! seed must pass. Prints the table of docs/src/simulator.md.
 
@@ -14,7 +14,7 @@ use crate::sh::{self, say};
 /// Histories in which a fault must be found.
 const SEEDS: u32 = 2_000;
 
-/// The variable that `sim/faults/switch.rs` reads.
+/// The variable that `e2e/sim/faults/switch.rs` reads.
 const SWITCH: &str = "SIM_FAULT";
 /// The file that gets the switch.
 const SWITCHED: &str = "framework/src/lib.rs";
@@ -35,7 +35,7 @@ struct Fault {
 pub fn run(filter: &str) -> Result<bool> {
     let wanted = faults(filter)?;
     if wanted.is_empty() {
-        return Err(Error::other(format!("no fault in sim/faults is called {filter}")));
+        return Err(Error::other(format!("no fault in e2e/sim/faults is called {filter}")));
     }
     let folder = repository().join("target/proof");
     let program = build(&folder)?;
@@ -58,7 +58,7 @@ pub fn run(filter: &str) -> Result<bool> {
 }
 
 fn faults(filter: &str) -> Result<Vec<Fault>> {
-    let folder = repository().join("sim/faults");
+    let folder = repository().join("e2e/sim/faults");
     let mut all = Vec::new();
     for patch in fs::read_dir(&folder).at("read", &folder)?.flatten() {
         let patch = patch.path();
@@ -140,7 +140,7 @@ fn build(folder: &Path) -> Result<PathBuf> {
             .remove(file)
             .map_or_else(|| read_file(&root.join(file)), Ok)?;
         if file == SWITCHED {
-            content.extend(read_file(&root.join("sim/faults/switch.rs"))?);
+            content.extend(read_file(&root.join("e2e/sim/faults/switch.rs"))?);
         }
         update_file(&sources.join(file), &content)?;
     }

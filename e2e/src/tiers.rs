@@ -544,7 +544,7 @@ mod tests {
             .unwrap();
         for folder in serde_json::from_str::<Vec<&str>>(crates).unwrap() {
             // The simulator's tier builds its test with another profile.
-            if folder != "sim" && repository().join(folder).join("tests").exists() {
+            if folder != "e2e/sim" && repository().join(folder).join("tests").exists() {
                 let mut all = Tier::ALL.into_iter().flat_map(members);
                 assert!(
                     all.any(|(member, _)| *member == folder),

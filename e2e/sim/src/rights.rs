@@ -8,7 +8,7 @@ use http::Method;
 
 use crate::{net::Asked, world::Flags};
 
-const PAGE: &str = include_str!("../../docs/src/reference/rbac.md");
+const PAGE: &str = include_str!("../../../docs/src/reference/rbac.md");
 /// The release's name on the page.
 const RELEASE: &str = "routewright-";
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::StatusDetails;
@@ -19,8 +20,31 @@ pub(crate) const POLICY: &str = "apiVersion: audit.k8s.io/v1\nkind: Policy\nomit
 #[derive(Debug, Clone)]
 pub struct AuditLog {
     path: PathBuf,
-    /// Requests before this place belong to earlier runs.
-    start: Mark,
+    /// Shared by the clones: scenarios poll the log, and it holds every request of the control plane.
+    parsed: Arc<Mutex<Parsed>>,
+}
+
+/// The part of the log that has been read.
+#[derive(Debug, Default)]
+struct Parsed {
+    /// The offset behind the last whole line.
+    end: u64,
+    /// Each request with the offset behind its line.
+    requests: Vec<(u64, Request)>,
+}
+
+impl Parsed {
+    /// Takes the whole lines of the bytes that follow `end`. A half-written line is whole next time.
+    fn extend(&mut self, bytes: &[u8]) {
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        for line in lines.filter(|line| line.ends_with(b"\n")) {
+            self.end += line.len() as u64;
+            let found = serde_json::from_str(&String::from_utf8_lossy(line))
+                .ok()
+                .and_then(request);
+            self.requests.extend(found.map(|request| (self.end, request)));
+        }
+    }
 }
 
 /// A place in the log.
@@ -130,14 +154,15 @@ impl AuditLog {
     pub fn new(path: PathBuf) -> Self {
         Self {
             path,
-            start: Mark::START,
+            parsed: Arc::default(),
         }
     }
 
     /// Hides the requests that the log already has.
     pub(crate) fn skip_past(self) -> Result<Self> {
+        let (end, requests) = (self.mark()?.0, Vec::new());
         Ok(Self {
-            start: self.mark()?,
+            parsed: Arc::new(Mutex::new(Parsed { end, requests })),
             ..self
         })
     }
@@ -156,12 +181,19 @@ impl AuditLog {
     /// # Errors
     /// When the file cannot be read.
     pub fn since(&self, mark: Mark) -> Result<Vec<Request>> {
+        self.select(mark, |_| true)
+    }
+
+    fn select(&self, mark: Mark, is_wanted: impl Fn(&Request) -> bool) -> Result<Vec<Request>> {
+        let mut parsed = self.parsed.lock().unwrap_or_else(PoisonError::into_inner);
         let mut file = File::open(&self.path).at("open", &self.path)?;
-        file.seek(SeekFrom::Start(mark.0.max(self.start.0)))
-            .at("read", &self.path)?;
+        file.seek(SeekFrom::Start(parsed.end)).at("read", &self.path)?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).at("read", &self.path)?;
-        Ok(parse(&String::from_utf8_lossy(&bytes)))
+        parsed.extend(&bytes);
+        let earlier = parsed.requests.partition_point(|(end, _)| *end <= mark.0);
+        let later = parsed.requests.iter().skip(earlier).map(|(_, request)| request);
+        Ok(later.filter(|request| is_wanted(request)).cloned().collect())
     }
 
     /// The requests of one user since the mark.
@@ -169,7 +201,7 @@ impl AuditLog {
     /// # Errors
     /// When the file cannot be read.
     pub fn of_user(&self, mark: Mark, user: &str) -> Result<Vec<Request>> {
-        Ok(self.since(mark)?.into_iter().filter(|r| r.user == user).collect())
+        self.select(mark, |request| request.user == user)
     }
 
     /// The requests of a service account since the mark.
@@ -190,19 +222,6 @@ pub fn count(requests: &[Request]) -> BTreeMap<(String, String, u16), usize> {
             .or_default() += 1;
     }
     counts
-}
-
-fn parse(text: &str) -> Vec<Request> {
-    // The last line may be half written; it will be whole next time.
-    let whole = text
-        .rfind('\n')
-        .and_then(|end| text.get(..end))
-        .unwrap_or_default();
-    whole
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Line>(line).ok())
-        .filter_map(request)
-        .collect()
 }
 
 fn request(line: Line) -> Option<Request> {
@@ -278,6 +297,24 @@ mod tests {
         assert!(is_denied(&refused));
         refused["responseStatus"]["details"] = json!({"causes": [{"reason": "NamespaceTerminating"}]});
         assert!(!is_denied(&refused));
+    }
+
+    #[test]
+    fn a_line_that_arrives_in_pieces_counts_once() {
+        let path = std::env::temp_dir().join(format!("routewright-pieces-{}.log", std::process::id()));
+        let log = AuditLog::new(path.clone());
+        let text = line("ResponseComplete", "get", "/x", 200) + &line("ResponseComplete", "list", "/x", 200);
+        let verbs = |mark| -> Vec<String> { log.since(mark).unwrap().into_iter().map(|r| r.verb).collect() };
+        std::fs::write(&path, &text[..text.len() - 10]).unwrap();
+        assert_eq!(verbs(Mark::START), ["get"]);
+        std::fs::write(&path, &text).unwrap();
+        assert_eq!(verbs(Mark::START), ["get", "list"]);
+        let (mark, later_run) = (log.mark().unwrap(), log.clone().skip_past().unwrap());
+        std::fs::write(&path, text + &line("ResponseComplete", "delete", "/x", 200)).unwrap();
+        assert_eq!(verbs(mark), ["delete"]);
+        assert_eq!(verbs(Mark::START), ["get", "list", "delete"]);
+        assert_eq!(later_run.since(Mark::START).unwrap().len(), 1);
+        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]

@@ -66,6 +66,7 @@ enum Backend {
     /// The process deletes the cluster when its input closes, however this one ends.
     Kind {
         kind: Kind,
+        audit: AuditLog,
         reaper: Mutex<Option<(ChildStdin, Child)>>,
     },
     Existing {
@@ -165,6 +166,7 @@ impl Cluster {
         let reaper = child.stdin.take().map(|pipe| (pipe, child));
         let backend = Backend::Kind {
             kind: kind.clone(),
+            audit: AuditLog::new(kind.audit_log()),
             reaper: Mutex::new(reaper),
         };
         kind.create()?;
@@ -304,7 +306,7 @@ impl Cluster {
     pub fn audit(&self) -> Result<AuditLog> {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node.audit()),
-            Backend::Kind { kind, .. } => Ok(AuditLog::new(kind.audit_log())),
+            Backend::Kind { audit, .. } => Ok(audit.clone()),
             Backend::Existing { audit } => audit
                 .clone()
                 .ok_or(Error::Unavailable("the audit log (E2E_AUDIT_LOG)")),

@@ -134,7 +134,11 @@ pub struct Node {
     keeper: Process,
     /// Ends the node when it closes; `None` for a kept one and for a node that another process started.
     life: Mutex<Option<(ChildStdin, Child)>>,
+    audit: AuditLog,
 }
+
+/// The audit log, below the state folder.
+const AUDIT_LOG: &str = "log/audit.log";
 
 /// Where the state folders lie: `ROUTEWRIGHT_STATE`, else a folder in the temporary directory. Not under /run, /etc,
 /// /var or /opt, which the node replaces.
@@ -253,6 +257,7 @@ impl Node {
             init.ok_or_else(|| Error::other(format!("node {name} has ended: `e2e down` cleans up")))?;
         Ok(Self {
             name: record.name,
+            audit: AuditLog::new(state.join(AUDIT_LOG)),
             state,
             init,
             keeper: record.keeper,
@@ -313,6 +318,7 @@ impl Node {
             init,
             keeper,
             life: Mutex::new(life),
+            audit: AuditLog::new(state.join(AUDIT_LOG)),
         })
     }
 
@@ -640,7 +646,7 @@ impl Node {
 
     /// Its audit log.
     pub fn audit(&self) -> AuditLog {
-        AuditLog::new(self.state.join("log/audit.log"))
+        self.audit.clone()
     }
 
     /// Ends the node and removes everything of it.

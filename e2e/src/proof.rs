@@ -35,7 +35,9 @@ struct Fault {
 pub fn run(filter: &str) -> Result<bool> {
     let wanted = faults(filter)?;
     if wanted.is_empty() {
-        return Err(Error::other(format!("no fault in e2e/sim/faults is called {filter}")));
+        return Err(Error::other(format!(
+            "no fault in e2e/sim/faults is called {filter}"
+        )));
     }
     let folder = repository().join("target/proof");
     let program = build(&folder)?;

@@ -836,9 +836,13 @@ fn copy_logs(from: &Path, to: &Path) {
 
 /// Where the evidence of failures goes: `E2E_EVIDENCE`, else a folder of the build directory.
 fn evidence_root() -> PathBuf {
-    let target =
-        || std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);
-    std::env::var_os("E2E_EVIDENCE").map_or_else(|| target().join("e2e-evidence"), PathBuf::from)
+    std::env::var_os("E2E_EVIDENCE").map_or_else(|| target_folder().join("e2e-evidence"), PathBuf::from)
+}
+
+/// Cargo's build directory.
+pub(crate) fn target_folder() -> PathBuf {
+    // A relative name would otherwise depend on the folder in which a test runs.
+    repository().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// The root of the repository.
@@ -1023,9 +1027,7 @@ impl Scenario {
 pub fn switched_on(name: &str) -> bool {
     let on = std::env::var(SWITCH).is_ok_and(|v| v == "1");
     if !on {
-        say(format!(
-            "skipped {name}: it needs a cluster; {SWITCH}=1 (`cargo e2e`) starts one"
-        ));
+        external::report_skip(name, &format!("a cluster; {SWITCH}=1 (`cargo e2e`) starts one"));
     }
     on
 }

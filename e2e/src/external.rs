@@ -11,11 +11,9 @@ use std::sync::mpsc;
 use serde_json::{Value, json};
 
 use crate::audit::AuditLog;
+use crate::counts::SKIPPED;
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, Process, say};
-
-/// Begins the line that reports a skipped scenario. The tiers count these lines.
-pub(crate) const SKIPPED: &str = "skipped on this cluster: ";
 
 fn read_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())

@@ -154,7 +154,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
         words: vec![Tier::Cluster.name().to_owned()],
     }) {
         What::Test { words } => {
-            let passed = tiers::run(&Wanted::of(&words))?;
+            let passed = tiers::run(&Wanted::of(&words));
             return Ok(if passed {
                 ExitCode::SUCCESS
             } else {

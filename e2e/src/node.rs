@@ -371,6 +371,7 @@ impl Node {
             self.name,
             since()
         ));
+        crate::times::record("start of a node", begun.elapsed(), None);
         Ok(())
     }
 

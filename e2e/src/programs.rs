@@ -1,14 +1,16 @@
 //! Builds and runs the test programs of the workspace. One call of Cargo builds them with the features of the whole
-//! workspace, so that no library is built twice for two selections of packages. The programs run in sequence, each as Cargo
-//! would run it. `tiers` assigns programs to tiers.
+//! workspace, so that no library is built twice for two selections of packages. Each program runs as Cargo
+//! would run it. `tiers` assigns programs to tiers, and `lanes` runs them.
 
+use std::ffi::OsString;
+use std::fs;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::{SWITCH, repository};
+use crate::cluster::{SWITCH, repository, target_folder};
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, say};
 
@@ -53,6 +55,15 @@ impl Program {
         })
     }
 
+    /// Its name in output and in the table of times, unique in the workspace.
+    pub fn label(&self) -> String {
+        let folder = self.folder.rsplit('/').next().unwrap_or_default();
+        match self.kind.as_str() {
+            "test" => format!("{folder}/{}", self.name),
+            kind => format!("{folder} ({kind})"),
+        }
+    }
+
     /// The command by which a reader runs it alone.
     pub fn shown(&self) -> String {
         let target = match self.kind.as_str() {
@@ -63,14 +74,14 @@ impl Program {
     }
 
     /// Its process, as Cargo starts it: in the folder of its package.
-    pub fn command(&self, filter: &[String], environment: &[(&str, &str)]) -> Command {
+    pub fn command(&self, filter: &[String], environment: &[(&str, OsString)]) -> Command {
         let folder = repository().join(&self.folder);
         let mut c = sh::command(&self.path, filter);
         c.current_dir(&folder)
             .env("CARGO_MANIFEST_DIR", folder)
             // Only the tier decides whether scenarios run.
             .env_remove(SWITCH)
-            .envs(environment.iter().copied());
+            .envs(environment.iter().cloned());
         c
     }
 }
@@ -80,18 +91,66 @@ impl Program {
 /// # Errors
 /// A package does not build; Cargo's message is on standard error.
 pub fn build(targets: &[String]) -> Result<Vec<Program>> {
-    let mut c = sh::command(
-        "cargo",
-        ["test", "--no-run", "--message-format", "json-render-diagnostics"],
-    );
-    c.args(FEATURES).args(targets).current_dir(repository());
-    say(sh::shown(&c));
+    let mut c = sh::command("cargo", ["test", "--no-run"]);
+    c.args(targets);
+    Ok(run_cargo(c)?.iter().filter_map(Program::of).collect())
+}
+
+/// The binaries that scenarios run, each with the variable that names it.
+const SUBJECTS: [(&str, &str); 2] = [
+    ("ROUTEWRIGHT_BINARY", "routewright"),
+    ("TYK_DOUBLE_BINARY", "tyk-double"),
+];
+
+/// Builds the operator and the stand-in for Tyk, so that no scenario calls Cargo, and returns the variables that name them.
+/// The caller's own variables and `E2E_PROFILE` take precedence.
+///
+/// # Errors
+/// A binary does not build, or cannot be copied.
+pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
+    let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let mut wanted = SUBJECTS.to_vec();
+    wanted.retain(|(variable, _)| !is_set(variable) && !is_set("E2E_PROFILE"));
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    // With a test among the targets, Cargo selects the features that the test programs were built with.
+    let mut c = sh::command("cargo", ["build", "--test", &test.name]);
+    c.args(wanted.iter().flat_map(|(_, name)| ["--bin", name]));
+    let messages = run_cargo(c)?;
+    let built = messages
+        .iter()
+        .filter_map(|message| message.get("executable")?.as_str());
+    let folder = target_folder().join("e2e-programs");
+    fs::create_dir_all(&folder).at("create", &folder)?;
+    let mut variables = Vec::new();
+    for (variable, name) in wanted {
+        let found = built.clone().find(|path| Path::new(path).ends_with(name));
+        let found = found.ok_or_else(|| Error::other(format!("cargo built no program named {name}")))?;
+        // Each node packs, hashes and unpacks the binary, most of which is debug information.
+        let (partial, copy) = (
+            folder.join(format!("{name}.{}", std::process::id())),
+            folder.join(name),
+        );
+        let mut strip = sh::command("strip", ["--strip-debug", found, "-o"]);
+        strip.arg(&partial);
+        sh::run(strip)?;
+        fs::rename(&partial, &copy).at("rename", &partial)?;
+        variables.push((variable, copy.into()));
+    }
+    Ok(variables)
+}
+
+/// Runs a build with the features of the whole workspace, and returns Cargo's messages.
+fn run_cargo(mut c: Command) -> Result<Vec<Value>> {
+    c.args(FEATURES)
+        .args(["--message-format", "json-render-diagnostics"]);
+    say(sh::shown(c.current_dir(repository())));
     let mut child = c.stdout(Stdio::piped()).spawn().at("start", "cargo")?;
-    let mut programs = Vec::new();
+    let mut messages = Vec::new();
     if let Some(pipe) = child.stdout.take() {
         for line in BufReader::new(pipe).lines() {
-            let message: Value = serde_json::from_str(&line.at("read", "cargo")?).unwrap_or_default();
-            programs.extend(Program::of(&message));
+            messages.push(serde_json::from_str(&line.at("read", "cargo")?).unwrap_or_default());
         }
     }
     let status = child.wait().at("wait for", "cargo")?;
@@ -100,7 +159,7 @@ pub fn build(targets: &[String]) -> Result<Vec<Program>> {
             "the test programs do not build ({status}); Cargo's message is above"
         )));
     }
-    Ok(programs)
+    Ok(messages)
 }
 
 #[cfg(test)]

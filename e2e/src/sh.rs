@@ -292,7 +292,7 @@ impl Process {
 }
 
 /// The fields of /proc/PID/stat after the command name: state, parent, ... (start time is number 19).
-fn stat(pid: i32) -> Option<Vec<String>> {
+pub(crate) fn stat(pid: i32) -> Option<Vec<String>> {
     fields(Path::new(&format!("/proc/{pid}/stat")))
 }
 

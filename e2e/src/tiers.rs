@@ -2,21 +2,21 @@
 //! each test documents what it shows.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::io::Write as _;
+use std::process::Command;
 use std::time::Instant;
 
 use crate::cluster::{SWITCH, repository};
+use crate::counts::{Count, run_tests};
 use crate::error::{Error, IoContext, Result};
+use crate::lanes::Lanes;
 use crate::programs::{self, Program};
 use crate::sh::{self, say};
 use crate::tools::{Part, Tools};
-use crate::{catalog, external, node};
+use crate::{catalog, node, times};
 
 /// A tier of tests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tier {
     /// Pure tests, and the tests of documents.
     Unit,
@@ -73,119 +73,144 @@ impl Wanted {
     }
 }
 
-/// Counts of one tier.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Count {
-    passed: usize,
-    failed: usize,
-    skipped: usize,
-}
-
-impl Count {
-    /// Adds a line of output when it is the summary of a test program.
-    fn add(&mut self, line: &str) {
-        let Some(summary) = line.strip_prefix("test result: ") else {
-            return;
-        };
-        for part in summary.split(['.', ';']) {
-            let mut words = part.split_whitespace();
-            let (Some(Ok(n)), Some(what)) = (words.next().map(str::parse::<usize>), words.next()) else {
-                continue;
-            };
-            match what {
-                "passed" => self.passed += n,
-                "failed" => self.failed += n,
-                "ignored" => self.skipped += n,
-                _ => {}
-            }
-        }
-    }
-
-    fn sum(&mut self, other: Count) {
-        self.passed += other.passed;
-        self.failed += other.failed;
-        self.skipped += other.skipped;
-    }
-
-    fn line(&self, tier: Tier) -> String {
-        format!(
-            "{}: {} passed, {} failed, {} skipped",
-            tier.name(),
-            self.passed,
-            self.failed,
-            self.skipped
-        )
-    }
-}
-
 /// Runs tiers and prints their counts. True when every one ran, passed at least one test and failed none.
-///
-/// # Errors
-/// When Cargo cannot be started.
-pub fn run(wanted: &Wanted) -> Result<bool> {
-    let (mut lines, mut good) = (Vec::new(), true);
-    // The earlier tiers leave cores idle, and the tools are built at a low priority.
-    let has_head_start = wanted.tiers.iter().skip(1).any(|tier| *tier == Tier::Cluster);
-    let mut preparing = has_head_start.then(|| {
-        std::thread::spawn(|| {
-            prepare().inspect_err(|e| {
-                say(format!(
-                    "the tools are not ready, and the cluster tier will try again: {e}"
-                ))
-            })
-        })
-    });
-    for tier in &wanted.tiers {
-        let begun = Instant::now();
-        if let Some(preparing) = preparing.take_if(|_| *tier == Tier::Cluster) {
-            // The tier prepares once more, and reports a failure itself.
-            drop(preparing.join());
+pub fn run(wanted: &Wanted) -> bool {
+    let has_company = |tier| wanted.tiers.contains(&tier) && wanted.tiers.len() > 1;
+    let mut outcomes = std::thread::scope(|scope| {
+        // The other tiers often wait. The tools are built meanwhile, and the simulator, which has no deadline, plays.
+        // The cluster tier prepares once more, and reports a failure itself.
+        let mut tools = has_company(Tier::Cluster).then(|| scope.spawn(prepare));
+        let sim = has_company(Tier::Sim).then(|| scope.spawn(|| run_simulator(&wanted.filter, true)));
+        let in_turn = wanted
+            .tiers
+            .iter()
+            .filter(|tier| **tier != Tier::Sim || sim.is_none());
+        let in_turn: Vec<Tier> = in_turn.copied().collect();
+        let built = build(&in_turn, &wanted.filter);
+        let mut outcomes = Vec::new();
+        for tier in in_turn {
+            drop(tools.take_if(|_| tier == Tier::Cluster).map(|tools| tools.join()));
+            let outcome = match &built {
+                Ok(built) => timed(&format!("tier {}", tier.name()), || {
+                    run_tier(tier, built, &wanted.filter)
+                }),
+                Err(e) => Err(Error::other(e.to_string())),
+            };
+            say(describe(tier, &outcome));
+            outcomes.push((tier, outcome));
         }
-        let line = match tests(*tier, &wanted.filter) {
-            Ok(count) => {
-                good &= count.passed > 0 && count.failed == 0;
-                count.line(*tier)
-            }
-            Err(e) => {
-                good = false;
-                let why = e.to_string().replace('\n', " ");
-                format!("{}: did not run: {why}", tier.name())
-            }
-        };
-        say(format!("{line} ({} s)", begun.elapsed().as_secs()));
-        lines.push(line);
-    }
+        if let Some(sim) = sim {
+            let outcome = timed("waiting for the simulator", || sim.join());
+            outcomes.push((
+                Tier::Sim,
+                outcome.unwrap_or_else(|_| Err(Error::other("a panic"))),
+            ));
+        }
+        outcomes
+    });
+    outcomes.sort_by_key(|(tier, _)| *tier);
     let mut out = std::io::stdout().lock();
-    for line in lines {
+    for (tier, outcome) in &outcomes {
         // A closed pipe is the reader's decision.
-        let _ = writeln!(out, "{line}");
+        let _ = writeln!(out, "{}", describe(*tier, outcome));
     }
-    Ok(good)
+    let is_good = |count: &Count| count.passed > 0 && count.failed == 0;
+    outcomes
+        .iter()
+        .all(|(_, outcome)| outcome.as_ref().is_ok_and(is_good))
 }
 
-fn tests(tier: Tier, filter: &[String]) -> Result<Count> {
-    let mut count = Count::default();
-    let out = &mut std::io::stdout();
+fn describe(tier: Tier, outcome: &Result<Count>) -> String {
+    match outcome {
+        Ok(count) => count.line(tier.name()),
+        Err(e) => format!(
+            "{}: did not run: {}",
+            tier.name(),
+            e.to_string().replace('\n', " ")
+        ),
+    }
+}
+
+/// Records the time of a step, with the CPU time of the whole machine.
+fn timed<T>(what: &str, step: impl FnOnce() -> T) -> T {
+    let (begun, before) = (Instant::now(), times::read_machine_cpu());
+    let outcome = step();
+    let cpu = times::read_machine_cpu().zip(before);
+    let cpu = cpu.map(|(after, before)| after.saturating_sub(before));
+    times::record(&format!("{what} (CPU of the machine)"), begun.elapsed(), cpu);
+    outcome
+}
+
+/// Builds the test programs of these tiers by one call of Cargo.
+fn build(tiers: &[Tier], words: &[String]) -> Result<Vec<Program>> {
+    let (mut wanted, mut chosen) = (Vec::new(), Vec::new());
+    for tier in tiers {
+        if *tier == Tier::Unit {
+            wanted.extend(["--lib", "--bins"].map(str::to_owned));
+        }
+        let only = match tier {
+            Tier::Cluster => select_tests(words)?.0,
+            _ => Vec::new(),
+        };
+        for folder in FOLDERS {
+            let is_chosen =
+                |name: &str| only.is_empty() || (folder == "e2e" && only.iter().any(|one| one == name));
+            let is_wanted = |name: &str| find_tier(folder, name) == *tier && is_chosen(name);
+            for name in list_programs(folder)?.into_iter().filter(|name| is_wanted(name)) {
+                wanted.extend(["--test".to_owned(), name.clone()]);
+                chosen.push((folder, name));
+            }
+        }
+    }
+    if wanted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let mut built = timed("build of the test programs", || programs::build(&wanted))?;
+    // Cargo builds a program of that name in every package that has one.
+    built.retain(|program| {
+        program.kind != "test" || chosen.contains(&(program.folder.as_str(), program.name.clone()))
+    });
+    Ok(built)
+}
+
+fn run_tier(tier: Tier, built: &[Program], words: &[String]) -> Result<Count> {
+    let members: Vec<&Program> = built.iter().filter(|program| belongs(program, tier)).collect();
     match tier {
         Tier::Unit => {
-            run_programs(tier, &[], filter, &[], &mut count)?;
+            let mut count = Lanes::in_process(words).run(&members)?;
             let mut documents = sh::command("cargo", ["test", "--doc", "--no-fail-fast"]);
-            documents.args(programs::FEATURES).arg("--").args(filter);
-            counted(from_repository(documents), &mut count, out)?;
+            documents.args(programs::FEATURES).arg("--").args(words);
+            run_tests("doc tests", false, from_repository(documents), &mut count)?;
+            Ok(count)
         }
-        Tier::FakeApi => run_programs(tier, &[], filter, &[], &mut count)?,
-        Tier::Sim => {
-            let mut replay = sh::command("cargo", ["test", "--profile", "sim"]);
-            replay.args(["-p", "routewright-sim", "--test", "replay"]);
-            counted(from_repository(replay), &mut count, out)?;
-            counted(simulator(filter), &mut count, out)?;
-        }
+        Tier::FakeApi => Lanes::in_process(words).run(&members),
+        Tier::Sim => run_simulator(words, false),
         Tier::Cluster => {
-            let garage = prepare()?.display().to_string();
-            let environment = [(SWITCH, "1"), ("GARAGE_BIN", garage.as_str())];
-            let (programs, filter) = select_tests(filter)?;
-            run_programs(tier, &programs, &filter, &environment, &mut count)?;
+            let (_, filter) = select_tests(words)?;
+            let mut environment = vec![(SWITCH, "1".into()), ("GARAGE_BIN", prepare()?.into())];
+            if let Some(member) = members.first() {
+                environment.extend(programs::build_subjects(member)?);
+            }
+            Lanes::on_nodes(&filter, environment).run(&members)
         }
+    }
+}
+
+/// Runs the simulator's tier. `is_background`: at the lowest priority, with a prefix before each line.
+fn run_simulator(words: &[String], is_background: bool) -> Result<Count> {
+    let mut replay = sh::command("cargo", ["test", "--profile", "sim"]);
+    replay.args(["-p", "routewright-sim", "--test", "replay"]);
+    let mut count = Count::default();
+    for (name, mut c) in [
+        ("simulator: build and replays", replay),
+        ("simulator: seeds", simulator(words)),
+    ] {
+        if is_background {
+            let mut nice = sh::command("nice", ["-n", "19"]);
+            nice.arg(c.get_program()).args(c.get_args());
+            c = nice;
+        }
+        run_tests(name, is_background, from_repository(c), &mut count)?;
     }
     Ok(count)
 }
@@ -197,126 +222,30 @@ fn from_repository(mut c: Command) -> Command {
     c
 }
 
-/// A folder of the repository, and which of the programs in its folder `tests` are meant.
-type Members = (&'static str, fn(&str) -> bool);
+/// The crates with a folder `tests`. The simulator's tier builds its own with another profile.
+const FOLDERS: [&str; 6] = [
+    "crds",
+    "framework",
+    "framework/fake-apiserver",
+    "controllers/routewright",
+    "e2e",
+    "e2e/tyk-double",
+];
 
-/// The test programs of a tier. The tests of libraries and of programs are the first tier's.
-fn members(tier: Tier) -> &'static [Members] {
-    match tier {
-        Tier::Unit => &[("crds", |_| true), ("controllers/routewright", pure)],
-        Tier::FakeApi => &[
-            ("framework", |_| true),
-            ("framework/fake-apiserver", |_| true),
-            ("e2e/tyk-double", |_| true),
-            ("controllers/routewright", in_process),
-        ],
-        // It has programs of its own.
-        Tier::Sim => &[],
-        Tier::Cluster => &[("e2e", |_| true), ("controllers/routewright", needs_programs)],
+/// Returns the tier of a program in the folder `tests` of a crate.
+fn find_tier(folder: &str, program: &str) -> Tier {
+    match (folder, program) {
+        ("crds", _) | ("controllers/routewright", "pure" | "tyk_size") => Tier::Unit,
+        ("e2e", _) | ("controllers/routewright", "garage_real" | "gateway_contract") => Tier::Cluster,
+        _ => Tier::FakeApi,
     }
 }
 
+/// The tests of libraries and of binaries are the first tier's.
 fn belongs(program: &Program, tier: Tier) -> bool {
-    let here = |(folder, wanted): &Members| *folder == program.folder && wanted(&program.name);
     match program.kind.as_str() {
-        "test" => members(tier).iter().any(here),
+        "test" => find_tier(&program.folder, &program.name) == tier,
         _ => tier == Tier::Unit,
-    }
-}
-
-/// The programs that last longest. They begin first, so that the others run beside them.
-const LONG: [&str; 4] = ["chart", "conformance_extensions", "garage_real", "tyk_route"];
-
-/// Builds the test programs of a tier, or `only` some of `e2e/tests`, and runs them, whatever the end of each. Each mostly waits, so
-/// that several run at once.
-fn run_programs(
-    tier: Tier,
-    only: &[String],
-    filter: &[String],
-    environment: &[(&str, &str)],
-    count: &mut Count,
-) -> Result<()> {
-    let mut wanted = match tier {
-        Tier::Unit => vec!["--lib".to_owned(), "--bins".to_owned()],
-        _ => Vec::new(),
-    };
-    for (folder, member) in members(tier) {
-        let chosen = |name: &str| only.is_empty() || (*folder == "e2e" && only.iter().any(|one| one == name));
-        wanted.extend(targets(&format!("{folder}/tests"), |name| {
-            member(name) && chosen(name)
-        })?);
-    }
-    let mut programs = programs::build(&wanted)?;
-    programs.retain(|program| belongs(program, tier));
-    if programs.is_empty() {
-        return Err(Error::other("no test program belongs to it"));
-    }
-    programs.sort_by_key(|program| !LONG.contains(&program.name.as_str()));
-    let lanes = std::thread::available_parallelism()
-        .map_or(1, usize::from)
-        .min(if tier == Tier::Cluster && external::is_selected() {
-            1
-        } else {
-            LANES
-        })
-        .min(programs.len());
-    let next = Mutex::new(programs.iter());
-    let counts = std::thread::scope(|scope| {
-        let lane = || {
-            let mut own = Count::default();
-            loop {
-                let program = next.lock().unwrap_or_else(PoisonError::into_inner).next();
-                let Some(program) = program else { return own };
-                run_program(program, lanes > 1, filter, environment, &mut own);
-            }
-        };
-        let running: Vec<_> = (0..lanes).map(|_| scope.spawn(lane)).collect();
-        let ended = running.into_iter().map(|lane| lane.join());
-        ended.collect::<Vec<_>>()
-    });
-    for own in counts {
-        count.sum(own.map_err(|_| Error::other("a lane of test programs broke off by a panic"))?);
-    }
-    Ok(())
-}
-
-/// Number of programs that run at once. Programs that share an external cluster run one after the other.
-const LANES: usize = 2;
-
-/// Runs one program and says how long it took. `beside`: other programs run too, and each line begins with the program's name.
-fn run_program(
-    program: &Program,
-    beside: bool,
-    filter: &[String],
-    environment: &[(&str, &str)],
-    count: &mut Count,
-) {
-    let (begun, shown) = (Instant::now(), program.shown());
-    say(&shown);
-    let command = program.command(filter, environment);
-    let name = beside.then_some(program.name.as_str());
-    if let Err(e) = counted(command, count, &mut Prefixed(name)) {
-        say(format!("{}: {e}", program.name));
-        count.failed += 1;
-    }
-    say(format!("{} s: {shown}", begun.elapsed().as_secs()));
-}
-
-/// Standard output, line by line, each behind a name.
-struct Prefixed<'a>(Option<&'a str>);
-
-impl std::io::Write for Prefixed<'_> {
-    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
-        let mut out = std::io::stdout().lock();
-        if let Some(name) = self.0 {
-            write!(out, "{name}: ")?;
-        }
-        out.write_all(line)?;
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        std::io::stdout().flush()
     }
 }
 
@@ -334,7 +263,6 @@ pub fn simulator(words: &[String]) -> Command {
     ];
     let mut c = sh::command("cargo", build);
     c.args(words).current_dir(repository());
-    say(sh::shown(&c));
     c
 }
 
@@ -366,23 +294,6 @@ fn prepare() -> Result<std::path::PathBuf> {
     tools.program(Part::Garage, "garage")
 }
 
-/// Test programs of the controllers that need neither an API server nor anything else.
-fn pure(name: &str) -> bool {
-    let of_tyk =
-        name.starts_with("tyk_") && !matches!(name, "tyk_route" | "tyk_world") && !needs_programs(name);
-    of_tyk || matches!(name, "docs" | "translate" | "fuzz")
-}
-
-/// Test programs of the controllers that have their API server inside of the process.
-fn in_process(name: &str) -> bool {
-    !pure(name) && !needs_programs(name)
-}
-
-/// Test programs of the controllers that ask a real Garage or a real Tyk Gateway.
-fn needs_programs(name: &str) -> bool {
-    matches!(name, "garage_real" | "gateway_contract")
-}
-
 /// Returns programs of `e2e/tests` (none means the whole tier) and their arguments. `scenarios [PROGRAM...]` selects the tests
 /// that need a cluster, so that the counts are those of the catalog.
 fn select_tests(words: &[String]) -> Result<(Vec<String>, Vec<String>)> {
@@ -408,16 +319,16 @@ fn select_tests(words: &[String]) -> Result<(Vec<String>, Vec<String>)> {
 
 /// The test program of `e2e/tests` that the first word names, and the words after it; else all words are parts of names.
 fn one_program(words: &[String]) -> Result<(Option<&str>, &[String])> {
-    let known = targets("e2e/tests", |_| true)?;
+    let known = list_programs("e2e")?;
     Ok(match words.split_first() {
         Some((first, rest)) if known.contains(first) => (Some(first), rest),
         _ => (None, words),
     })
 }
 
-/// `--test NAME` for each of some test programs in a folder of the repository.
-fn targets(folder: &str, wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
-    let folder = repository().join(folder);
+/// Lists the programs in the folder `tests` of a crate.
+fn list_programs(folder: &str) -> Result<Vec<String>> {
+    let folder = repository().join(folder).join("tests");
     let mut names: Vec<String> = fs::read_dir(&folder)
         .at("read", &folder)?
         .flatten()
@@ -425,47 +336,9 @@ fn targets(folder: &str, wanted: impl Fn(&str) -> bool) -> Result<Vec<String>> {
         // A program is a file, or a folder with a main file.
         .filter(|p| p.extension().is_some_and(|e| e == "rs") || p.join("main.rs").exists())
         .filter_map(|p| p.file_stem().map(|n| n.to_string_lossy().into_owned()))
-        .filter(|n| wanted(n))
         .collect();
     names.sort();
-    Ok(names.into_iter().flat_map(|n| ["--test".to_owned(), n]).collect())
-}
-
-/// Runs a command whose output holds summaries of test programs; the output goes on to `out`.
-fn counted(mut c: Command, count: &mut Count, out: &mut dyn std::io::Write) -> Result<()> {
-    let line = sh::shown(&c);
-    let program = Path::new(c.get_program()).to_path_buf();
-    let mut child = c.stdout(Stdio::piped()).spawn().at("start", &program)?;
-    let (mut own, mut skipped_scenarios) = (Count::default(), 0);
-    if let Some(pipe) = child.stdout.take() {
-        let (mut reader, mut bytes) = (BufReader::new(pipe), Vec::new());
-        // Bytes, not text: a test may print anything.
-        while reader.read_until(b'\n', &mut bytes).at("read", &program)? > 0 {
-            let text = String::from_utf8_lossy(&bytes);
-            own.add(text.trim_end());
-            skipped_scenarios += usize::from(text.contains(external::SKIPPED));
-            let _ = out.write_all(&bytes);
-            bytes.clear();
-        }
-    }
-    // The test program counts a scenario that skipped itself as passed.
-    own.passed = own.passed.saturating_sub(skipped_scenarios);
-    own.skipped += skipped_scenarios;
-    let status = child.wait().at("wait for", &program)?;
-    if !status.success() && own == Count::default() {
-        return Err(Error::other(format!(
-            "`{line}` ended before the first test ({status}); its message is above"
-        )));
-    }
-    count.sum(own);
-    if !status.success() && own.failed == 0 {
-        // Another one did not build, or died without a summary.
-        say(format!(
-            "a test program of `{line}` ended without counts ({status})"
-        ));
-        count.failed += 1;
-    }
-    Ok(())
+    Ok(names)
 }
 
 #[cfg(test)]
@@ -498,41 +371,17 @@ mod tests {
     }
 
     #[test]
-    fn summaries_of_test_programs_are_summed_and_nothing_else() {
-        let mut count = Count::default();
-        count.add(
-            "test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured; 7 filtered out; finished in 0.01s",
-        );
-        count.add("test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.5s");
-        count.add("test the_result ... ok");
-        count.add("  test result: ok. 100 passed; 0 failed; inside of a test's output");
-        assert_eq!(count.line(Tier::Unit), "unit: 15 passed, 2 failed, 1 skipped");
-    }
-
-    #[test]
     fn every_test_program_of_a_folder_belongs_to_one_tier() {
-        let names = |wanted: &dyn Fn(&str) -> bool| {
-            let found = targets("controllers/routewright/tests", wanted).unwrap();
-            assert!(found.chunks(2).all(|pair| pair[0] == "--test"));
-            let names = found.into_iter().filter(|word| word != "--test");
-            names.collect::<Vec<String>>()
+        let folder = "controllers/routewright";
+        let names = |tier| {
+            let mut names = list_programs(folder).unwrap();
+            names.retain(|name| find_tier(folder, name) == tier);
+            names
         };
-        let unit = names(&pure);
-        let fake = names(&in_process);
-        let cluster = names(&needs_programs);
-        let has = |list: &[String], name: &str| list.iter().any(|n| n == name);
-        assert!(has(&unit, "docs") && has(&unit, "tyk_translate"), "{unit:?}");
-        // One is a folder, one of the folders is no program.
-        assert!(
-            has(&fake, "exposure") && has(&fake, "tyk_world") && !has(&fake, "support"),
-            "{fake:?}"
-        );
-        assert!(has(&fake, "tyk_route") && !has(&unit, "tyk_route"), "{unit:?}");
-        assert!(
-            has(&cluster, "garage_real") && has(&cluster, "gateway_contract"),
-            "{cluster:?}"
-        );
-        assert_eq!(unit.len() + fake.len() + cluster.len(), names(&|_| true).len());
+        // One is a file, the others are folders, and the folder `support` is no program.
+        assert_eq!(names(Tier::Unit), ["pure", "tyk_size"]);
+        assert_eq!(names(Tier::FakeApi), ["commands", "garage", "tyk"]);
+        assert_eq!(names(Tier::Cluster), ["garage_real", "gateway_contract"]);
     }
 
     #[test]
@@ -545,11 +394,7 @@ mod tests {
         for folder in serde_json::from_str::<Vec<&str>>(crates).unwrap() {
             // The simulator's tier builds its test with another profile.
             if folder != "e2e/sim" && repository().join(folder).join("tests").exists() {
-                let mut all = Tier::ALL.into_iter().flat_map(members);
-                assert!(
-                    all.any(|(member, _)| *member == folder),
-                    "no tier runs {folder}/tests"
-                );
+                assert!(FOLDERS.contains(&folder), "no tier runs {folder}/tests");
             }
         }
     }
@@ -574,43 +419,5 @@ mod tests {
         );
         assert!(select("scenarios").unwrap().1.len() > 60);
         assert!(select("scenarios nonesuch").is_err());
-    }
-
-    fn shell(script: &str) -> (Result<()>, Count) {
-        let mut count = Count::default();
-        // Into nothing: the run that this test is part of counts too.
-        let outcome = counted(
-            sh::command("sh", ["-c", script]),
-            &mut count,
-            &mut std::io::sink(),
-        );
-        (outcome, count)
-    }
-
-    #[test]
-    fn a_scenario_that_skips_itself_does_not_count_as_passed() {
-        let script = format!(
-            "echo 'test a ... {}a: needs a node'; echo 'test result: ok. 3 passed; 0 failed; 1 ignored'",
-            external::SKIPPED
-        );
-        let (_, count) = shell(&script);
-        assert_eq!(
-            count.line(Tier::Cluster),
-            "cluster: 2 passed, 0 failed, 2 skipped"
-        );
-    }
-
-    #[test]
-    fn a_program_that_ends_without_counts_is_a_failure() {
-        // Given one program with counts and one that dies, then the death counts
-        let (outcome, count) = shell("echo 'test result: ok. 2 passed; 0 failed; 0 ignored'; exit 101");
-        outcome.unwrap();
-        assert_eq!((count.passed, count.failed), (2, 1));
-        // Given a failure that was counted, then it is not counted twice
-        let (outcome, count) = shell("echo 'test result: FAILED. 2 passed; 1 failed; 0 ignored'; exit 101");
-        outcome.unwrap();
-        assert_eq!((count.passed, count.failed), (2, 1));
-        // Given nothing but a failure, then the tier did not run
-        assert!(shell("exit 101").0.is_err());
     }
 }

@@ -565,9 +565,7 @@ fn cpu(process: Process) -> Result<f64> {
 }
 
 fn folder() -> Result<PathBuf> {
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| repository().join("target"), PathBuf::from);
-    let folder = target.join("bench");
+    let folder = crate::cluster::target_folder().join("bench");
     fs::create_dir_all(&folder).at("create", &folder)?;
     Ok(folder)
 }

@@ -9,6 +9,7 @@
 
 use std::{
     fs,
+    io::Write as _,
     path::{Path, PathBuf},
 };
 
@@ -56,12 +57,19 @@ fn broken(page: &Path, link: &str) -> Option<String> {
     (!named).then(|| format!("{}: {link}: no such place", page.display()))
 }
 
+/// Returns the built book. Without one, prints the line by which `cargo test-all` counts a test as skipped.
+fn find_book() -> Option<PathBuf> {
+    let folder = std::env::var_os(VARIABLE).map(PathBuf::from);
+    if folder.is_none() {
+        let remedy = format!("`mdbook build docs --dest-dir DIR` and {VARIABLE}=DIR");
+        let _ = writeln!(std::io::stdout(), "test skipped: no built book; {remedy}");
+    }
+    folder
+}
+
 #[test]
 fn every_link_of_the_built_book_leads_somewhere() {
-    let Some(folder) = std::env::var_os(VARIABLE).map(PathBuf::from) else {
-        eprintln!("skipped: no built book; `mdbook build docs --dest-dir DIR` and {VARIABLE}=DIR");
-        return;
-    };
+    let Some(folder) = find_book() else { return };
     // Given the pages of the book, but those that only gather others
     let mut all = Vec::new();
     pages(&folder, &mut all);
@@ -88,10 +96,7 @@ fn every_link_of_the_built_book_leads_somewhere() {
 
 #[test]
 fn the_built_book_shows_no_raw_entity_and_each_edit_link_names_a_file() {
-    let Some(folder) = std::env::var_os(VARIABLE).map(PathBuf::from) else {
-        eprintln!("skipped: no built book; `mdbook build docs --dest-dir DIR` and {VARIABLE}=DIR");
-        return;
-    };
+    let Some(folder) = find_book() else { return };
     let mut all = Vec::new();
     pages(&folder, &mut all);
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();

@@ -13,6 +13,8 @@
 
 #[path = "../support/keys.rs"]
 mod key_objects;
+#[path = "../support/skip.rs"]
+mod skip;
 #[path = "../support/mod.rs"]
 mod support;
 

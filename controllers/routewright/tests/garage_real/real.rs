@@ -37,7 +37,7 @@ fn program() -> Option<PathBuf> {
         return Some(program);
     }
     if var("ROUTEWRIGHT_SKIP_REAL_GARAGE").is_some_and(|v| v.as_os_str() == "1") {
-        eprintln!("left out: no Garage program, and ROUTEWRIGHT_SKIP_REAL_GARAGE=1");
+        crate::skip::report("no Garage program, and ROUTEWRIGHT_SKIP_REAL_GARAGE=1");
         return None;
     }
     panic!(

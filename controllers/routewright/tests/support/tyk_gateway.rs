@@ -23,6 +23,8 @@ use std::{
 
 use serde_json::{Value, json};
 
+#[path = "skip.rs"]
+pub mod skip;
 #[path = "wire.rs"]
 pub mod wire;
 
@@ -84,17 +86,13 @@ impl Given {
         })
     }
 
-    /// The gateway, or a line on standard output that says why the test is not run.
-    pub fn or_say() -> Option<Self> {
-        match Self::from_environment() {
-            Ok(given) => Some(given),
-            Err(why) => {
-                #[allow(clippy::print_stdout)]
-                {
-                    println!("not run before a Tyk Gateway: {why}");
-                }
-                None
+    /// Like [`Self::from_environment`], for tests that start a gateway of their own.
+    pub fn to_start() -> Result<Self, String> {
+        match Self::from_environment()? {
+            Self::Url { .. } => {
+                Err("the test needs a Tyk Gateway of its own: set TYK_GATEWAY_BIN".to_owned())
             }
+            program => Ok(program),
         }
     }
 }

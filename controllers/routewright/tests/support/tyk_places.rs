@@ -19,7 +19,7 @@ use std::{
 use routewright_tyk_double::{Double, Handle, Running};
 use serde_json::{Value, json};
 
-use crate::tyk_gateway::{Given, Switches, TykGateway};
+use crate::tyk_gateway::{Given, Switches, TykGateway, skip};
 
 /// The credential in the Secret of the tests.
 pub const CREDENTIAL: &str = "s3cret-credential";
@@ -52,19 +52,17 @@ pub struct Pool {
 }
 
 impl Kind {
-    /// Provides a separate Tyk Gateway for each test, or prints why that is not possible.
-    pub fn given() -> Option<Self> {
-        let given = Given::or_say()?;
-        if matches!(given, Given::Url { .. }) {
-            println!(
-                "not run before a Tyk Gateway: each story needs one of its own, which TYK_GATEWAY_BIN is for"
-            );
-            return None;
-        }
-        Some(Self::Tyk(Arc::new(Pool {
-            given,
+    /// Provides a separate Tyk Gateway for each test. The error says why that is not possible.
+    pub fn given() -> Result<Self, String> {
+        Ok(Self::Tyk(Arc::new(Pool {
+            given: Given::to_start()?,
             idle: Mutex::default(),
         })))
+    }
+
+    /// Like [`Self::given`], for a test that is skipped without a Tyk Gateway.
+    pub fn given_or_skip() -> Option<Self> {
+        Self::given().inspect_err(|why| skip::report(why)).ok()
     }
 
     /// Both kinds of stand-in, and a Tyk Gateway if one is given.

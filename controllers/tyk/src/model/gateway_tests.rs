@@ -551,32 +551,6 @@ fn gateways_without_a_data_plane_context_still_get_apis_without_tags_and_a_warni
 }
 
 #[test]
-fn listener_reason_unsupported_protocol() {
-    each_listener_must_use_http_or_https();
-}
-
-#[test]
-fn listener_reason_port_unavailable() {
-    each_listener_must_use_a_port_that_the_service_exposes();
-}
-
-#[test]
-fn listener_reasons_protocol_conflict_and_hostname_conflict() {
-    each_listener_must_not_conflict_by_protocol();
-    each_listener_must_not_conflict_by_hostname();
-}
-
-#[test]
-fn listener_reason_invalid_certificate_ref() {
-    each_certificate_ref_must_refer_to_a_tls_secret_with_a_matching_certificate_and_key();
-}
-
-#[test]
-fn listener_reason_ref_not_permitted() {
-    a_secret_in_another_namespace_needs_a_reference_grant_and_nothing_is_revealed();
-}
-
-#[test]
 fn listener_reason_invalid_route_kinds() {
     let grpc = ("gateway.networking.k8s.io".to_owned(), "GRPCRoute".to_owned());
     let http_route = ("gateway.networking.k8s.io".to_owned(), "HTTPRoute".to_owned());

@@ -712,11 +712,6 @@ fn httproute_accepted_false_no_matching_listener_hostname() {
 }
 
 #[test]
-fn httproute_accepted_false_unsupported_value() {
-    if_it_can_serve_none_of_the_route_accepted_is_false_unsupported_value();
-}
-
-#[test]
 fn httproute_accepted_false_environment_unresolved() {
     for change in [
         (|c: &mut super::super::objects::OperatorContext| c.env = None) as fn(&mut _),
@@ -783,26 +778,6 @@ fn gateways_of_different_data_planes_both_serve_a_route() {
     open.env.as_mut().unwrap().mode = Some("ce".into());
     world.put(open);
     assert_eq!(accepted(&world), ["True Accepted", "False DataPlaneShared"]);
-}
-
-#[test]
-fn httproute_partially_invalid_true_unsupported_value() {
-    the_message_lists_the_dropped_rules_and_names_field_and_reason();
-}
-
-#[test]
-fn httproute_resolved_refs_false_invalid_kind() {
-    backend_of_any_other_kind_or_group_or_without_port_is_invalid_kind();
-}
-
-#[test]
-fn httproute_resolved_refs_false_ref_not_permitted() {
-    backend_in_another_namespace_needs_a_reference_grant();
-}
-
-#[test]
-fn httproute_resolved_refs_false_backend_not_found() {
-    backend_that_is_not_resolved_still_makes_the_api();
 }
 
 #[test]

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{
     pages::{apply_manifests, find_block, furnish, list_rows, read_page},
-    site::{on_each_gateway, service},
+    site::{on_a_real_gateway, on_each_gateway, service},
 };
 
 /// Starts a server on loopback, and returns its authority. `answer` gets the request's head in lower case.
@@ -66,6 +66,16 @@ fn publish_key(key: &KeyPair) -> String {
 }
 
 #[test]
+fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
+    for name in ["jwt", "rate-limits"] {
+        on_each_gateway("", |site| {
+            furnish(site, false);
+            apply_manifests(site, &read_page(name));
+        });
+    }
+}
+
+#[test]
 fn the_page_about_tokens_admits_only_a_valid_token() {
     let [key, other_key] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap());
     let page = read_page("jwt").replace("https://login.example.com/keys", &publish_key(&key));
@@ -75,12 +85,9 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
         claims[claim] = value;
         sign_token(key, &claims)
     };
-    on_each_gateway("", |site| {
+    on_a_real_gateway("", |site| {
         furnish(site, false);
         apply_manifests(site, &page);
-        if !site.is_real {
-            return;
-        }
         let ask = |token: Option<String>| {
             let header = token.iter().map(|token| ("Authorization", token.as_str()));
             site.ask("GET shop.example.com/orders", &header.collect::<Vec<_>>())
@@ -112,12 +119,9 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
 #[test]
 fn the_page_about_rate_limits_counts_each_api_by_itself() {
     let page = read_page("rate-limits");
-    on_each_gateway("", |site| {
+    on_a_real_gateway("", |site| {
         furnish(site, false);
         apply_manifests(site, &page);
-        if !site.is_real {
-            return;
-        }
         for (row, cells) in list_rows(&page) {
             for count in 1..=cells[1][0].parse::<u32>().unwrap() {
                 let status = site.ask(cells[0][0], &[]).status;

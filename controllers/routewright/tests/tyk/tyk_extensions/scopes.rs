@@ -8,9 +8,8 @@ use serde_json::{Value, json};
 use super::{
     attached::with_key,
     pages_beyond_routes::sign_token,
-    site::{Cluster, Site, on_each_gateway, route, spec, yaml},
+    site::{Cluster, Site, on_a_real_gateway, on_each_gateway, route, spec, yaml},
 };
-use crate::tyk_gateway::Given;
 
 /// Any valid token may read, and `DELETE /{id}` needs the scope `admin`.
 fn build_document(key: &KeyPair) -> Value {
@@ -163,27 +162,29 @@ fn the_refusal_of_scopes_names_the_field_and_the_remedy() {
     }
 }
 
-/// The stand-in verifies no token.
+/// Asserts that only the scope `admin` deletes. The stand-in verifies no token.
+fn assert_enforced(extensions: &str, key: &KeyPair, document: &Value) {
+    on_a_real_gateway(extensions, |site| {
+        site.apply(
+            attach(document)
+                .into_iter()
+                .chain([build_shop("{path: {value: /orders}}")]),
+        );
+        expect_deletions(site, key, ["403", "a"]);
+    });
+}
+
 #[test]
-fn both_remedies_enforce_the_scopes() {
-    if Given::or_say().is_none() {
-        return;
-    }
+fn without_extensions_the_scopes_of_an_operation_hold() {
     let key = generate_key();
-    let per_operation = build_document(&key);
-    let mut top_level = per_operation.clone();
-    set_operation(&mut top_level, "{}");
-    top_level["security"] = yaml("[{token: [], scopes: [admin]}]");
-    for (extensions, document) in [("", per_operation), ("all", top_level)] {
-        on_each_gateway(extensions, |site| {
-            site.apply(
-                attach(&document)
-                    .into_iter()
-                    .chain([build_shop("{path: {value: /orders}}")]),
-            );
-            if site.is_real {
-                expect_deletions(site, &key, ["403", "a"]);
-            }
-        });
-    }
+    assert_enforced("", &key, &build_document(&key));
+}
+
+#[test]
+fn with_extensions_the_scopes_of_the_whole_document_hold() {
+    let key = generate_key();
+    let mut document = build_document(&key);
+    set_operation(&mut document, "{}");
+    document["security"] = yaml("[{token: [], scopes: [admin]}]");
+    assert_enforced("all", &key, &document);
 }

@@ -176,12 +176,18 @@ pub(crate) struct Site {
 
 /// Runs a story with these extensions against each gateway.
 pub(crate) fn on_each_gateway(extensions: &str, story: impl Fn(&mut Site)) {
-    let real = tyk_gateway::Given::from_environment().ok();
-    let real = real.filter(|given| !matches!(given, tyk_gateway::Given::Url { .. }));
-    if real.is_none() {
-        println!("not run against a Tyk Gateway: TYK_GATEWAY_BIN is not set");
-    }
-    for given in real.map(Given::Tyk).into_iter().chain([Given::Double]) {
+    let real = tyk_gateway::Given::to_start().ok().map(Given::Tyk);
+    on_gateways(real.into_iter().chain([Given::Double]), extensions, story);
+}
+
+/// Runs a story that the stand-in cannot play. The test is skipped without a Tyk Gateway.
+pub(crate) fn on_a_real_gateway(extensions: &str, story: impl Fn(&mut Site)) {
+    let real = tyk_gateway::Given::to_start().inspect_err(|why| tyk_gateway::skip::report(why));
+    on_gateways(real.ok().map(Given::Tyk), extensions, story);
+}
+
+fn on_gateways(gateways: impl IntoIterator<Item = Given>, extensions: &str, story: impl Fn(&mut Site)) {
+    for given in gateways {
         let is_real = matches!(given, Given::Tyk(_));
         println!(
             "against {}",

@@ -48,7 +48,7 @@ macro_rules! everywhere {
         mod in_a_tyk_gateway {
             $(#[tokio::test]
             async fn $story() {
-                if let Some(kind) = $crate::places::Kind::given() {
+                if let Some(kind) = $crate::places::Kind::given_or_skip() {
                     super::$story($crate::tyk_route::tyks::Where::Http(kind)).await;
                 }
             })*

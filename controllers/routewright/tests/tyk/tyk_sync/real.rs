@@ -21,7 +21,7 @@ async fn served(client: &Arc<dyn TykClient>, n: u32) -> Option<String> {
 
 #[tokio::test]
 async fn a_life_in_a_real_gateway() {
-    let Some(given) = Given::or_say() else {
+    let Ok(given) = Given::from_environment().inspect_err(|why| crate::tyk_gateway::skip::report(why)) else {
         return;
     };
     let tyk = TykGateway::start(&given, Switches::On, SECRET);

@@ -523,7 +523,7 @@ async fn a_bad_value_of_one_object_costs_no_other_its_field() {
 async fn a_field_comes_when_the_crd_has_it() {
     let server = server();
     server.serve(sites_with(schema::object([("kind", schema::string())])));
-    let (triggers, _stop) = start_childless(&server, Counting, CONTRACT);
+    let (_triggers, _stop) = start_childless(&server, Counting, CONTRACT);
     server.create(site("a", "", "5"));
     until_ready(&server, "a", "True/Fine").await;
     quiet(&server).await;
@@ -535,13 +535,12 @@ async fn a_field_comes_when_the_crd_has_it() {
     ])));
     server.cut_watches("sites");
     server.edit("Site", "shop", "a", json!({"spec": {"text": "6"}}));
-    tokio::time::sleep(24 * HOUR).await;
-    triggers.push_name(Some("shop"), "a");
+    tokio::time::sleep(HOUR).await;
     quiet(&server).await;
     assert_eq!(
         place(&server, "a"),
         json!({"count": 6, "kind": "K"}),
-        "a day after the upgrade of the CRD"
+        "an hour after the upgrade of the CRD"
     );
 }
 

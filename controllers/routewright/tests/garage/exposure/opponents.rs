@@ -145,7 +145,7 @@ async fn tries_that_fail_alike_are_one_status_write() {
     };
     let (tries, status) = (count("ingresses", ""), count("garagebuckets", "status"));
     assert!(
-        status <= 1,
+        status == 1 && tries > 5,
         "{tries} tries, {status} status writes in ten minutes; the last: {:?}",
         condition(&server, "blog")
     );

@@ -1,9 +1,10 @@
 //! Creates, counts and deletes the objects of the benchmarks, for any controller. Starts no controller.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::bench::{LIMIT, PREPARING, kind, object, send_each};
 use crate::cluster::Cluster;
@@ -70,7 +71,7 @@ pub(super) fn route(n: usize, path: &str) -> Value {
     })
 }
 
-/// The Gateway; waits until it is accepted.
+/// Creates the Gateway, and waits until it is programmed, so that no data plane starts during a measurement.
 pub(super) async fn front(
     cluster: &'static Cluster,
     client: &kube::Client,
@@ -84,14 +85,14 @@ pub(super) async fn front(
     });
     cluster.apply(&gateway.to_string())?;
     let gateways = api(client, ns, "Gateway", "gateways");
-    wait::eventually("the Gateway accepted", LIMIT, || async {
+    wait::eventually("the Gateway programmed", LIMIT, || async {
         let gateway = gateways.get(GATEWAY).await.map_err(|e| e.to_string())?;
         let conditions = gateway
             .data
             .pointer("/status/conditions")
             .and_then(Value::as_array);
         let good = |c: &&Value| {
-            c.get("type").is_some_and(|t| t == "Accepted") && c.get("status").is_some_and(|s| s == "True")
+            c.get("type").is_some_and(|t| t == "Programmed") && c.get("status").is_some_and(|s| s == "True")
         };
         match conditions.and_then(|all| all.iter().find(good)) {
             Some(_) => Ok(()),
@@ -107,7 +108,7 @@ pub(super) async fn front(
 }
 
 /// Waits until the Gateway reports `wanted` attached routes, and returns that instant.
-pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> Result<Instant> {
+pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> Result<std::time::Instant> {
     let gateways = api(client, ns, "Gateway", "gateways");
     let end = Instant::now() + LIMIT;
     loop {
@@ -117,7 +118,7 @@ pub(super) async fn counted(client: &kube::Client, ns: &str, wanted: usize) -> R
             .pointer("/status/listeners/0/attachedRoutes")
             .and_then(Value::as_u64);
         if count.and_then(|c| usize::try_from(c).ok()) == Some(wanted) {
-            return Ok(Instant::now());
+            return Ok(Instant::now().into_std());
         }
         if Instant::now() > end {
             return Err(Error::other(format!(
@@ -158,22 +159,56 @@ pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<Deletion> 
     })
     .await?;
     let last = Instant::now();
-    let detached_seconds = counted(client, ns, 0).await?.duration_since(last).as_secs_f64();
-    wait::eventually("every route gone", LIMIT, || async {
-        let left = api
-            .list_metadata(&ListParams::default().limit(1))
-            .await
-            .map_err(|e| e.to_string())?;
-        if left.items.is_empty() {
-            Ok(())
-        } else {
-            Err("a route is left".to_owned())
-        }
-    })
-    .await?;
+    let gone = async {
+        wait::eventually("every route gone", LIMIT, || async {
+            let left = api.list_metadata(&ListParams::default().limit(1)).await;
+            match left.map_err(|e| e.to_string())?.items.is_empty() {
+                true => Ok(()),
+                false => Err("a route is left".to_owned()),
+            }
+        })
+        .await?;
+        Ok(last.elapsed())
+    };
+    // Either may come first: without a finalizer, a route is gone long before the Gateway's count falls.
+    let (detached, gone) = tokio::try_join!(counted(client, ns, 0), gone)?;
     Ok(Deletion {
         delete_seconds: last.duration_since(begun).as_secs_f64(),
-        detached_seconds,
-        gone_seconds: last.elapsed().as_secs_f64(),
+        detached_seconds: detached.duration_since(last.into_std()).as_secs_f64(),
+        gone_seconds: gone.as_secs_f64(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use fake_apiserver::{ApiServer, ResourceDef};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn routes_without_a_finalizer_are_gone_before_a_late_count_falls() {
+        let server = ApiServer::new();
+        server
+            .namespace("a")
+            .serve(ResourceDef::gateway())
+            .serve(ResourceDef::http_route());
+        server.create(json!({
+            "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway",
+            "metadata": {"name": GATEWAY, "namespace": "a"}, "spec": {"gatewayClassName": "a"},
+        }));
+        let set_count = |count: usize| {
+            let listener = json!({"name": "http", "attachedRoutes": count, "conditions": []});
+            server.set_status("Gateway", "a", GATEWAY, json!({"listeners": [listener]}));
+        };
+        let client = server.client();
+        create(&client, "a", 0..3).await.unwrap();
+        set_count(3);
+        let (deletion, ()) = tokio::join!(remove(&client, "a"), async {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            set_count(0);
+        });
+        let deletion = deletion.unwrap();
+        let seconds = [deletion.gone_seconds, deletion.detached_seconds].map(|s| format!("{s:.0}"));
+        assert_eq!(seconds, ["0", "3"]);
+    }
 }

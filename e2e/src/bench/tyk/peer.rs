@@ -1,30 +1,55 @@
 //! Installs Envoy Gateway and runs the race with it. Knows nothing of Tyk.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
 use super::measure::{Burst, burst};
 use super::objects::{front, namespace, remove};
-use crate::bench::Tail;
+use crate::bench::{LIMIT, Tail};
 use crate::cluster::{Cluster, blocking};
 use crate::error::{Error, IoContext, Result};
-use crate::image;
 use crate::sh::{self, Process, say};
 use crate::tools::Part;
+use crate::{image, wait};
 
 const PEER_CLASS: &str = "bench-envoy";
 const PEER_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";
+const PEER_PODS: &str = "control-plane=envoy-gateway";
 const PEER_NAMESPACE: &str = "envoy-gateway-system";
 
-/// The same script with Envoy Gateway, from its chart, its Envoys included.
-pub(super) async fn measure_envoy_gateway(cluster: &'static Cluster, count: usize) -> Result<Burst> {
-    let client = &cluster.client().await?;
+/// Requests a second, and the burst, of a client that the API server alone slows down. The chart's default is 50, with a burst
+/// of 100, and Routewright's client has no limit.
+const RAISED_LIMIT: u32 = 2_000;
+
+/// The figures of Envoy Gateway.
+#[derive(Debug, Clone, serde::Serialize)]
+pub(super) struct Peer {
+    /// With the defaults of its chart.
+    pub(super) default: Burst,
+    /// With [`RAISED_LIMIT`].
+    pub(super) raised: Burst,
+}
+
+/// Runs the same script with Envoy Gateway, from its chart, its Envoys included.
+pub(super) async fn measure_envoy_gateway(cluster: &'static Cluster, count: usize) -> Result<Peer> {
     say("Envoy Gateway, from its chart");
-    blocking(move || install(cluster)).await?;
+    let chart = blocking(move || prepare_chart(cluster)).await?;
+    let limit =
+        |name| format!("config.envoyGateway.provider.kubernetes.client.rateLimit.{name}={RAISED_LIMIT}");
+    install(cluster, &chart, &[])?;
+    let default = measure(cluster, "bench-envoy", count).await?;
+    install(cluster, &chart, &["qps", "burst"].map(limit))?;
+    // A new process reads the limit, and starts without the memory of the first race.
+    restart(cluster).await?;
+    let raised = measure(cluster, "bench-envoy-raised", count).await?;
+    Ok(Peer { default, raised })
+}
+
+async fn measure(cluster: &'static Cluster, ns: &str, count: usize) -> Result<Burst> {
+    let client = &cluster.client().await?;
     let user = format!("system:serviceaccount:{PEER_NAMESPACE}:envoy-gateway");
-    let ns = "bench-envoy";
     namespace(cluster, ns)?;
     let class = json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": PEER_CLASS},
@@ -37,16 +62,40 @@ pub(super) async fn measure_envoy_gateway(cluster: &'static Cluster, count: usiz
     let mut theirs = burst(client, (ns, count), &user, &mut log, peer_process()?).await?;
     log.until_quiet(&user, 0).await?;
     log.forget();
-    let rollout =
-        |what: &str| cluster.kubectl(["-n", PEER_NAMESPACE, "rollout", what, "deploy/envoy-gateway"]);
-    rollout("restart")?;
-    rollout("status")?;
+    restart(cluster).await?;
     theirs.restart_writes = log.until_quiet(&user, 0).await?.writes;
     theirs.deletion = remove(client, ns).await?;
+    cluster.kubectl(["delete", "namespace", ns])?;
     Ok(theirs)
 }
 
-fn install(cluster: &Cluster) -> Result<()> {
+/// Replaces the Pod, and waits until the new one leads, so that no measurement includes an election.
+async fn restart(cluster: &'static Cluster) -> Result<()> {
+    let kubectl = |words: &[&str]| cluster.kubectl(["-n", PEER_NAMESPACE].iter().chain(words));
+    kubectl(&["delete", "pods", "-l", PEER_PODS])?;
+    cluster.rollout(PEER_NAMESPACE, "deploy/envoy-gateway").await?;
+    wait::eventually("the new Pod of Envoy Gateway leading", LIMIT, || async {
+        let get = |words: &[&str]| kubectl(words).map_err(|e| e.to_string());
+        let pod = get(&[
+            "get",
+            "pods",
+            "-l",
+            PEER_PODS,
+            "-o",
+            "jsonpath={.items[0].metadata.name}",
+        ])?;
+        let holders = get(&["get", "leases", "-o", "jsonpath={.items[*].spec.holderIdentity}"])?;
+        if holders.contains(&pod) {
+            Ok(())
+        } else {
+            Err(holders)
+        }
+    })
+    .await
+}
+
+/// Loads the images and the CRDs, and returns the folder of the chart.
+fn prepare_chart(cluster: &Cluster) -> Result<PathBuf> {
     let tools = cluster.tools();
     cluster.load(&image::of_part(tools, Part::EnvoyGateway)?)?;
     cluster.load(&image::of_part(tools, Part::Envoy)?)?;
@@ -65,9 +114,14 @@ fn install(cluster: &Cluster) -> Result<()> {
         .replace("${GatewayImagePullPolicy}", "Never")
         .replace("${GatewayImage}", image::ENVOY_GATEWAY);
     fs::write(chart.join("values.yaml"), values).at("write", &chart)?;
+    Ok(chart)
+}
+
+fn install(cluster: &Cluster, chart: &Path, settings: &[String]) -> Result<()> {
     let proxy = format!("global.images.envoyProxy.image={}", image::ENVOY);
-    let mut c = cluster.helm_command(["install", "eg"])?;
-    c.arg(&chart).args([
+    let mut c = cluster.helm_command(["upgrade", "--install", "eg"])?;
+    c.args(settings.iter().flat_map(|setting| ["--set", setting]));
+    c.arg(chart).args([
         "-n",
         PEER_NAMESPACE,
         "--create-namespace",

@@ -5,24 +5,35 @@ use std::fmt::Write as _;
 
 use super::installation::Reloads;
 use super::measure::{Burst, Edits, Growth, Served};
+use super::peer::Peer;
 
-pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
+const PEER_COLUMNS: &str = "Envoy Gateway, 50 requests/s (default) | Envoy Gateway, limit raised";
+
+/// Formats one figure of both runs of the peer.
+fn format_peer(theirs: Option<&Peer>, shown: impl Fn(&Burst) -> String) -> String {
+    theirs.map_or("– | –".to_owned(), |peer| {
+        format!("{} | {}", shown(&peer.default), shown(&peer.raised))
+    })
+}
+
+pub(super) fn format_race(ours: &Burst, theirs: Option<&Peer>) -> String {
     let mut text = format!(
-        "| {} routes at once on one Gateway | Routewright | Envoy Gateway | ratio |\n|---|---|---|---|\n",
+        "| {} routes at once on one Gateway | Routewright | {PEER_COLUMNS} | raised ÷ Routewright |\n|---|---|---|---|---|\n",
         ours.routes
     );
     let mut row = |what: &str, unit: &str, value: &dyn Fn(&Burst) -> f64| {
         let digits = if unit == " s" { 2 } else { 0 };
         let shown = |b: &Burst| format!("{:.digits$}{unit}", value(b));
-        let (peer, ratio) = theirs.map_or(("–".to_owned(), "–".to_owned()), |b| {
-            let ratio = if value(ours) > 0.0 {
-                format!("{:.1}", value(b) / value(ours))
-            } else {
-                "–".to_owned()
-            };
-            (shown(b), ratio)
+        let ratio = theirs.filter(|_| value(ours) > 0.0);
+        let ratio = ratio.map_or("–".to_owned(), |peer| {
+            format!("{:.1}", value(&peer.raised) / value(ours))
         });
-        let _ = writeln!(text, "| {what} | {} | {peer} | {ratio} |", shown(ours));
+        let _ = writeln!(
+            text,
+            "| {what} | {} | {} | {ratio} |",
+            shown(ours),
+            format_peer(theirs, shown)
+        );
     };
     let count = |n: usize| f64::from(u32::try_from(n).unwrap_or(u32::MAX));
     row("all POSTs", " s", &|b| b.create_seconds);
@@ -54,7 +65,7 @@ pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
     for (what, reloads) in [("create (goal ≤ 2)", creating), ("delete", deleting)] {
         let _ = writeln!(
             text,
-            "| reloads of Tyk to {what} | {} | – | – |",
+            "| reloads of Tyk to {what} | {} | – | – | – |",
             format_reloads(reloads)
         );
     }
@@ -63,12 +74,12 @@ pub(super) fn format_race(ours: &Burst, theirs: Option<&Burst>) -> String {
 
 /// Formats the times from the first request. A busy API server can move time between the user's requests and the
 /// controller's, but cannot hide it from these sums.
-fn format_totals(ours: &Burst, theirs: Option<&Burst>) -> String {
+fn format_totals(ours: &Burst, theirs: Option<&Peer>) -> String {
     let Some(raw) = ours.raw else {
         return String::new();
     };
     let row = |what: &str, raw: f64, total: fn(&Burst) -> f64| {
-        let peer = theirs.map_or("–".to_owned(), |theirs| format!("{:.2} s", total(theirs)));
+        let peer = format_peer(theirs, |theirs| format!("{:.2} s", total(theirs)));
         let ours = total(ours);
         format!(
             "| {what} | {ours:.2} s | {raw:.2} s | {:.2} | {peer} |\n",
@@ -76,7 +87,7 @@ fn format_totals(ours: &Burst, theirs: Option<&Burst>) -> String {
         )
     };
     [
-        "\n| in total | Routewright | its writes without it | ratio | Envoy Gateway |\n|---|---|---|---|---|\n".to_owned(),
+        format!("\n| in total | Routewright | its writes without it | ratio | {PEER_COLUMNS} |\n|---|---|---|---|---|---|\n"),
         row("first POST to the last write", raw.creation_seconds, |b| b.create_seconds + b.last_status_seconds),
         row("first DELETE to the last route gone", raw.deletion_seconds, |b| b.deletion.delete_seconds + b.deletion.gone_seconds),
     ]
@@ -171,14 +182,15 @@ mod tests {
             attached_seconds: 0.5,
             ..Burst::default()
         };
-        let theirs = Burst {
-            attached_seconds: 16.5,
+        let [default, raised] = [16.5, 2.0].map(|attached_seconds| Burst {
+            attached_seconds,
             ..Burst::default()
-        };
+        });
+        let theirs = Peer { default, raised };
         let text = format_race(&ours, Some(&theirs));
-        assert!(text.contains("| 0.50 s | 16.50 s | 33.0 |"), "{text}");
+        assert!(text.contains("| 0.50 s | 16.50 s | 2.00 s | 4.0 |"), "{text}");
         let text = format_race(&ours, None);
-        assert!(text.contains("| 0.50 s | – | – |"), "{text}");
+        assert!(text.contains("| 0.50 s | – | – | – |"), "{text}");
     }
 
     #[test]

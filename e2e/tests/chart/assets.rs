@@ -85,7 +85,11 @@ fn workflows_and_the_release_script_pass_their_linters() {
     let mut lint = sh::command(actionlint, ["-oneline", "-pyflakes="]);
     lint.args(workflows.map(|entry| entry.unwrap().path()));
     sh::run(lint).unwrap();
-    sh::run(sh::command("shellcheck", [repository().join(".ci/release")])).unwrap();
+    sh::run(sh::command(
+        "shellcheck",
+        ["release", "run", "promtool"].map(|name| repository().join(".ci").join(name)),
+    ))
+    .unwrap();
     // The workflow builds a binary for each platform of the script, and publishes only after all of them
     let read = |path: &str| parse(&fs::read_to_string(repository().join(".github").join(path)).unwrap());
     let jobs = &read("workflows/release.yaml")["jobs"];

@@ -1,13 +1,13 @@
 //! Shows that the simulator finds faults. One build of a copy of the sources holds every known fault (`e2e/sim/faults/*.patch`),
 //! each behind a switch. With one switch on, the simulator must break a rule within a number of seeds; with none, the same
-//! seed must pass. Prints the table of docs/src/simulator.md.
+//! seed must pass. Prints a table of the first seed that finds each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::cluster::repository;
+use crate::cluster::{repository, target_folder};
 use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, say};
 
@@ -23,8 +23,6 @@ const SWITCHED: &str = "framework/src/lib.rs";
 struct Fault {
     name: String,
     patch: PathBuf,
-    /// The finding that named it, if one did.
-    finding: Option<String>,
 }
 
 /// Switches on every fault whose name holds `filter`, one after the other. True when each was found. The story of each goes
@@ -39,22 +37,20 @@ pub fn run(filter: &str) -> Result<bool> {
             "no fault in e2e/sim/faults is called {filter}"
         )));
     }
-    let folder = repository().join("target/proof");
+    let folder = target_folder().join("proof");
     let program = build(&folder)?;
     let mut missed = 0;
     for fault in &wanted {
         let found = search(&program, fault, wanted.len() == 1)?;
         missed += usize::from(found.is_none());
         let found = found.unwrap_or_else(|| format!("not within {SEEDS} seeds | "));
-        let finding = fault.finding.as_deref().unwrap_or("–");
         // A closed pipe is the reader's decision.
-        let _ = writeln!(std::io::stdout(), "| `{}` | {finding} | {found} |", fault.name);
+        let _ = writeln!(std::io::stdout(), "| `{}` | {found} |", fault.name);
     }
-    let findings: BTreeSet<_> = wanted.iter().filter_map(|fault| fault.finding.as_ref()).collect();
     say(format!(
-        "faults: {} put back, for {} findings; {missed} not found; their stories are in target/proof",
+        "faults: {} put back; {missed} not found; their stories are in {}",
         wanted.len(),
-        findings.len()
+        folder.display()
     ));
     Ok(missed == 0)
 }
@@ -72,18 +68,10 @@ fn faults(filter: &str) -> Result<Vec<Fault>> {
         if patch.extension().is_none_or(|e| e != "patch") || !name.contains(filter) {
             continue;
         }
-        let finding = finding(&fs::read_to_string(&patch).at("read", &patch)?);
-        all.push(Fault { name, patch, finding });
+        all.push(Fault { name, patch });
     }
     all.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(all)
-}
-
-/// The finding that the words before a patch name: `Review: framework M10.`
-fn finding(patch: &str) -> Option<String> {
-    let words = patch.split("diff --git").next()?;
-    let (_, finding) = words.split_once("Review: ")?;
-    Some(finding.split('.').next()?.to_owned())
 }
 
 fn read_file(file: &Path) -> Result<Vec<u8>> {
@@ -161,10 +149,10 @@ fn build(folder: &Path) -> Result<PathBuf> {
     // Cargo keeps the crates of a wrapper apart from the plain ones and shares their dependencies.
     build
         .env("RUSTC_WORKSPACE_WRAPPER", "env")
-        .env("CARGO_TARGET_DIR", root.join("target"));
+        .env("CARGO_TARGET_DIR", target_folder());
     build.current_dir(&sources);
     sh::run(build)?;
-    let (built, program) = (root.join("target/sim/sim"), folder.join("sim"));
+    let (built, program) = (target_folder().join("sim/sim"), folder.join("sim"));
     fs::copy(&built, &program).at("copy", &built)?;
     Ok(program)
 }
@@ -230,29 +218,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_before_a_patch_name_the_finding() {
-        let patch = "A status stays. Review: framework M10.\ndiff --git a/x b/x\n Review: none.\n";
-        assert_eq!(finding(patch).as_deref(), Some("framework M10"));
-        assert_eq!(
-            finding("A status stays.\ndiff --git a/x b/x\n Review: none.\n"),
-            None
-        );
-    }
-
-    #[test]
     fn every_fault_applies_to_the_sources_behind_its_own_switch() {
         let scratch = std::env::temp_dir().join(format!("routewright-proof-{}", std::process::id()));
         let patched = patch_files(&scratch).unwrap();
         let all = String::from_utf8(patched.into_values().flatten().collect()).unwrap();
-        let page = fs::read_to_string(repository().join("docs/src/simulator.md")).unwrap();
         for Fault { name, .. } in faults("").unwrap() {
             assert!(
                 all.contains(&format!("has_fault(\"{name}\")")),
                 "{name} has no switch"
-            );
-            assert!(
-                page.contains(&format!("| `{name}` |")),
-                "{name} is not in the table of the page"
             );
         }
     }

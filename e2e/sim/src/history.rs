@@ -505,7 +505,7 @@ pub fn write(seed: u64) -> History {
         installations,
         steps,
     });
-    crate::pauses::add_pause(crate::bucket_steps::extend(history))
+    crate::endings::add_ending(crate::pauses::add_pause(crate::bucket_steps::extend(history)))
 }
 
 /// Draws a fault that waits for the next requests.

@@ -9,7 +9,7 @@
 //! schema        edits of any field of a kind          rights    what the service account may do, from the page
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
-//! pauses        the pause of a route
+//! pauses        the pause of a route                             endings   episodes that only show as the last step
 //! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
 //! bucket_steps  rules of buckets, pauses, labels that allow hostnames
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
@@ -27,6 +27,7 @@ pub mod bucket_steps;
 pub mod cluster;
 pub mod coverage;
 pub mod determinism;
+pub mod endings;
 pub mod episode;
 pub mod extensions;
 pub mod history;

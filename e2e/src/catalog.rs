@@ -1,5 +1,4 @@
 //! Lists the scenarios of `e2e/tests`, and those that an external cluster cannot run. Tests without a cluster are no scenarios.
-//! `UPDATE_DOCS=1 cargo e2e test unit catalog` writes docs/src/scenarios.md.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,6 +81,18 @@ pub(crate) fn list_scenarios() -> Result<Vec<ListedScenario>> {
     Ok(found)
 }
 
+/// Describes each scenario in a line: its program, its name, and what it needs if only the test node can run it.
+///
+/// # Errors
+/// When the sources cannot be read.
+pub fn describe_scenarios() -> Result<Vec<String>> {
+    let describe = |ListedScenario { program, name }| match find_need(&name) {
+        Some(need) => format!("{program} {name} (test node only; needs {need})"),
+        None => format!("{program} {name}"),
+    };
+    Ok(list_scenarios()?.into_iter().map(describe).collect())
+}
+
 fn list_folder(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(folder).at("read", folder)?;
     Ok(entries.flatten().map(|entry| entry.path()).collect())
@@ -101,8 +112,6 @@ fn find_names(source: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use std::fmt::Write as _;
-
     use super::*;
 
     #[test]
@@ -114,8 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_book_lists_every_scenario_and_at_least_sixty_run_on_any_cluster() {
-        const MARK: &str = "<!-- generated -->\n";
+    fn the_list_has_every_scenario_and_at_least_sixty_run_on_any_cluster() {
         let (left_out, portable): (Vec<_>, Vec<_>) = list_scenarios()
             .unwrap()
             .into_iter()
@@ -126,25 +134,14 @@ mod tests {
             "LEFT_OUT names a scenario that does not exist"
         );
         assert!(portable.len() >= 60, "{}", portable.len());
-        let mut text = format!("\n## {} scenarios run on any cluster\n\n", portable.len());
-        text.push_str("| program | scenario |\n|---|---|\n");
-        for one in &portable {
-            writeln!(text, "| `{}` | `{}` |", one.program, one.name).unwrap();
-        }
-        write!(text, "\n## {} scenarios need the test node\n\n", left_out.len()).unwrap();
-        text.push_str("| program | scenario | needs |\n|---|---|---|\n");
-        for ListedScenario { program, name } in &left_out {
-            writeln!(text, "| `{program}` | `{name}` | {} |", find_need(name).unwrap()).unwrap();
-        }
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/src/scenarios.md");
-        let page = fs::read_to_string(&file).unwrap();
-        let (head, written) = page.split_once(MARK).unwrap();
-        if std::env::var_os("UPDATE_DOCS").is_some() {
-            return fs::write(&file, format!("{head}{MARK}{text}")).unwrap();
-        }
-        assert!(
-            written == text,
-            "scenarios.md is out of date: UPDATE_DOCS=1 cargo e2e test unit catalog"
+        let lines = describe_scenarios().unwrap();
+        assert_eq!(lines.len(), portable.len() + left_out.len());
+        assert_eq!(
+            lines
+                .iter()
+                .filter(|line| line.contains("test node only"))
+                .count(),
+            left_out.len()
         );
     }
 }

@@ -18,7 +18,7 @@
 pub mod admission_cases;
 pub mod audit;
 pub mod bench;
-mod catalog;
+pub mod catalog;
 pub mod cluster;
 pub mod conformance;
 pub mod contour;

@@ -1,5 +1,6 @@
 //! `e2e`: scenarios, and the test cluster by hand. Parses the command line; everything else is in the library.
 
+use std::io::Write as _;
 use std::process::{ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,9 @@ use routewright_e2e::sh::{self, say};
 use routewright_e2e::tiers::{self, Tier, Wanted};
 use routewright_e2e::tools::{PATIENCE, Part, Tools};
 use routewright_e2e::tyk::Which;
-use routewright_e2e::{Error, Result, bench, conformance, demo, demo_tyk, external, proof, reader, reset};
+use routewright_e2e::{
+    Error, Result, bench, catalog, conformance, demo, demo_tyk, external, proof, reader, reset,
+};
 
 /// Scenarios on a real cluster, and that cluster by hand: a single-node Kubernetes in Linux namespaces of its own,
 /// without Docker. Without a command: `test cluster`.
@@ -37,6 +40,8 @@ enum What {
         #[arg(value_name = "TIER", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
+    /// List the tests that need a cluster, and those that only the test node can run.
+    Scenarios,
     /// The main job on a cluster of its own: a request that fails, then comes back through an Ingress and an HTTPRoute.
     ///
     /// `demo tyk`: an HTTPRoute that Tyk serves, and one that is refused; with the stand-in for Tyk, or with a Tyk Gateway if
@@ -160,6 +165,11 @@ fn run(cli: Cli) -> Result<ExitCode> {
             } else {
                 ExitCode::FAILURE
             });
+        }
+        What::Scenarios => {
+            let lines = catalog::describe_scenarios()?.join("\n");
+            // A closed pipe is the reader's decision.
+            let _ = writeln!(std::io::stdout(), "{lines}");
         }
         What::Demo { chapter, keep } if external::is_selected() => return show_on_external(chapter, keep),
         What::Demo { chapter, keep } => return show(chapter, keep),

@@ -307,7 +307,7 @@ fn select_tests(words: &[String]) -> Result<(Vec<String>, Vec<String>)> {
         .find(|name| listed.iter().all(|one| one.program != **name))
     {
         return Err(Error::other(format!(
-            "{unknown} is no program of docs/src/scenarios.md"
+            "{unknown} is no program that `cargo e2e scenarios` lists"
         )));
     }
     listed.retain(|one| named.is_empty() || named.contains(&one.program));

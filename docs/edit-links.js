@@ -1,4 +1,4 @@
-// The book reaches two folders through symbolic links, which GitHub's editor does not follow.
+// The book reaches a folder through a symbolic link, which GitHub's editor does not follow.
 for (const link of document.querySelectorAll('a[href*="/edit/main/docs/src/"]')) {
-  link.href = link.href.replace(/\/docs\/src\/(decisions|conformance)\//, "/docs/$1/");
+  link.href = link.href.replace(/\/docs\/src\/conformance\//, "/docs/conformance/");
 }

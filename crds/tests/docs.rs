@@ -21,7 +21,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// Markdown files of the repository's top, `docs` and `samples`. The link `docs/src/decisions` is not followed.
+/// Markdown files of the repository's top, `docs` and `samples`. The link `docs/src/conformance` is not followed.
 fn pages() -> Vec<PathBuf> {
     fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).unwrap() {
@@ -144,62 +144,16 @@ fn every_library_has_its_reason() {
     let manifest = read(&root().join("Cargo.toml"));
     let (_, after) = manifest.split_once("[workspace.dependencies]").unwrap();
     let (table, _) = after.split_once("\n[").unwrap();
-    let used: BTreeSet<&str> = table
+    let libraries: Vec<&str> = table
         .lines()
-        .filter(|line| !line.trim_start().starts_with('#') && !line.contains("path = "))
-        .filter_map(|line| line.split_once(" = "))
-        .map(|(name, _)| name.trim())
+        .filter(|line| line.contains(" = ") && !line.starts_with('#') && !line.contains("path = "))
         .collect();
-    let page = read(&root().join("docs/decisions/0005-libraries.md"));
-    let explained: BTreeSet<&str> = page
-        .lines()
-        .filter_map(|line| line.strip_prefix("| "))
-        .filter_map(|line| line.split_once(" | "))
-        .flat_map(|(names, _)| names.split(", "))
-        .filter(|name| *name != "crate")
-        .collect();
-    let without: Vec<_> = used.difference(&explained).collect();
-    let gone: Vec<_> = explained.difference(&used).collect();
+    assert!(libraries.len() > 20, "only {} libraries found", libraries.len());
+    let without: Vec<_> = libraries.iter().filter(|line| !line.contains(" # ")).collect();
     assert!(
         without.is_empty(),
-        "docs/decisions/0005-libraries.md has no line for {without:?}"
+        "Cargo.toml gives no reason at the end of {without:?}"
     );
-    assert!(
-        gone.is_empty(),
-        "docs/decisions/0005-libraries.md explains what is not used: {gone:?}"
-    );
-}
-
-#[test]
-fn every_decision_is_listed_with_its_date() {
-    let folder = root().join("docs/decisions");
-    let index = read(&folder.join("README.md"));
-    let mut numbers = Vec::new();
-    for entry in fs::read_dir(&folder).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if name == "README.md" {
-            continue;
-        }
-        let number: usize = name[..4]
-            .parse()
-            .unwrap_or_else(|_| panic!("{name}: four digits first"));
-        let text = read(&path);
-        let mut lines = text.lines();
-        let title = lines.next().unwrap();
-        assert!(title.starts_with(&format!("# {number}. ")), "{name}: {title}");
-        let status = lines.nth(1).unwrap();
-        let date = status.split(" · ").next().unwrap();
-        let dated = date.len() == 10 && date.chars().all(|c| c.is_ascii_digit() || c == '-');
-        assert!(dated, "{name}: the third line begins with a date, not {status:?}");
-        assert!(
-            index.contains(&format!("[{number}]({name})")),
-            "{name} is not in README.md"
-        );
-        numbers.push(number);
-    }
-    numbers.sort_unstable();
-    assert_eq!(numbers, (1..=numbers.len()).collect::<Vec<_>>());
 }
 
 /// Test programs and test functions of a package: `tests/x.rs` and `tests/x/main.rs` as `x`, everything else by path and name.

@@ -101,7 +101,7 @@ subjects:
 {{- if and .Values.watchNamespaces (or .Values.garageBuckets.enabled .Values.garageKeys.enabled) }}
 ---
 # A namespace that is being deleted may lose its Role before its buckets: the operator must still see them, see
-# that their cluster is gone, and remove its finalizer (decision 49).
+# that their cluster is gone, and remove its finalizer.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

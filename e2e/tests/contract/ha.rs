@@ -196,7 +196,7 @@ async fn whatever_happens_to_the_leader_the_other_one_goes_on_and_nobody_writes_
                 let by: Vec<_> = by.iter().filter(writes).map(|r| r.pod.as_str()).collect();
                 if blow != Blow::Killed {
                     assert_eq!(by, [follower.as_str()], "{blow:?}");
-                    // It lists its caches once, before it writes (decision 44)
+                    // It lists its caches once, before it writes, because its watches may have been dead
                     let all = stage.everything(&operator, mark)?;
                     let all = || all.iter().filter(|r| r.pod == follower);
                     for resource in ["garagebuckets", "ingresses"] {

@@ -467,52 +467,6 @@ fn test_names() -> BTreeSet<String> {
 }
 
 #[test]
-fn every_finding_is_shown_by_tests_that_exist_and_is_counted() {
-    let known = test_names();
-    let text = page("docs/src/findings.md");
-    let mut mended = 0;
-    for area in ["framework", "exposure", "tyk", "files"] {
-        let (begin, end) = (
-            format!("<!-- findings:{area}:begin -->"),
-            format!("<!-- findings:{area}:end -->"),
-        );
-        let rows = between(&text, &begin, &end)
-            .lines()
-            .filter(|line| line.starts_with('|'))
-            .skip(2);
-        for row in rows {
-            let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
-            assert!(
-                cells.len() == 5 && cells.iter().all(|cell| !cell.is_empty()),
-                "{row}"
-            );
-            let shown: Vec<&str> = cells[3].split('`').skip(1).step_by(2).collect();
-            let missing: Vec<&&str> = shown.iter().filter(|name| !known.contains(**name)).collect();
-            assert!(
-                missing.is_empty(),
-                "docs/src/findings.md: no test {missing:?} in: {row}"
-            );
-            let stands = cells[2];
-            assert!(
-                ["mended", "left", "not a fault", "not worth it"]
-                    .iter()
-                    .any(|word| stands.starts_with(word)),
-                "{row}"
-            );
-            // A fixed finding has a test, or concerns only documents and versions.
-            if stands.starts_with("mended") {
-                assert!(
-                    !shown.is_empty() || stands.ends_with("by documents") || cells[0] == "m12",
-                    "{row}"
-                );
-                mended += 1;
-            }
-        }
-    }
-    assert!(mended > 80, "found only {mended}");
-}
-
-#[test]
 fn every_attack_of_the_threat_model_is_played_by_tests_that_exist() {
     // given the tests of the workspace
     let known = test_names();

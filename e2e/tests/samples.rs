@@ -89,7 +89,7 @@ async fn the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_ser
 /// Compares a session with its page, or records the session if `UPDATE_DOCS` is set.
 fn check_recording(session: &[FinishedStep]) {
     const MARK: &str = "<!-- recording -->\n";
-    let file = page("first-ten-minutes.md");
+    let file = repository().join("e2e/tests/first-ten-minutes.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         let old = fs::read_to_string(&file).unwrap();
         let (head, _) = old.split_once(MARK).unwrap();

@@ -1,5 +1,5 @@
 # Proposes updates of crates, actions and base images. The Go modules in e2e/tools pin the versions that the tests are documented
-# to run with (docs/src/reference/versions.md), so a maintainer updates them by hand.
+# to run with (docs/src/how-to/install.md), so a maintainer updates them by hand.
 version: 2
 updates:
   - package-ecosystem: cargo

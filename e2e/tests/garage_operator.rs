@@ -1,4 +1,4 @@
-//! Runs the real garage-operator 0.7.5 beside Routewright. Each step is a row of docs/src/how-to/coexistence.md, which also
+//! Runs the real garage-operator 0.7.5 beside Routewright. docs/src/how-to/migration.md warns of the results, and
 //! says how to run this file. Stories with a scripted operator live in `buckets/companion.rs`.
 #![allow(
     clippy::unwrap_used,
@@ -27,7 +27,7 @@ const GRANT: &str = "GarageReferenceGrant";
 const ACCOUNT: &str = "garage-operator";
 
 fn read_variable(name: &str) -> String {
-    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: see docs/src/how-to/coexistence.md"))
+    std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: see docs/src/how-to/migration.md"))
 }
 
 /// Replaces our CRDs by garage-operator's. Only the storage versions are used, so no conversion webhook is needed.
@@ -138,7 +138,7 @@ fn build_key(name: &str, mut spec: Value) -> Value {
 
 /// `before` and `secret` are the GarageKey `app` and its Secret as Routewright alone left them.
 async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Value) -> Result<()> {
-    // Row 8: when garage-operator finds our key, then it keeps the credentials, and removes our marker and our fields
+    // When garage-operator finds our key, then it keeps the credentials, and removes our marker and our fields
     let is_theirs = |key: &Value| key["status"]["keyId"].is_string().then(|| key.clone());
     let key = stage.until("taken over", KEY, "app", is_theirs).await?;
     let finalizers = json!([
@@ -164,7 +164,7 @@ async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Val
         );
     }
 
-    // Row 9: when both operators see a new key, then neither creates it
+    // When both operators see a new key, then neither creates it
     stage.apply(build_key("new", json!({}))).await?;
     let is_refused = |key: &Value| {
         key["status"]["conditions"]
@@ -178,7 +178,7 @@ async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Val
     assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 1);
     assert!(stage.get("Secret", "new").await?.is_none());
 
-    // Row 10: when our former key is deleted, then no finalizer holds it, and it leaves Garage in spite of Retain
+    // When our former key is deleted, then no finalizer holds it, and it leaves Garage in spite of Retain
     stage.delete(KEY, "app").await?;
     stage.gone(KEY, "app").await?;
     assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 0);
@@ -186,7 +186,7 @@ async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Val
 }
 
 async fn check_grant(stage: &Stage, ours: &Operator) -> Result<()> {
-    // Row 11: when garage-operator finds a grant, then it alone writes the status, and no finalizer holds the grant
+    // When garage-operator finds a grant, then it alone writes the status, and no finalizer holds the grant
     let has_status = |grant: &Value| {
         grant["status"]["conditions"]
             .to_string()
@@ -232,7 +232,7 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         stage.calm(&ours).await?;
         let id = garage.bucket_id("first").await?;
 
-        // Row 1: when garage-operator's CRDs replace ours, then the API server refuses the field
+        // When garage-operator's CRDs replace ours, then the API server refuses the field
         install_crds(&s)?;
         let refused = wait::eventually("the field is refused", SOON, || async {
             stage.new_bucket("first", &build_exposure()).await.err().ok_or_else(|| "accepted".to_owned())
@@ -240,7 +240,7 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         .await?;
         assert!(refused.to_string().contains("websiteExposure"), "{refused}");
 
-        // Row 2: when a handle is created under these CRDs, then the API server refuses our status
+        // When a handle is created under these CRDs, then the API server refuses our status
         let mark = stage.mark()?;
         stage.apply(build_handle(&garage, "early")).await?;
         wait::eventually("the status is refused", SOON, || async {
@@ -249,14 +249,14 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         })
         .await?;
 
-        // Row 3: when garage-operator starts, then it keeps the bucket, and the site's Ingress goes with the field
+        // When garage-operator starts, then it keeps the bucket, and the site's Ingress goes with the field
         let _theirs = start_theirs(&s).await?;
         let first = await_theirs(&stage, "first").await?;
         assert_eq!(first["status"]["bucketId"], id);
         assert_eq!(first["spec"].get("websiteExposure"), None);
         stage.gone("Ingress", "first-website").await?;
 
-        // Row 4: when a handle carries its finalizer, then a change costs us no write
+        // When a handle carries its finalizer, then a change costs us no write
         stage.until("running", "GarageCluster", "early", |handle| (handle["status"]["phase"] == "Running").then_some(())).await?;
         stage.calm(&ours).await?;
         let mark = stage.mark()?;
@@ -267,7 +267,7 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         let asked = stage.asked(&ours, mark)?;
         assert!(!asked.iter().any(|r| r.is_write() && r.name == "early"), "{asked:#?}");
 
-        // Row 5: when the CRD accepts the field and both operators see a new bucket, then garage-operator wins it and removes the field
+        // When the CRD accepts the field and both operators see a new bucket, then garage-operator wins it and removes the field
         widen_crd(&s, &stage).await?;
         wait::eventually("the field is accepted", SOON, || async {
             stage.new_bucket("second", &build_exposure()).await.map_err(|e| e.to_string())
@@ -277,7 +277,7 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         assert_eq!(second["spec"].get("websiteExposure"), None);
         assert_eq!(second["status"]["bucketId"], garage.bucket_id("second").await?);
 
-        // Row 6: when the field is set again, then the Ingress comes, and the two operators contest the status
+        // When the field is set again, then the Ingress comes, and the two operators contest the status
         stage.new_bucket("second", &build_exposure()).await?;
         stage.there("Ingress", "second-website").await?;
         let quota = std::cell::Cell::new(0);
@@ -292,7 +292,7 @@ async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
         .await?;
         assert!(stage.get("Ingress", "second-website").await?.is_some());
 
-        // Row 7: when the objects are deleted, then no finalizer holds them
+        // When the objects are deleted, then no finalizer holds them
         assert_eq!(count_in_garage(&garage, "/v2/ListBuckets").await?, 2);
         for name in ["first", "second"] {
             stage.delete(BUCKET, name).await?;

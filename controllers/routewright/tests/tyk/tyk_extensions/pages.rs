@@ -15,6 +15,13 @@ fn list_code(text: &str) -> Vec<&str> {
     text.split('`').skip(1).step_by(2).collect()
 }
 
+/// Returns the section of a page below a second-level heading.
+pub(crate) fn read_section(name: &str, heading: &str) -> String {
+    let page = read_page(name);
+    let (_, rest) = page.split_once(&format!("\n## {heading}\n")).unwrap();
+    rest.split("\n## ").next().unwrap().to_owned()
+}
+
 pub(crate) fn read_page(name: &str) -> String {
     std::fs::read_to_string(format!(
         "{}/../../docs/src/tyk/{name}.md",
@@ -85,8 +92,15 @@ pub(crate) fn furnish(site: &mut Site, has_ports: bool) -> u16 {
 #[test]
 fn every_task_page_does_what_its_table_says() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    for name in ["https", "canary", "rewrites", "cors", "timeouts", "headers"] {
-        let page = read_page(name);
+    for heading in [
+        "Change headers",
+        "Rewrite and redirect",
+        "Release a canary",
+        "Allow requests from other origins (CORS)",
+        "Limit the time of a request",
+        "Serve HTTPS, and redirect from HTTP",
+    ] {
+        let page = read_section("routes", heading);
         let (_, named) = page.split_once("Extensions: ").unwrap();
         let extensions = if named.starts_with("none") {
             ""

@@ -13,7 +13,7 @@ use routewright_tyk::translate::identity;
 use serde_json::{Value, json};
 
 use super::{
-    pages::{apply_manifests, find_block, furnish, list_rows, read_page},
+    pages::{apply_manifests, find_block, furnish, list_rows, read_page, read_section},
     site::{on_a_real_gateway, on_each_gateway, service},
 };
 
@@ -133,7 +133,7 @@ fn the_page_about_rate_limits_counts_each_api_by_itself() {
 
 #[test]
 fn the_page_about_websockets_upgrades_a_connection() {
-    let page = read_page("websockets");
+    let page = read_section("routes", "Serve WebSockets");
     let chat = start_server(|head, stream| {
         let mut out = stream.get_ref().try_clone().unwrap();
         if head.iter().any(|line| line == "upgrade: websocket") {

@@ -22,7 +22,7 @@ pub(crate) fn read_section(name: &str, heading: &str) -> String {
     rest.split("\n## ").next().unwrap().to_owned()
 }
 
-pub(crate) fn read_page(name: &str) -> String {
+fn read_page(name: &str) -> String {
     std::fs::read_to_string(format!(
         "{}/../../docs/src/tyk/{name}.md",
         env!("CARGO_MANIFEST_DIR")

@@ -13,7 +13,7 @@ use routewright_tyk::translate::identity;
 use serde_json::{Value, json};
 
 use super::{
-    pages::{apply_manifests, find_block, furnish, list_rows, read_page, read_section},
+    pages::{apply_manifests, find_block, furnish, list_rows, read_section},
     site::{on_a_real_gateway, on_each_gateway, service},
 };
 
@@ -78,7 +78,8 @@ fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
 #[test]
 fn the_page_about_tokens_admits_only_a_valid_token() {
     let [key, other_key] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap());
-    let page = read_page("jwt").replace("https://login.example.com/keys", &publish_key(&key));
+    let page = read_section("authentication", "Verify JSON Web Tokens")
+        .replace("https://login.example.com/keys", &publish_key(&key));
     let sign = |key: &KeyPair, claim: &str, value: Value| {
         let mut claims = json!({"iss": "https://login.example.com", "aud": "shop", "exp": 4_000_000_000_u64});
         claims["sub"] = json!("ada");
@@ -118,7 +119,7 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
 
 #[test]
 fn the_page_about_rate_limits_counts_each_api_by_itself() {
-    let page = read_page("rate-limits");
+    let page = read_section("authentication", "Limit the rate of requests");
     on_a_real_gateway("", |site| {
         furnish(site, false);
         apply_manifests(site, &page);

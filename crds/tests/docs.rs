@@ -134,6 +134,8 @@ fn every_page_of_the_book_is_in_its_summary() {
     let missing: Vec<_> = pages()
         .into_iter()
         .filter(|page| page.starts_with(root().join("docs")) && !page.ends_with("SUMMARY.md"))
+        // The README for the Gateway API project belongs to the reports.
+        .filter(|page| !page.ends_with("conformance/tyk-gateway/README.md"))
         .filter(|page| !listed.contains(&page.canonicalize().unwrap()))
         .collect();
     assert!(missing.is_empty(), "not in docs/src/SUMMARY.md: {missing:?}");

@@ -1,4 +1,4 @@
-//! The list of statements in the docs names tests that exist, at least one for each.
+//! The list of statements in `tyk-statements.md` names tests that exist, at least one for each.
 
 use std::{
     collections::BTreeSet,
@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-const PAGE: &str = "docs/src/reference/tyk-statements.md";
+const PAGE: &str = "controllers/routewright/tests/pure/tyk-statements.md";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))

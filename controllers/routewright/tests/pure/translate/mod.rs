@@ -117,7 +117,7 @@ fn every_story_comes_to_what_is_written() {
 
 #[test]
 fn the_how_to_shows_real_output() {
-    const PAGE: &str = "docs/src/how-to/translate.md";
+    const PAGE: &str = "docs/src/reference/cli.md";
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(PAGE);
     let page = fs::read_to_string(&file).unwrap();
     let pair = Pair::new();

@@ -491,10 +491,11 @@ fn every_attack_of_the_threat_model_is_played_by_tests_that_exist() {
             // then each says what is seen, logged and left, and names tests that there are
             let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
             assert!(
-                cells.len() == 5 && cells.iter().all(|cell| !cell.is_empty()),
+                cells.len() == 4 && cells.iter().all(|cell| !cell.is_empty()),
                 "{row}"
             );
-            let shown: Vec<&str> = cells[4].split(", ").map(|name| name.trim_matches('`')).collect();
+            let tests = between(cells[3], " <!-- ", " -->");
+            let shown: Vec<&str> = tests.split(", ").map(|name| name.trim_matches('`')).collect();
             let missing: Vec<&&str> = shown.iter().filter(|name| !known.contains(**name)).collect();
             assert!(
                 missing.is_empty(),

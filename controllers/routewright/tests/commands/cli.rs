@@ -13,7 +13,6 @@ use std::{
 
 use fake_apiserver::ApiServer;
 
-use crate::process;
 use crate::process::{Folder, LIMIT, Running, on_a_socket, program};
 
 /// Runs the command until it exits; kills it and fails if it hangs. Reads the output meanwhile: a pipe holds 64 KiB.

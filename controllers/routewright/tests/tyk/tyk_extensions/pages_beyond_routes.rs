@@ -67,10 +67,10 @@ fn publish_key(key: &KeyPair) -> String {
 
 #[test]
 fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
-    for name in ["jwt", "rate-limits"] {
+    for heading in ["Verify JSON Web Tokens", "Limit the rate of requests"] {
         on_each_gateway("", |site| {
             furnish(site, false);
-            apply_manifests(site, &read_page(name));
+            apply_manifests(site, &read_section("authentication", heading));
         });
     }
 }

@@ -29,11 +29,11 @@ use routewright_tyk::{
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-pub(crate) use super::tyk_objects::*;
 use super::{
     tyk::Ways,
     tyks::{Tyks, Where},
 };
+pub(crate) use crate::tyk_objects::*;
 
 /// The operator's user name at the API server.
 pub(crate) const OPERATOR: &str = "system:serviceaccount:routewright:routewright";

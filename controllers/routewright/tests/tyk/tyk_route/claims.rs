@@ -17,10 +17,12 @@ use serde_json::{Value, json};
 
 use super::{
     bench::*,
-    places::{CREDENTIAL, Kind, ORG},
-    support,
     table::{definition, oas},
     tyks::Where,
+};
+use crate::{
+    places::{CREDENTIAL, Kind, ORG},
+    support,
 };
 
 const ANNOTATION: &str = "routewright.dev/tyk-apis";

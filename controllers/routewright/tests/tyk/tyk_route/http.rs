@@ -24,7 +24,7 @@ use routewright_tyk::{
 use routewright_tyk_double::{Asked, Fault};
 use serde_json::Value;
 
-use super::places::{CREDENTIAL, Kind, Place};
+use crate::places::{CREDENTIAL, Kind, Place};
 
 /// All Tyks of a story.
 pub(crate) struct Http(Arc<Inner>);

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::{
     bench::{id, paths, route, route_named},
-    places::Kind,
     real::Real,
 };
+use crate::places::Kind;
 
 /// Replaces the whole route, like a client that ignores other writers: no finalizer, no annotation, no status.
 fn overwrite(real: &Real, object: Value) {

@@ -24,8 +24,8 @@ use routewright_tyk::{
 use routewright_tyk_double::{Fault, Side};
 use serde_json::{Value, json};
 
-use super::{
-    bench::{self, OPERATOR, id, ids, installed, paths, route, route_named, rule},
+use super::bench::{self, OPERATOR, id, ids, installed, paths, route, route_named, rule};
+use crate::{
     places::{Kind, ORG, Place},
     support,
 };

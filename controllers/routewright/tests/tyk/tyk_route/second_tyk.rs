@@ -4,8 +4,10 @@ use serde_json::{Value, json};
 
 use super::{
     bench::route_named,
-    places::{Kind, Place},
     real::{Real, context},
+};
+use crate::{
+    places::{Kind, Place},
     tyk_gateway::wire::{self, Echo},
     tyk_objects::{gateway, service},
 };

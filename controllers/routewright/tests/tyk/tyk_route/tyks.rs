@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use super::{
     http::Http,
-    places::Kind,
     tyk::{ActorPool, Death, Tyk},
 };
+use crate::places::Kind;
 
 /// The kind of Tyk that a test runs against.
 #[derive(Clone, Debug)]

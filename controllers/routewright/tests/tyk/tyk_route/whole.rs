@@ -22,9 +22,9 @@ use super::{
     bench::{
         self, OPERATOR, URL, class, context, gateway, id, ids, installed, paths, route, route_named, secret,
     },
-    support::{self, eventually},
     tyk::{ActorPool, Tyk},
 };
+use crate::support::{self, eventually};
 
 struct Whole {
     server: ApiServer,

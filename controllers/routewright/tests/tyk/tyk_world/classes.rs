@@ -3,7 +3,8 @@
 use fake_apiserver::ResourceDef;
 use serde_json::{Value, json};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 #[tokio::test(start_paused = true)]
 async fn gatewayclass_accepted_and_the_bundle_reach_status_in_one_write_and_stay() {

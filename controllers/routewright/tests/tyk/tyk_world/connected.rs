@@ -14,7 +14,8 @@ use routewright_tyk::{
 use routewright_tyk_double::{Double, Fault, Handle, Running};
 use serde_json::{Value, json};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 const SECRET: &str = "open sesame";
 const CRD: &str = "operatorcontexts.tyk.tyk.io";

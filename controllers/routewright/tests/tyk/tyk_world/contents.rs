@@ -5,7 +5,8 @@ use std::time::Duration;
 use fake_apiserver::{Fault, Matcher, Times, Verb};
 use serde_json::{Value, json};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 /// A Secret with a certificate for this name.
 pub(crate) fn certificate(namespace: &str, name: &str) -> Value {

@@ -5,7 +5,8 @@ use routewright::app::Options;
 use routewright_tyk::controllers;
 use serde_json::{Value, json};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 const DOCUMENT: &str = r#"{"openapi": "3.0.3", "info": {"title": "t", "version": "1"}, "paths": {},
     "x-tyk-api-gateway": {"info": {"name": "n", "state": {"active": true}}}}"#;

@@ -16,7 +16,8 @@ use routewright_tyk::{
 use serde_json::{Value, json};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 /// A world that is fed from a server.
 struct Fed {

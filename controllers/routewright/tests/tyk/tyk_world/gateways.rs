@@ -5,7 +5,8 @@ use std::time::Duration;
 use fake_apiserver::Verb;
 use serde_json::{Value, json};
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 fn gateway_writes(lines: &[String]) -> usize {
     lines

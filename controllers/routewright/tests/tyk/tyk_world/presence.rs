@@ -5,7 +5,8 @@ use std::time::Duration;
 use fake_apiserver::Verb;
 use serde_json::json;
 
-use super::{support, world::*};
+use super::world::*;
+use crate::support;
 
 #[tokio::test(start_paused = true)]
 async fn gateway_api_that_appears_is_served_without_a_restart() {

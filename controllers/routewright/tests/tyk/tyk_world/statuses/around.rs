@@ -4,12 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{
-    super::{support, world::*},
-    objects::*,
-    page::rows_of_page,
-    start,
-};
+use super::{super::world::*, objects::*, page::rows_of_page, start};
+use crate::support;
 
 #[tokio::test(start_paused = true)]
 async fn given_this_service_then_these_addresses() {

@@ -18,7 +18,8 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use super::{contents::certificate, support, world::*};
+use super::{contents::certificate, world::*};
+use crate::support;
 use objects::*;
 
 mod around;

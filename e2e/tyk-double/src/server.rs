@@ -481,10 +481,10 @@ async fn worked(
     if writes && !shared.settings.write_cost.is_zero() {
         tokio::time::sleep_until(shared.book_write()).await;
     }
-    let reply = match shared.settings.mode {
-        _ if let Some(tyk) = behind => listener::answer(&shared, tyk, &request, &path).await?,
-        Mode::Dashboard => dashboard::answer(&shared, &request),
-        Mode::Gateway => match gateway::answer(&shared, &request) {
+    let reply = match (behind, shared.settings.mode) {
+        (Some(tyk), _) => listener::answer(&shared, tyk, &request, &path).await?,
+        (None, Mode::Dashboard) => dashboard::answer(&shared, &request),
+        (None, Mode::Gateway) => match gateway::answer(&shared, &request) {
             Done::Answer(reply) => reply,
             Done::Reload => {
                 gateway::reload(&shared, true).await;

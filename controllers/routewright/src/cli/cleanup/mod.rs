@@ -10,7 +10,7 @@ pub mod stop;
 pub mod tyk;
 mod tyk_apis;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{io::IsTerminal, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
 use k8s_openapi::api::core::v1::Namespace;
@@ -61,7 +61,7 @@ pub struct CleanupArgs {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Do not ask for confirmation.
+    /// Do not ask for confirmation. Without a terminal on standard input, the command never asks.
     #[arg(short, long)]
     pub yes: bool,
 
@@ -148,7 +148,7 @@ impl CleanupArgs {
 }
 
 const AFTER_HELP: &str = "\
-Names the cluster, counts what would change, and asks before it acts, unless you pass --yes. With --tyk it also speaks \
+On a terminal, names the cluster, counts what would change, and asks before it acts, unless you pass --yes. With --tyk it also speaks \
 to each Tyk, under the url of its OperatorContext: run it where that name resolves. An operator that still runs puts \
 everything back.
 
@@ -156,7 +156,7 @@ Exit codes:
   0  nothing of it is left; it may be run again at any time
   1  an API is left in Tyk, or the API server refused something; standard error names each; or no uninstall is under way
      (--unless-deployed, --helm-release) or you answered no, and nothing was changed
-  2  wrong usage, a kubeconfig that cannot be used, or no answer and no --yes
+  2  wrong usage, a kubeconfig that cannot be used, or the terminal gave no answer
   3  the API server cannot be reached, or you may not list the objects to count them";
 
 /// Prints what the cleanup would change.
@@ -243,7 +243,7 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         print_preview(&args).await?;
         println!("Dry run: nothing was changed.");
         return Ok(());
-    } else if args.yes {
+    } else if args.yes || !std::io::stdin().is_terminal() {
         println!("Cluster: {cluster}");
     } else {
         print_preview(&args).await?;

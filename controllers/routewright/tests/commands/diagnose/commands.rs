@@ -11,7 +11,7 @@ use routewright_tyk::markers::{ANNOTATION, FINALIZER};
 use routewright_tyk_double::Double;
 use serde_json::{Value, json};
 
-use super::terminal::{Terminal, run_command};
+use super::terminal::{Terminal, run_command, run_on_terminal};
 use crate::{
     process::Running,
     tyk_objects::{route, route_named},
@@ -531,25 +531,31 @@ async fn cleanup_changes_nothing_until_it_is_confirmed() {
         .run("cleanup --tyk --garage --dry-run --yes")
         .await
         .has(0, &preview);
-    assert!(
-        terminal
-            .run("cleanup --tyk --garage")
+    for refusal in ["n", "", "yep"] {
+        run_on_terminal(terminal.command("cleanup --tyk --garage"), refusal)
             .await
-            .has(2, &preview)
-            .error
-            .contains("pass --yes")
-    );
-    for refusal in ["n\n", "\n", "yep\n"] {
-        run_command(terminal.command("cleanup --tyk --garage"), refusal)
-            .await
+            .has(1, &preview)
             .has(1, &["Continue? [y/N]"]);
     }
     assert!(terminal.server.writes_since(mark).is_empty());
-    let confirmed = run_command(terminal.command("cleanup --tyk --keep-apis"), "y\n").await;
+    let confirmed = run_on_terminal(terminal.command("cleanup --tyk --keep-apis"), "y").await;
     confirmed.has(
         0,
         &["the APIs stay in Tyk", "HTTPRoutes freed of their finalizer: 2"],
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cleanup_does_not_ask_a_script() {
+    let terminal = Terminal::new().await;
+    accept_platform(&terminal);
+    add_route(&terminal, 1, condition("Accepted", "True", "Accepted", ""));
+    let mark = terminal.server.mark();
+    terminal.run("cleanup --tyk --dry-run").await.has(0, &["Dry run"]);
+    assert!(terminal.server.writes_since(mark).is_empty());
+    let printed = terminal.run("cleanup --tyk --keep-apis").await;
+    printed.has(0, &["HTTPRoutes freed of their finalizer: 1"]);
+    assert!(!printed.out.contains("Continue?"), "{}", printed.out);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

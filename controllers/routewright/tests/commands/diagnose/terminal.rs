@@ -1,6 +1,7 @@
 //! A user's terminal before a cluster: runs the program and returns what it printed.
 
 use std::{
+    fs::File,
     io::Write,
     path::PathBuf,
     process::{Command, Stdio},
@@ -50,13 +51,26 @@ impl Printed {
 }
 
 pub(crate) async fn run_command(mut command: Command, input: &'static str) -> Printed {
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.stdin(Stdio::piped());
+    run_to_end(command, input).await
+}
+
+/// Runs a command whose standard input is a terminal on which the user has typed a line.
+pub(crate) async fn run_on_terminal(mut command: Command, line: &str) -> Printed {
+    // The master side of a new pseudoterminal is a terminal too, and it reads the echo of what it writes.
+    let mut terminal = File::options().read(true).write(true).open("/dev/ptmx").unwrap();
+    writeln!(terminal, "{line}").unwrap();
+    command.stdin(terminal);
+    run_to_end(command, "").await
+}
+
+async fn run_to_end(mut command: Command, input: &'static str) -> Printed {
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let run = move || {
         let mut child = command.spawn().unwrap();
-        let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
+        if let Some(mut pipe) = child.stdin.take() {
+            let _ = pipe.write_all(input.as_bytes());
+        }
         child.wait_with_output().unwrap()
     };
     let output = tokio::task::spawn_blocking(run).await.unwrap();

@@ -1,38 +1,39 @@
 //! The fields that tie GarageBuckets to GarageKeys. Shapes only: the controller of keys acts on them.
 
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::common::{NamedReference, read_reference};
 
 /// Permissions of one key on the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "required" = ["keyRef"]))]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true), transform = admit_any_values)]
 pub struct KeyPermission {
-    /// A GarageKey of the same GarageCluster. Another namespace needs a GarageReferenceGrant there that lists GarageKey.
+    /// Needed: `name` and optional `namespace` of a GarageKey of the same GarageCluster. Another namespace needs a
+    /// GarageReferenceGrant there that lists GarageKey.
     #[serde(
         default,
         deserialize_with = "read_key_ref",
         skip_serializing_if = "Option::is_none"
     )]
     pub key_ref: Option<NamedReference>,
-    /// Whether the key may list and read objects.
+    /// `true` if the key may list and read objects.
     #[serde(
         default,
         deserialize_with = "read_leniently",
         skip_serializing_if = "Option::is_none"
     )]
     pub read: Option<bool>,
-    /// Whether the key may write and delete objects.
+    /// `true` if the key may write and delete objects.
     #[serde(
         default,
         deserialize_with = "read_leniently",
         skip_serializing_if = "Option::is_none"
     )]
     pub write: Option<bool>,
-    /// Whether the key may configure and delete the bucket through S3.
+    /// `true` if the key may configure and delete the bucket through S3.
     #[serde(
         default,
         deserialize_with = "read_leniently",
@@ -41,7 +42,36 @@ pub struct KeyPermission {
     pub owner: Option<bool>,
 }
 
-/// An earlier schema admitted any value here, and such a value must not make the whole bucket undecodable.
+/// Keeps only the description of each field. Within one API version a schema must not become stricter, and these
+/// entries began as open objects. The controller of buckets checks them instead.
+fn admit_any_values(schema: &mut Schema) {
+    let fields = schema.get_mut("properties").and_then(Value::as_object_mut);
+    for field in fields.into_iter().flat_map(|fields| fields.values_mut()) {
+        *field =
+            json!({"description": field.get("description"), "x-kubernetes-preserve-unknown-fields": true});
+    }
+}
+
+/// Reads `spec.keyPermissions`. An entry with a permission that is no boolean becomes an empty entry, which the
+/// controller reports. Read field by field, `write: "true"` would look like the wish to revoke that permission.
+pub(crate) fn read_key_permissions<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Vec<KeyPermission>>, D::Error> {
+    let read_entry = |entry: Value| {
+        let mut permissions = ["read", "write", "owner"]
+            .into_iter()
+            .filter_map(|name| entry.get(name));
+        if permissions.all(|value| value.is_boolean() || value.is_null()) {
+            KeyPermission::deserialize(entry).unwrap_or_default()
+        } else {
+            KeyPermission::default()
+        }
+    };
+    let entries = Option::<Vec<Value>>::deserialize(deserializer)?;
+    Ok(entries.map(|entries| entries.into_iter().map(read_entry).collect()))
+}
+
+/// The schema admits any value here, and such a value must not make the whole bucket undecodable.
 fn read_key_ref<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<NamedReference>, D::Error> {
     Ok(read_reference(Value::deserialize(deserializer)?).unwrap_or_default())
 }
@@ -56,23 +86,21 @@ fn read_leniently<'de, D: Deserializer<'de>, T: DeserializeOwned>(
 /// A name of the bucket for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "required" = ["alias", "keyRef"]))]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true), transform = admit_any_values)]
 pub struct LocalAlias {
-    /// Name of a GarageKey of the same namespace and GarageCluster.
+    /// Needed: the name of a GarageKey of the same namespace and GarageCluster.
     #[serde(
         default,
         deserialize_with = "read_leniently",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 253))]
     pub key_ref: Option<String>,
-    /// The name under which that key reaches the bucket. Gives no permission.
+    /// Needed: the name under which that key reaches the bucket. Gives no permission.
     #[serde(
         default,
         deserialize_with = "read_leniently",
         skip_serializing_if = "Option::is_none"
     )]
-    #[schemars(length(max = 63))]
     pub alias: Option<String>,
 }
 
@@ -139,7 +167,7 @@ pub struct ServedRequest {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
+    use serde_json::from_value;
 
     use super::*;
 
@@ -153,5 +181,36 @@ mod tests {
             from_value(json!({"keyRef": "app", "read": "yes", "write": [], "owner": {}})).unwrap();
         assert_eq!((entry.read, entry.write, entry.owner), (None, None, None));
         assert_eq!(entry.key_ref.unwrap().name, "app");
+    }
+
+    #[test]
+    fn the_schema_of_a_bucket_admits_any_object_in_its_lists_about_keys() {
+        let crd = json!(crate::generate::crd::<crate::GarageBucket>().unwrap());
+        let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        let keywords = |schema: &Value| Vec::from_iter(schema.as_object().unwrap().keys().cloned());
+        let open = "x-kubernetes-preserve-unknown-fields";
+        for (list, fields) in [("keyPermissions", 4), ("localAliases", 2)] {
+            let list = &spec["properties"][list];
+            assert_eq!(keywords(list), ["description", "items", "type"]);
+            assert_eq!(
+                keywords(&list["items"]),
+                ["description", "properties", "type", open]
+            );
+            let properties = list["items"]["properties"].as_object().unwrap();
+            assert_eq!(
+                Vec::from_iter(properties.values().map(keywords)),
+                vec![["description", open]; fields]
+            );
+        }
+    }
+
+    #[test]
+    fn an_entry_with_a_permission_of_another_type_is_empty_and_keeps_its_place() {
+        let entries = json!([{"keyRef": "app", "read": true, "write": "true"}, {"keyRef": "app", "read": true, "owner": null}]);
+        let entries = read_key_permissions(entries).unwrap().unwrap();
+        assert_eq!(
+            json!(entries),
+            json!([{}, {"keyRef": {"name": "app"}, "read": true}])
+        );
     }
 }

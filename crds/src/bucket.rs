@@ -89,9 +89,9 @@ pub struct GarageBucketSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub global_alias: Option<String>,
-    /// Names of the bucket that hold for one GarageKey only; at most four per key. Needs the controller of keys.
+    /// Names of the bucket that hold for one GarageKey only; at most four per key. Needs the controller of keys, which
+    /// serves 256 entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 256))]
     pub local_aliases: Option<Vec<crate::access::LocalAlias>>,
     /// Limits of the bucket. Left out: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,9 +103,13 @@ pub struct GarageBucketSpec {
     /// Needs website.enabled: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub website_exposure: Option<WebsiteExposure>,
-    /// Permissions of GarageKeys on the bucket, in addition to their own bucketPermissions. Needs the controller of keys.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 256))]
+    /// Permissions of GarageKeys on the bucket, in addition to their own bucketPermissions. Needs the controller of keys,
+    /// which serves 256 entries.
+    #[serde(
+        default,
+        deserialize_with = "crate::access::read_key_permissions",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub key_permissions: Option<Vec<crate::access::KeyPermission>>,
     /// ID of an existing bucket to adopt. Cannot change once status.bucketId is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -178,41 +178,24 @@ spec:
               keyPermissions:
                 description: >-
                   Permissions of GarageKeys on the bucket, in addition to their own
-                  bucketPermissions. Needs the controller of keys.
+                  bucketPermissions. Needs the controller of keys, which serves 256 entries.
                 items:
                   description: Permissions of one key on the bucket.
                   properties:
                     keyRef:
-                      description: >-
-                        A GarageKey of the same GarageCluster. Another namespace needs a
-                        GarageReferenceGrant there that lists GarageKey.
-                      properties:
-                        name:
-                          description: Name of the object.
-                          maxLength: 253
-                          minLength: 1
-                          type: string
-                        namespace:
-                          description: Namespace of the object; the namespace of the referring object when left out.
-                          maxLength: 63
-                          type: string
-                      required:
-                      - name
-                      type: object
+                      description: "Needed: `name` and optional `namespace` of a GarageKey of the same GarageCluster. Another namespace needs a GarageReferenceGrant there that lists GarageKey."
+                      x-kubernetes-preserve-unknown-fields: true
                     owner:
-                      description: Whether the key may configure and delete the bucket through S3.
-                      type: boolean
+                      description: "`true` if the key may configure and delete the bucket through S3."
+                      x-kubernetes-preserve-unknown-fields: true
                     read:
-                      description: Whether the key may list and read objects.
-                      type: boolean
+                      description: "`true` if the key may list and read objects."
+                      x-kubernetes-preserve-unknown-fields: true
                     write:
-                      description: Whether the key may write and delete objects.
-                      type: boolean
-                  required:
-                  - keyRef
+                      description: "`true` if the key may write and delete objects."
+                      x-kubernetes-preserve-unknown-fields: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                maxItems: 256
                 type: array
               lifecycle:
                 description: >-
@@ -280,24 +263,18 @@ spec:
               localAliases:
                 description: >-
                   Names of the bucket that hold for one GarageKey only; at most four per key.
-                  Needs the controller of keys.
+                  Needs the controller of keys, which serves 256 entries.
                 items:
                   description: A name of the bucket for one key.
                   properties:
                     alias:
-                      description: The name under which that key reaches the bucket. Gives no permission.
-                      maxLength: 63
-                      type: string
+                      description: "Needed: the name under which that key reaches the bucket. Gives no permission."
+                      x-kubernetes-preserve-unknown-fields: true
                     keyRef:
-                      description: Name of a GarageKey of the same namespace and GarageCluster.
-                      maxLength: 253
-                      type: string
-                  required:
-                  - alias
-                  - keyRef
+                      description: "Needed: the name of a GarageKey of the same namespace and GarageCluster."
+                      x-kubernetes-preserve-unknown-fields: true
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                maxItems: 256
                 type: array
               quotas:
                 description: "Limits of the bucket. Left out: no limit."

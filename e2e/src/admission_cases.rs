@@ -118,6 +118,15 @@ fn bucket_cases(cases: &mut Vec<CelCase>) {
         Accept,
     );
     create(
+        "bucket: any object is an entry about a key",
+        bucket(json!({
+            "clusterRef": { "name": "garage" },
+            "localAliases": vec![json!({ "keyRef": { "name": "k" } }); 257],
+            "keyPermissions": [{ "read": true }, { "keyRef": "k", "write": "true" }, { "keyRef": { "id": [3] } }],
+        })),
+        Accept,
+    );
+    create(
         "bucket: maxSize as a number",
         bucket(json!({ "clusterRef": { "name": "garage" }, "quotas": { "maxSize": 5_000_000 } })),
         Accept,

@@ -10,18 +10,17 @@ use reconcile_kit::{
 use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant, access::ServedRequest};
 
 use super::{
-    check_alias,
     inputs::recorded_id,
     key_requests::{
-        BucketRequest, KeyName, MOST_ALIASES, MOST_REQUESTS, build_key_reference, is_key_named, list_aliases,
-        list_named_keys, qualify_name, resolve_key,
+        BucketRequest, KeyName, MOST_REQUESTS, build_key_reference, find_invalid_entry, is_key_named,
+        list_named_keys, qualify_name,
     },
 };
 use crate::facts::{
     NotReady,
     caches::{Caches, KEYS},
     foreign_key::is_foreign,
-    reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of, non_empty},
+    reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
 };
 
 const WAITING_RETRY: Duration = Duration::from_secs(60);
@@ -88,7 +87,8 @@ impl KeyCheck {
     }
 
     pub(super) fn find_unserved(&self, bucket: &GarageBucket) -> Result<Option<UnservedEntry>, NotReady> {
-        if let Some(message) = find_invalid_entry(bucket) {
+        if let Some(problem) = find_invalid_entry(bucket) {
+            let message = format!("{problem}. Until then, keys keep the access that this bucket gave them");
             let reason = UnservedReason::InvalidSpec;
             return Ok(Some(UnservedEntry { reason, message }));
         }
@@ -197,37 +197,4 @@ fn list_served(key: &GarageKey) -> &[ServedRequest] {
 
 fn is_same_key(old: &GarageKey, new: &GarageKey) -> bool {
     old.spec.cluster_ref == new.spec.cluster_ref && list_served(old) == list_served(new)
-}
-
-/// The CRD may be another operator's, so no rule relies on it.
-fn find_invalid_entry(bucket: &GarageBucket) -> Option<String> {
-    let mut permissions = bucket.spec.key_permissions.iter().flatten();
-    if let Some(index) = permissions.position(|entry| resolve_key(bucket, entry).is_none()) {
-        return Some(format!(
-            "spec.keyPermissions[{index}].keyRef: must name a GarageKey"
-        ));
-    }
-    let mut counted = BTreeSet::new();
-    bucket
-        .spec
-        .local_aliases
-        .iter()
-        .flatten()
-        .enumerate()
-        .find_map(|(index, entry)| {
-            let Some(key) = non_empty(&entry.key_ref) else {
-                return Some(format!(
-                    "spec.localAliases[{index}].keyRef: must name a GarageKey of this namespace"
-                ));
-            };
-            if let Err(why) = check_alias(entry.alias.as_deref().unwrap_or_default()) {
-                return Some(format!("spec.localAliases[{index}].alias: {why}"));
-            }
-            let aliases = list_aliases(bucket, (namespace_of(&bucket.metadata), key));
-            (counted.insert(key) && aliases.count() > MOST_ALIASES).then(|| {
-                format!(
-                    "spec.localAliases: has more than {MOST_ALIASES} entries for the key {key}; remove some"
-                )
-            })
-        })
 }

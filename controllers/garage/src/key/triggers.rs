@@ -8,9 +8,11 @@ use reconcile_kit::{
 };
 use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
 
-use super::{buckets::resolve_reference, controller::KeyController, record::KeyRecord};
+use super::{
+    buckets::resolve_reference, controller::KeyController, record::KeyRecord, requests::list_recorded,
+};
 use crate::{
-    bucket::key_requests::{build_key_reference, list_named_keys},
+    bucket::key_requests::{build_key_reference, find_invalid_entry, list_named_keys, qualify_name},
     facts::{
         caches::Caches,
         reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
@@ -40,7 +42,7 @@ pub(crate) fn watch_inputs(
             namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
         },
     );
-    let on_request = follow_requests(builder.queue(), caches.clone());
+    let on_request = follow_requests(builder.queue(), caches.clone(), keys.clone());
     let (queue, buckets) = (builder.queue(), caches.buckets.clone());
     let on_namespace = move |change: &_| {
         if let Some(concerned) = find_relabelled(change) {
@@ -53,6 +55,7 @@ pub(crate) fn watch_inputs(
                 for (.., (namespace, name)) in list_named_keys(&bucket) {
                     queue.push_name(Some(namespace), name);
                 }
+                enqueue_keeping_keys(&queue, &keys, &bucket);
             }
         }
     };
@@ -70,7 +73,11 @@ pub(crate) fn watch_inputs(
 }
 
 /// Enqueues the keys that a changed bucket names, or named before the change.
-fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches) -> Listener<GarageBucket> {
+fn follow_requests(
+    queue: WorkQueue<GarageKey>,
+    caches: Caches,
+    keys: Handle<GarageKey>,
+) -> Listener<GarageBucket> {
     Box::new(move |change| {
         let is_same = |old: &GarageBucket, new: &GarageBucket| {
             is_same_bucket(old, new)
@@ -79,8 +86,10 @@ fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches) -> Listener<Gara
         };
         if let Some(bucket) = change.find_changed(is_same) {
             enqueue_permitted_keys(&queue, &caches, bucket);
+            enqueue_keeping_keys(&queue, &keys, bucket);
             if let Change::Applied { old: Some(old), .. } = change {
                 enqueue_permitted_keys(&queue, &caches, old);
+                enqueue_keeping_keys(&queue, &keys, old);
             }
         }
     })
@@ -93,6 +102,16 @@ fn enqueue_permitted_keys(queue: &WorkQueue<GarageKey>, caches: &Caches, bucket:
         if !matches!(find_missing_grant(reference, caches), Ok(Some(missing)) if missing.is_certain) {
             queue.push_name(Some(namespace), name);
         }
+    }
+}
+
+/// Enqueues the keys that keep a recorded request because the bucket has an unusable entry. No entry may name them.
+fn enqueue_keeping_keys(queue: &WorkQueue<GarageKey>, keys: &Handle<GarageKey>, bucket: &GarageBucket) {
+    if find_invalid_entry(bucket).is_some() {
+        let name = qualify_name(bucket);
+        queue.push_matching(&keys.store(), |key| {
+            list_recorded(&KeyRecord::of(key.status.as_ref()).managed, None).contains_key(name.as_str())
+        });
     }
 }
 

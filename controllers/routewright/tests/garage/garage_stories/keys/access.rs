@@ -292,6 +292,78 @@ async fn a_bad_entry_names_its_field_and_leaves_the_key_ready() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_mistyped_entry_is_stored_and_reported_and_revokes_nothing() {
+    let mut keys = Keys::with([bare_key("web")]).await;
+    let permission = |entry: Value| json!({"keyPermissions": [entry], "localAliases": []});
+    let alias = |entry: Value| json!({"keyPermissions": [], "localAliases": [entry]});
+    let other = json!({"keyRef": {"name": "other"}, "read": true});
+    let mut many = vec![other; 256];
+    many.push(json!({"keyRef": {"name": "app"}, "owner": true}));
+    #[rustfmt::skip]
+    let rows = [
+        (permission(json!({"read": true})), "keyPermissions[0].keyRef: must name a GarageKey; set keyRef.name"),
+        (permission(json!({"keyRef": {"nmae": "app"}, "read": true})), "keyPermissions[0].keyRef: must name"),
+        (permission(json!({"keyRef": {"name": "a".repeat(254)}, "read": true})), "keyPermissions[0].keyRef: must name"),
+        (permission(json!({"keyRef": 3, "read": true})), "keyPermissions[0].keyRef: must name"),
+        (permission(json!({})), "keyPermissions[0]: set keyRef.name"),
+        (permission(json!({"keyRef": {"name": "app"}, "write": "true"})), "keyPermissions[0]: set keyRef.name, and write read, write and owner as true"),
+        (json!({"keyPermissions": many}), "keyPermissions: has 257 entries, and the limit is 256; remove some"),
+        (alias(json!({"alias": "data"})), "localAliases[0].keyRef: must name a GarageKey of this namespace; set"),
+        (alias(json!({"keyRef": {"name": "app"}, "alias": "data"})), "localAliases[0].keyRef: must name"),
+        (alias(json!({"keyRef": "app"})), "localAliases[0].alias: is missing or no text; set"),
+        (alias(json!({"keyRef": "app", "alias": "a".repeat(64)})), "localAliases[0].alias: must have 3 to 63"),
+        (json!({"localAliases": vec![json!({}); 300]}), "localAliases: has 300 entries, and the limit is 256"),
+    ];
+    for (spec, message) in rows {
+        keys.edit_blog(request(READ_WRITE, &["data"])).await;
+        keys.world.garage.clear_log();
+        keys.edit_blog(spec.clone()).await;
+        keys.assert_bucket("web", "blog", &format!("False/InvalidSpec: spec.{message}"));
+        keys.assert_reason("web", "KeyReady");
+        assert_eq!(keys.world.garage.writes(), [], "{message}");
+        keys.assert_idle().await;
+        let stored = keys.story.server.get("GarageBucket", "web", "blog").unwrap();
+        for (list, entries) in spec.as_object().unwrap() {
+            assert_eq!(&stored["spec"][list], entries);
+        }
+        // The corrected lists revoke at once, although no version of them may name the key.
+        keys.edit_blog(request(NONE, &[])).await;
+        assert_eq!(
+            (keys.access("web"), keys.resolve("data")),
+            (NONE, None),
+            "{message}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mistyped_entry_keeps_its_access_through_a_rotation_but_not_without_a_grant() {
+    let grants = ["GarageCluster", "GarageKey"].map(|to| grant("GarageBucket", to));
+    let mut keys = Keys::with(grants.into_iter().chain([bare_key("web")])).await;
+    keys.edit_blog(request(READ, &["data"])).await;
+    keys.edit_blog(json!({"keyPermissions": [{"read": true}], "localAliases": [{}]}))
+        .await;
+    let before = keys.published("web");
+    keys.edit("web", rotation_request("1")).await;
+    assert_ne!(keys.published("web"), before);
+    assert_eq!(
+        (keys.access("web"), keys.resolve("data")),
+        (READ, Some(keys.blog.clone()))
+    );
+
+    let entry = json!({"keyRef": {"name": "app", "namespace": "web"}, "write": true});
+    let shared = keys
+        .add_bucket("team", "shared", json!({"keyPermissions": [entry]}))
+        .await;
+    keys.edit_bucket("team", "shared", json!({"keyPermissions": [{"write": true}]}))
+        .await;
+    assert_eq!(keys.current("web").permissions_on(&shared), WRITE);
+    keys.delete("GarageReferenceGrant", "web", "garagebucket-garagekey")
+        .await;
+    assert_eq!(keys.current("web").permissions_on(&shared), NONE);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bucket_is_not_ready_before_garage_has_the_permission() {
     let mut keys = Keys::with([bare_key("web")]).await;
     keys.world.lacks(&[Call::AllowBucketKey]);

@@ -54,6 +54,7 @@ pub mod addr {
 /// Name of the kubeconfig, in the state folder of a kept node, that works outside of it.
 pub const OUTSIDE: &str = "outside.kubeconfig";
 
+const CGROUPS: &str = "/sys/fs/cgroup";
 const INIT: &str = include_str!("node/init.sh");
 const KEEPER: &str = include_str!("node/keeper.sh");
 const DNS: &str = include_str!("node/dns.yaml");
@@ -231,7 +232,8 @@ impl Node {
             Ok(node) => node,
             Err(e) => {
                 let text = format!("{e}\n{}", logs(&state));
-                let _ = fs::remove_dir_all(&state);
+                // A keeper that has failed leaves its log, and so also its cgroup and pid 1.
+                let _ = sh::run(keeper(&state, &options.name, "clean"));
                 return Err(Error::other(text));
             }
         };
@@ -299,6 +301,7 @@ impl Node {
             || match init_of(state) {
                 Some(init) if state.join("prepared").exists() => Ok(Ok(init)),
                 Some(init) if !init.alive() => Ok(Err(Error::other("pid 1 of the node has ended"))),
+                _ if !keeper.alive() => Ok(Err(Error::other("the keeper of the node has ended"))),
                 _ => Err("not prepared".to_owned()),
             },
         );
@@ -428,7 +431,7 @@ impl Node {
 
     /// A program to be run inside the node, in the current folder, with the admin's kubeconfig.
     pub fn command<S: AsRef<std::ffi::OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Command {
-        let mut c = self.enter();
+        let mut c = self.enter(sh::command("nsenter", [""; 0]));
         // nsenter lands in the root folder of the other mount namespace.
         c.args(["sh", "-c", r#"cd "$0" 2>/dev/null || cd /; exec "$@""#]);
         c.arg(std::env::current_dir().unwrap_or_else(|_| PathBuf::from("/")));
@@ -436,8 +439,9 @@ impl Node {
         c
     }
 
-    fn enter(&self) -> Command {
-        let mut c = sh::command("nsenter", ["-t", &self.init.pid.to_string()]);
+    /// Adds the node's namespaces and environment to a command that ends with `nsenter`.
+    fn enter(&self, mut c: Command) -> Command {
+        c.args(["-t", &self.init.pid.to_string()]);
         c.args(["-m", "-u", "-i", "-n", "-p", "-C", "--"]);
         let path = std::env::var("PATH").unwrap_or_default();
         c.env("PATH", format!("{}:{path}", self.state.join("bin").display()))
@@ -450,7 +454,7 @@ impl Node {
     /// Starts a program inside that goes on when this call returns; its output is appended to `log`.
     ///
     /// # Errors
-    /// When the node has ended or the program cannot be started.
+    /// When the node has ended, or the program cannot join the node's cgroup or cannot be started.
     pub fn spawn(&self, words: impl IntoIterator<Item = String>, log: &Path) -> Result<Process> {
         use std::os::unix::process::CommandExt as _;
         File::options()
@@ -459,10 +463,15 @@ impl Node {
             .open(log)
             .at("open", log)?;
         // Pid 1 of the node becomes its parent. A parent outside would stop with it (as nsenter does), not reap it
-        // then, and the node could not end. On cgroup v2 it must not sit in a group outside the node's own.
-        let script = r#"echo 0 2>/dev/null >/sys/fs/cgroup/init/cgroup.procs
-            "$@" </dev/null >>"$0" 2>&1 & echo $!"#;
-        let mut c = self.enter();
+        // then, and the node could not end.
+        let script = r#""$@" </dev/null >>"$0" 2>&1 & echo $!"#;
+        // On cgroup v2, runc can move a container only if it starts inside the node's group. With the mount option
+        // `nsdelegate`, which systemd sets, a process cannot get there once it has entered the cgroup namespace.
+        let mut c = self.enter(if has_cgroup_v2() {
+            start_in_cgroup(&Path::new(CGROUPS).join(&self.name).join("init"), "nsenter")
+        } else {
+            sh::command("nsenter", [""; 0])
+        });
         c.args(["sh", "-c", script]).arg(log).args(words);
         // An own process group: an interrupt at the terminal is for the harness.
         c.process_group(0);
@@ -763,6 +772,19 @@ fn kubelet(line: &str) -> Vec<String> {
     words
 }
 
+fn has_cgroup_v2() -> bool {
+    Path::new(CGROUPS).join("cgroup.controllers").exists()
+}
+
+/// Builds a command that moves itself into a cgroup and then becomes `program`. It fails if the move fails.
+fn start_in_cgroup(group: &Path, program: &str) -> Command {
+    let script =
+        r#"echo $$ >"$0/cgroup.procs" || { echo "cannot join the cgroup $0" >&2; exit 1; }; exec "$@""#;
+    let mut c = sh::command("sh", ["-c", script]);
+    c.arg(group).arg(program);
+    c
+}
+
 fn keeper(state: &Path, name: &str, what: &str) -> Command {
     use std::os::unix::process::CommandExt as _;
     // No script file: another process may remove the node's folder at any moment.
@@ -777,14 +799,7 @@ fn keeper(state: &Path, name: &str, what: &str) -> Command {
         .env("NODE_GATEWAY", addr::GATEWAY)
         .env("CLUSTER_DNS", addr::DNS)
         .env("POD_CIDR", addr::NODE_PODS)
-        .env(
-            "CGROUP",
-            if Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
-                "2"
-            } else {
-                "1"
-            },
-        )
+        .env("CGROUP", if has_cgroup_v2() { "2" } else { "1" })
         .process_group(0);
     c
 }
@@ -919,6 +934,25 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
+
+    #[test]
+    fn a_program_starts_only_after_its_move_into_the_cgroup() {
+        let group = std::env::temp_dir().join(format!("routewright-cgroup-{}", std::process::id()));
+        let print_pid = || {
+            let mut c = start_in_cgroup(&group, "sh");
+            c.args(["-c", "echo $$"]);
+            sh::run(c)
+        };
+        let error = print_pid().unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("cannot join the cgroup {}", group.display())),
+            "{error}"
+        );
+        fs::create_dir_all(&group).unwrap();
+        let pid = print_pid().unwrap();
+        assert_eq!(fs::read_to_string(group.join("cgroup.procs")).unwrap(), pid);
+        fs::remove_dir_all(group).unwrap();
+    }
 
     #[test]
     fn cleaning_tolerates_nodes_that_other_processes_start_and_remove() {

@@ -41,6 +41,20 @@ fn services_can_be_frozen_killed_and_restarted_and_nothing_stays() {
         ..Options::default()
     };
     let node = Node::up(&Tools::open().unwrap(), &options).unwrap();
+    // Then a process that it starts is inside its cgroup namespace, where a group outside would begin with `/..`
+    let log = node.state().join("log/cgroup.log");
+    let words = ["sh", "-c", "cat /proc/self/cgroup; exec sleep infinity"];
+    node.spawn(words.map(str::to_owned), &log).unwrap();
+    let joined = wait_for("the cgroups of the process", LIMIT, EVERY, || {
+        let text = std::fs::read_to_string(&log).unwrap();
+        if text.ends_with('\n') { Ok(text) } else { Err(text) }
+    })
+    .unwrap();
+    if Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+        assert_eq!(joined.lines().last(), Some("0::/init"), "{joined}");
+    } else {
+        assert!(joined.lines().all(|line| line.ends_with(":/")), "{joined}");
+    }
     // When its API server is frozen, then it does not answer; and goes on afterwards
     node.pause(Service::Apiserver).unwrap();
     assert!(node.kubectl(["get", "ns", "--request-timeout=1s"]).is_err());

@@ -35,11 +35,18 @@ clean() {
 [ "$1" = hold ] || { clean; exit; }
 trap 'clean; exit' TERM INT HUP
 
+# move PID GROUP: a node in the wrong group would fail minutes later, and without a hint at the cause.
+move() {
+  echo "$1" >"$2/cgroup.procs" && return
+  echo "cannot move process $1 into the cgroup $2" >&2
+  exit 1
+}
+
 : >"$STATE/cgroups"
 if [ "$CGROUP" = 2 ]; then
   mkdir -p "/sys/fs/cgroup/$NAME"
-  echo $$ >"/sys/fs/cgroup/$NAME/cgroup.procs"
   echo "/sys/fs/cgroup/$NAME" >>"$STATE/cgroups"
+  move $$ "/sys/fs/cgroup/$NAME"
 else
   while IFS=: read -r _ c path; do
     c=${c#name=}
@@ -52,7 +59,7 @@ node=$!
 if [ "$CGROUP" = 2 ]; then
   # Out of the way: a group with processes of its own can be neither passed on nor removed.
   while [ ! -s "$STATE/init.pid" ] && kill -0 $node 2>/dev/null; do sleep 0.05; done
-  for p in $$ $node; do echo "$p" >/sys/fs/cgroup/cgroup.procs; done
+  for p in $$ $node; do move "$p" /sys/fs/cgroup; done
 fi
 if [ "$KEEP" = 1 ]; then
   wait $node

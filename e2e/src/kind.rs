@@ -63,14 +63,23 @@ impl Kind {
         ] {
             std::fs::write(&file, text).at("write", &file)?;
         }
-        let patch = json!({"kind": "ClusterConfiguration", "apiServer": {
-            "extraArgs": {
-                "audit-policy-file": "/audit/policy.yaml", "audit-log-path": "/audit/audit.log", "audit-log-maxsize": "4000",
+        // The deadlines of the scenarios assume the speed of the harness's own node, so kind gets its settings.
+        let patch = json!({
+            "kind": "ClusterConfiguration",
+            "apiServer": {
+                "extraArgs": {
+                    "audit-policy-file": "/audit/policy.yaml", "audit-log-path": "/audit/audit.log", "audit-log-maxsize": "4000",
+                },
+                "extraVolumes": [{"name": "audit", "hostPath": "/audit", "mountPath": "/audit", "pathType": "Directory"}],
             },
-            "extraVolumes": [{"name": "audit", "hostPath": "/audit", "mountPath": "/audit", "pathType": "Directory"}],
-        }});
+            "etcd": {"local": {"extraArgs": {"unsafe-no-fsync": "true"}}},
+            "controllerManager": {"extraArgs": {"kube-api-qps": "300", "kube-api-burst": "600"}},
+        });
+        let kubelet = json!({
+            "kind": "KubeletConfiguration", "syncFrequency": "10s", "nodeStatusUpdateFrequency": "4s",
+        });
         let node = json!({
-            "role": "control-plane", "kubeadmConfigPatches": [patch.to_string()],
+            "role": "control-plane", "kubeadmConfigPatches": [patch.to_string(), kubelet.to_string()],
             "extraMounts": [{"hostPath": folder, "containerPath": "/audit"}],
         });
         Ok(format!(
@@ -198,6 +207,16 @@ mod tests {
         let mounted = config["nodes"][0]["extraMounts"][0]["hostPath"].as_str().unwrap();
         assert_eq!(Path::new(mounted).join("audit.log"), kind.audit_log());
         assert!(kind.audit_log().is_file());
+        // And each patch is a document of its own, which kind matches by its kind
+        let patches = config["nodes"][0]["kubeadmConfigPatches"]
+            .as_array()
+            .unwrap()
+            .iter();
+        let patches: Vec<serde_json::Value> = patches
+            .map(|patch| serde_saphyr::from_str(patch.as_str().unwrap()).unwrap())
+            .collect();
+        let kinds: Vec<_> = patches.iter().map(|patch| &patch["kind"]).collect();
+        assert_eq!(kinds, ["ClusterConfiguration", "KubeletConfiguration"]);
         std::fs::remove_dir_all(&dir).unwrap();
     }
 

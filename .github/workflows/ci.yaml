@@ -12,69 +12,117 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 env:
   CARGO_TERM_COLOR: always
+  # The compiler of the Dockerfile. With `stable`, each new lint of Clippy would fail a commit that did not cause it.
+  RUSTUP_TOOLCHAIN: "1.95"
 jobs:
   gates:
     runs-on: ubuntu-24.04
-    # A cold run builds every tool, and only a job that succeeds saves the cache.
-    timeout-minutes: 180
+    timeout-minutes: 200
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version: "1.26"
           cache: false
-      - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
-      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component rustfmt,clippy
+      - id: cache
+        uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cargo/registry
             ~/.cache/routewright
             target
-          key: ${{ runner.os }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
-          restore-keys: ${{ runner.os }}-
+          key: gates-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
+          restore-keys: gates-${{ env.RUSTUP_TOOLCHAIN }}-
       # The test cluster lives in namespaces of its own, and making them needs root.
-      - run: sudo --preserve-env=HOME,CARGO_TERM_COLOR env "PATH=$PATH" .ci/run
+      - run: sudo --preserve-env=HOME,CARGO_TERM_COLOR,RUSTUP_TOOLCHAIN env "PATH=$PATH" .ci/run
+        # A cold run builds every tool. The limit is below the job's, so that the next steps still run.
+        timeout-minutes: 180
       - if: always()
-        run: sudo chown -R "$(id -u):$(id -g)" target ~/.cargo ~/.cache
+        run: sudo chown -R "$(id -u):$(id -g)" . ~/.cargo ~/.cache
+      - name: Pack the evidence, and keep it out of the cache
+        if: failure()
+        run: |
+          shopt -s nullglob
+          folders=(~/.cache/routewright/tools/target-ci-*/e2e-evidence)
+          [ ${#folders[@]} -eq 0 ] || tar -czf "$RUNNER_TEMP/evidence.tar.gz" --remove-files "${folders[@]}"
+      - if: failure()
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: evidence-gates-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/evidence.tar.gz
+          if-no-files-found: ignore
+          retention-days: 14
+      # A cache cannot be replaced. A failed run saves under a key of its own, from which the next attempt starts.
+      - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cache/routewright
+            target
+          key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}-{1}', github.run_id, github.run_attempt) || '' }}
   kind:
     # The scenarios of docs/src/scenarios.md and the demos, on a cluster that the repository does not build.
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 170
     # This job has never run. Until it has passed once, its failure must not block a release.
     continue-on-error: true
     env:
       E2E_CLUSTER: kind
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
         with:
           go-version: "1.26"
           cache: false
-      - run: rustup toolchain install stable --profile minimal
-      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - id: cache
+        uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cargo/registry
             ~/.cache/routewright
             target
-          key: kind-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
-          restore-keys: kind-${{ runner.os }}-
+          key: kind-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
+          restore-keys: kind-${{ env.RUSTUP_TOOLCHAIN }}-
       # Go verifies the module's checksum. This version pins a node image with Kubernetes 1.36 by digest.
       - run: |
           GOBIN="$RUNNER_TEMP/bin" go install sigs.k8s.io/kind@v0.32.0
           echo "$RUNNER_TEMP/bin" >>"$GITHUB_PATH"
       - run: cargo e2e test scenarios
+        timeout-minutes: 120
       - run: cargo demo && cargo demo tyk
+        timeout-minutes: 30
+      - name: Pack the evidence, and keep it out of the cache
+        if: failure()
+        run: |
+          [ ! -d target/e2e-evidence ] || tar -czf "$RUNNER_TEMP/evidence.tar.gz" --remove-files -C target e2e-evidence
+      - if: failure()
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: evidence-kind-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/evidence.tar.gz
+          if-no-files-found: ignore
+          retention-days: 14
+      - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
+        uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cargo/registry
+            ~/.cache/routewright
+            target
+          key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}-{1}', github.run_id, github.run_attempt) || '' }}
   image:
     # Finds a broken Dockerfile before a tag starts the release workflow.
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: docker build -t routewright:ci .
@@ -84,7 +132,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: |
@@ -96,8 +144,8 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: rustup toolchain install stable --profile minimal
-      - run: cargo +stable run --locked -p routewright --bin routewright -- version
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: cargo run --locked -p routewright --bin routewright -- version

@@ -9,8 +9,9 @@ permissions:
 concurrency:
   group: release-${{ github.ref }}
 env:
-  IMAGE: ghcr.io/${{ github.repository_owner }}/routewright
-  CHARTS: ghcr.io/${{ github.repository_owner }}/charts
+  # `.ci/release` derives the image's name and every link from this.
+  REPOSITORY: ${{ github.repository }}
+  RUSTUP_TOOLCHAIN: "1.95"
 jobs:
   version:
     # The tag, the crates, the chart and the changelog name the same version, which has no release yet, and the chart can be signed.
@@ -18,8 +19,9 @@ jobs:
     environment: release
     outputs:
       version: ${{ steps.version.outputs.version }}
+      image: ${{ steps.version.outputs.image }}
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - id: version
@@ -31,7 +33,8 @@ jobs:
             echo "::error::$GITHUB_REF_NAME is released already: publish the next patch version"
             exit 1
           fi
-          echo "version=$version" >> "$GITHUB_OUTPUT"
+          image=$(.ci/release image)
+          printf 'version=%s\nimage=%s\n' "$version" "$image" >> "$GITHUB_OUTPUT"
         env:
           GH_TOKEN: ${{ github.token }}
           HAS_KEY: ${{ secrets.CHART_SIGNING_KEY != '' }}
@@ -59,22 +62,24 @@ jobs:
     permissions:
       contents: read
       packages: write
+    env:
+      IMAGE: ${{ needs.version.outputs.image }}
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: docker/setup-buildx-action@8d2750c68a42422c14e847fe6c8ac0403b4cbd6f # v3.12.0
-      - uses: docker/login-action@c94ce9fb468520275223c153574b00df6fe4bcc9 # v3.7.0
+      - uses: docker/setup-buildx-action@37fe631027851001ddb9b187196cc803df7f5f0e # v4.3.0
+      - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ secrets.GITHUB_TOKEN }}
       - id: meta
-        uses: docker/metadata-action@c299e40c65443455700f0fdfc63efafe5b349051 # v5.10.0
+        uses: docker/metadata-action@dc802804100637a589fabce1cb79ff13a1411302 # v6.2.0
         with:
           images: ${{ env.IMAGE }}
       - id: build
-        uses: docker/build-push-action@10e90e3645eae34f1e60eeb005ba3a3d33f178e8 # v6.19.2
+        uses: docker/build-push-action@53b7df96c91f9c12dcc8a07bcb9ccacbed38856a # v7.3.0
         with:
           context: .
           platforms: ${{ matrix.platform }}
@@ -92,12 +97,12 @@ jobs:
         env:
           ARCH: ${{ matrix.name }}
           DIGEST: ${{ steps.build.outputs.digest }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: digest-${{ matrix.name }}
           path: digests/*
           retention-days: 1
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: binary-linux-${{ matrix.name }}
           path: binaries
@@ -111,18 +116,18 @@ jobs:
           - {runner: macos-15, name: arm64}
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: |
-          rustup toolchain install 1.95 --profile minimal
-          cargo +1.95 build --locked --release -p routewright --bin routewright
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+          cargo build --locked --release -p routewright --bin routewright
           target/release/routewright version
           mkdir -p "binaries/darwin-$ARCH"
           cp target/release/routewright "binaries/darwin-$ARCH/"
         env:
           ARCH: ${{ matrix.name }}
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: binary-darwin-${{ matrix.name }}
           path: binaries
@@ -139,23 +144,24 @@ jobs:
       id-token: write
     env:
       VERSION: ${{ needs.version.outputs.version }}
+      IMAGE: ${{ needs.version.outputs.image }}
       DIST: dist
     steps:
-      - uses: actions/checkout@11d5960a326750d5838078e36cf38b85af677262 # v4.4.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           pattern: digest-*
           path: digests
           merge-multiple: true
-      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           pattern: binary-*
           path: binaries
           merge-multiple: true
-      - uses: docker/setup-buildx-action@8d2750c68a42422c14e847fe6c8ac0403b4cbd6f # v3.12.0
-      - uses: docker/login-action@c94ce9fb468520275223c153574b00df6fe4bcc9 # v3.7.0
+      - uses: docker/setup-buildx-action@37fe631027851001ddb9b187196cc803df7f5f0e # v4.3.0
+      - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
@@ -163,7 +169,7 @@ jobs:
       - uses: sigstore/cosign-installer@7e8b541eb2e61bf99390e1afd4be13a184e9ebc5 # v3.10.1
       - id: syft
         uses: anchore/sbom-action/download-syft@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
-      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+      - uses: azure/setup-helm@9bc31f4ebc9c6b171d7bfbaa5d006ae7abdb4310 # v5.0.1
         with:
           version: v4.2.4
       - name: One name for both platforms
@@ -193,9 +199,10 @@ jobs:
       - name: Push and sign the chart
         run: |
           set -o pipefail
-          helm push "$DIST/routewright-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee push.log
+          charts=${IMAGE%/*}/charts
+          helm push "$DIST/routewright-$VERSION.tgz" "oci://$charts" 2>&1 | tee push.log
           digest=$(awk '/^Digest:/ {print $2}' push.log)
-          cosign sign --yes "$CHARTS/routewright@$digest"
+          cosign sign --yes "$charts/routewright@$digest"
       - name: Sign the checksums, and publish
         run: |
           cosign sign-blob --yes --bundle "$DIST/checksums.txt.bundle" "$DIST/checksums.txt"

@@ -18,7 +18,10 @@ const PLATFORMS: [&str; 4] = ["darwin-amd64", "darwin-arm64", "linux-amd64", "li
 /// `.ci/release` with these arguments, writing to `dist`.
 pub(crate) fn script(dist: &Path, words: &[&str]) -> Command {
     let mut command = sh::command(repository().join(".ci/release"), words);
-    command.env("DIST", dist).env("HELM", helm());
+    command
+        .env("DIST", dist)
+        .env("HELM", helm())
+        .env_remove("REPOSITORY");
     command
 }
 
@@ -108,6 +111,16 @@ fn workflows_and_the_release_script_pass_their_linters() {
                 .map(move |row| format!("{system}-{}", row["name"].as_str().unwrap()))
         });
     assert_eq!(built.collect::<Vec<_>>(), PLATFORMS);
+    // Lints, proofs and releases use the compiler of the image
+    let dockerfile = fs::read_to_string(repository().join("Dockerfile")).unwrap();
+    for workflow in ["ci", "proof", "release"] {
+        let pinned = &read(&format!("workflows/{workflow}.yaml"))["env"]["RUSTUP_TOOLCHAIN"];
+        let base = format!("FROM rust:{}-", pinned.as_str().unwrap());
+        assert!(
+            dockerfile.contains(&base),
+            "{workflow}.yaml has Rust {pinned}, unlike the Dockerfile"
+        );
+    }
     // Dependabot keeps every kind of pin fresh
     let updates = read("dependabot.yml")["updates"].clone();
     let kinds: Vec<&Value> = updates
@@ -145,7 +158,7 @@ fn a_dry_run_builds_files_that_verify() {
     let mut assemble = script(&folder.0.join("dist"), &["assemble", "in"]);
     assemble
         .current_dir(&folder.0)
-        .env("CHART_SIGNING_KEY", key.unwrap())
+        .env("CHART_SIGNING_KEY", key.as_ref().unwrap())
         .env("IMAGE_DIGEST", &digest);
     sh::run(assemble).unwrap();
     // Then the checksums cover exactly the files of a release, and no file holds the secret key
@@ -205,6 +218,25 @@ fn a_dry_run_builds_files_that_verify() {
         }
     }
     check_chart(&folder, &package);
+    // When another owner releases, then every file names that owner's image and repository
+    let run_as_fork = |words: &[&str]| {
+        let mut command = script(&folder.0.join("fork"), words);
+        command
+            .current_dir(&folder.0)
+            .env("CHART_SIGNING_KEY", key.as_ref().unwrap())
+            .env("REPOSITORY", "Example/fork");
+        sh::run(command).unwrap()
+    };
+    assert_eq!(run_as_fork(&["image"]), "ghcr.io/example/routewright\n");
+    assert!(run_as_fork(&["notes"]).contains("oci://ghcr.io/example/charts/routewright"));
+    run_as_fork(&["assemble", "in"]);
+    let texts = format!(
+        "cd fork; cat *.yaml; tar -xzOf {package}; \"$HELM\" template {package} --kube-version 1.33.0"
+    );
+    let texts = folder.run(&texts).unwrap();
+    assert!(texts.contains(&format!("ghcr.io/example/routewright:{VERSION}")));
+    assert!(texts.contains("https://github.com/Example/fork/releases/download/"));
+    assert!(!texts.contains("ghcr.io/routewright/") && !texts.contains(env!("CARGO_PKG_REPOSITORY")));
 }
 
 /// The package has the data for Artifact Hub, and verifies with the published key until it is changed.

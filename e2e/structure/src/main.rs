@@ -2,6 +2,8 @@
 //! Cargo itself refuses circles between crates.
 #![allow(clippy::print_stdout)]
 
+#[cfg(test)]
+mod offered;
 mod rules;
 mod source;
 

@@ -73,7 +73,7 @@ pub(crate) fn read_crate(
     Ok(modules)
 }
 
-fn is_for_tests(attributes: &[Attribute]) -> bool {
+pub(crate) fn is_for_tests(attributes: &[Attribute]) -> bool {
     let mut lists = attributes
         .iter()
         .filter_map(|attribute| attribute.meta.require_list().ok());

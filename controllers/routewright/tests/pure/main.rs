@@ -9,6 +9,7 @@
 
 mod docs;
 mod fuzz;
+mod offered;
 mod translate;
 mod tyk_translate;
 mod tyk_translate_statements;

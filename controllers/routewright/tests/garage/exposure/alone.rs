@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::support::*;
+use crate::support::*;
 
 #[tokio::test(start_paused = true)]
 async fn with_tyk_alone_no_request_names_a_kind_of_the_garage_half() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 const REVERTED: [&str; 1] = ["APPLY ingresses blog-website -> 200"];
 

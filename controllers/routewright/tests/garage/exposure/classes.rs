@@ -3,7 +3,7 @@
 use reconcile_kit::cache::Scope;
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 const PLAIN: &str = "True/Exposed: Ingress web/blog-website";
 

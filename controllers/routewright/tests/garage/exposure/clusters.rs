@@ -5,7 +5,7 @@ use std::time::Duration;
 use fake_apiserver::{Call, Verb};
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 const APPLIED: [&str; 2] = [
     "APPLY httproutes blog-website -> 200",

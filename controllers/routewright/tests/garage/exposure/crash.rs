@@ -4,7 +4,7 @@
 use fake_apiserver::{ApiServer, Crash, Matcher};
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 /// How a story begins and what happens then.
 struct Tale {

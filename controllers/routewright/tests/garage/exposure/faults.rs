@@ -28,7 +28,7 @@ use routewright_garage::{
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use super::support::*;
+use crate::support::*;
 
 const FAILED: [&str; 3] = [
     "APPLY ingresses blog-website -> 403",

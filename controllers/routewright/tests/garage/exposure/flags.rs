@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 #[tokio::test(start_paused = true)]
 async fn with_both_flags_off_no_request_names_either_kind() {

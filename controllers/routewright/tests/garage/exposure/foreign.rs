@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::support::*;
+use crate::support::*;
 
 /// A foreign Ingress or HTTPRoute named `web/blog-website`.
 fn squatter(kind: &str, owner: Value, labels: Value) -> Value {

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 /// The kinds of exposure that a bucket can select.
 const SELECTIONS: [&str; 5] = ["ingress", "gateway", "unset", "both", "neither"];

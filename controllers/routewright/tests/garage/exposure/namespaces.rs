@@ -5,7 +5,7 @@ use std::time::Duration;
 use fake_apiserver::Verb;
 use reconcile_kit::cache::Scope;
 
-use super::support::*;
+use crate::support::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_namespace_without_rights_does_not_stop_the_others_at_a_start() {

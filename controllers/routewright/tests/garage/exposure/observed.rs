@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 fn left_behind(story: &Story) -> Vec<String> {
     let mut events = story.events();

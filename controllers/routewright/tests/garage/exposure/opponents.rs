@@ -6,7 +6,7 @@ use std::time::Duration;
 use fake_apiserver::{Fault, Matcher, Times};
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 const HOUR: Duration = Duration::from_secs(3600);
 

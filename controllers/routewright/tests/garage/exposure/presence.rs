@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::support::*;
+use crate::support::*;
 
 const CRD: &str = "httproutes.gateway.networking.k8s.io";
 

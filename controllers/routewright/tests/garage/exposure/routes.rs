@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 const SAID: [&str; 1] = ["APPLY garagebuckets/status blog -> 200"];
 const GOOD: [(&str, &str); 2] = [("Accepted", "True"), ("ResolvedRefs", "True")];

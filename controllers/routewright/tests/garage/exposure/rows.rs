@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 #[tokio::test(start_paused = true)]
 async fn an_ingress_appears_when_it_is_asked_for_and_goes_when_it_is_not() {

@@ -5,7 +5,7 @@ use routewright::app::Options;
 use routewright_garage::facts::guards::Guards;
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 fn only(suffix: &str) -> Options {
     Options {

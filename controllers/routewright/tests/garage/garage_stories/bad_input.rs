@@ -10,7 +10,8 @@ use routewright_garage::{
 };
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 /// How often a fault is looked at while nothing changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -402,7 +403,7 @@ async fn bucket_with(fault: &str) -> (World, Story) {
             cluster["metadata"]["finalizers"] = json!(["example.org/held"]);
             vec![token(TOKEN), cluster]
         }
-        "a cluster with tiers names no token" => vec![super::support::cluster(), blog()],
+        "a cluster with tiers names no token" => vec![crate::support::cluster(), blog()],
         "a cluster with tiers names a Secret that does not exist" => vec![tiers(), blog()],
         "the cluster is in another namespace, without a grant" => vec![token(TOKEN), handle(), abroad()],
         "the grant is for another cluster, or for keys only" => {

@@ -6,7 +6,8 @@ use fake_apiserver::{Fault, Matcher, Times};
 use routewright_garage::admin::{BucketQuotas, GarageAdmin as _, WebsiteDocuments};
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 /// Annotations that this operator wrote come back as a change of the object.
 const LOOKED_AGAIN: &str = "GetBucketInfo";

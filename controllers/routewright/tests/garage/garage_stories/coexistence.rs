@@ -13,7 +13,8 @@ use kube::{
 use routewright::app::Options;
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 const OTHER: &str = "system:serviceaccount:garage:other-operator";
 const THEIRS: &str = "garagebucket.garage.rajsingh.info/finalizer";

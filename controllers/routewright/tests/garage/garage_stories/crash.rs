@@ -6,7 +6,8 @@ use std::time::Duration;
 use fake_apiserver::{Crash, Matcher};
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 struct Tale {
     name: &'static str,

@@ -14,7 +14,8 @@ use routewright_garage::{
 };
 use serde_json::json;
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 fn patches() -> Matcher {
     Matcher::writes().user(OPERATOR).resource("garagebuckets")
@@ -285,7 +286,7 @@ async fn a_token_is_kept_for_less_than_a_minute() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_with_tiers_is_told_which_of_its_own_fields_is_missing() {
     let world = World::new();
-    let mut story = world.story([super::support::cluster(), blog()]).await;
+    let mut story = world.story([crate::support::cluster(), blog()]).await;
     story.settle().await;
     let start = "False/ClusterNotReady: GarageCluster web/garage: spec.admin.adminTokenSecretRef: ";
     assert_eq!(

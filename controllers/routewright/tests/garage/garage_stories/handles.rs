@@ -8,7 +8,8 @@ use routewright_garage::{
 };
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 fn cluster(story: &Story) -> Option<Value> {
     story.server.get("GarageCluster", "web", "garage")
@@ -134,7 +135,7 @@ async fn a_garage_without_a_layout_is_running_and_says_so() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_with_tiers_and_a_handle_that_is_going_are_left_alone() {
-    for (object, deleted) in [(super::support::cluster(), false), (handle(), true)] {
+    for (object, deleted) in [(crate::support::cluster(), false), (handle(), true)] {
         let world = World::new();
         let mut object = object;
         object["metadata"]["finalizers"] = json!(["example.org/held"]);
@@ -249,7 +250,7 @@ async fn a_handle_that_refers_to_nothing_says_so_and_wakes_with_its_target() {
         )
     );
     // A target that lacks something is named, in the words of its own spec
-    let mut target = super::support::cluster();
+    let mut target = crate::support::cluster();
     target["metadata"]["name"] = json!("real");
     put(&story.server, target);
     story.settle().await;

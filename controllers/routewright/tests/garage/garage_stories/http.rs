@@ -15,7 +15,8 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::{support::*, tls, world::*};
+use super::world::*;
+use crate::{support::*, tls};
 
 const HEALTHY: &str = r#"{"status":"healthy","partitions":256,"partitionsQuorum":256}"#;
 

@@ -12,7 +12,8 @@ use routewright_garage::{
 };
 use serde_json::{Value, json};
 
-use super::{key_objects::*, support::*, world::*};
+use super::world::*;
+use crate::{key_objects::*, support::*};
 
 mod access;
 

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{rules::*, support::*, world::*};
+use super::{rules::*, world::*};
+use crate::support::*;
 
 pub(crate) fn pause(is_paused: bool) -> Value {
     json!({"metadata": {"annotations": {"routewright.dev/reconcile": is_paused.then_some("paused")}}})

@@ -3,7 +3,8 @@
 
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 /// A handle `storage/their-own`, Running by its own status, with this address.
 fn their_handle(url: &str) -> Value {

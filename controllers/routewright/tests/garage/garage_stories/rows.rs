@@ -691,7 +691,7 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
         })
     };
     let handle = typed(handle());
-    let controller = ClusterController(Arc::new(World::with(super::support::cluster())));
+    let controller = ClusterController(Arc::new(World::with(crate::support::cluster())));
     let report_on = |probed| {
         controller.report(
             &handle,
@@ -718,7 +718,7 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
     let error = ReconcileError::new(ErrorClass::Transient, "why");
     let report = controller.report(&handle, reconcile_kit::End::Failed(&error));
     assert!(report.untouched && report.notes.len() == 1, "{report:?}");
-    let tiers = typed(super::support::cluster());
+    let tiers = typed(crate::support::cluster());
     assert_eq!(
         controller.report(&tiers, reconcile_kit::End::Failed(&error)),
         Report::untouched(Outcome::Done)
@@ -743,7 +743,7 @@ fn the_admin_api_is_where_the_spec_says_or_behind_the_clusters_service() {
         }
     );
     let own = |admin: Value| {
-        let mut cluster = super::support::cluster();
+        let mut cluster = crate::support::cluster();
         cluster["spec"]["admin"] = admin;
         admin_spec(&typed(cluster), "k8s.test")
     };

@@ -7,7 +7,8 @@ use routewright_garage::{
 };
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 pub(crate) fn both_kinds() -> Value {
     json!({

@@ -6,7 +6,8 @@ use std::time::Duration;
 use reconcile_kit::cache::Scope;
 use serde_json::{Value, json};
 
-use super::{support::*, world::*};
+use super::world::*;
+use crate::support::*;
 
 /// The blog in namespace `storage`, with its cluster in `web`.
 fn abroad(spec: Value) -> Value {

@@ -2,7 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{key_objects::*, pause::pause, support::*, world::*};
+use super::{pause::pause, world::*};
+use crate::{key_objects::*, support::*};
 
 const BUCKET: (&str, &str) = ("GarageBucket", "blog");
 const KEY: (&str, &str) = ("GarageKey", "app");

@@ -19,7 +19,7 @@ use routewright_garage::{
 };
 use serde_json::{Value, json};
 
-use super::support::*;
+use crate::support::*;
 
 /// The admin token that the Garage accepts. The token must never appear outside the Secret.
 pub(crate) const TOKEN: &str = "tok3n-that-must-stay-secret";
@@ -327,7 +327,7 @@ pub(crate) fn handle() -> Value {
 
 /// The cluster `web/garage` with a tier, Running, and its token.
 pub(crate) fn tiers() -> Value {
-    let mut cluster = super::support::cluster();
+    let mut cluster = crate::support::cluster();
     cluster["spec"]["admin"] = json!({"adminTokenSecretRef": {"name": "garage-admin"}});
     cluster
 }

@@ -1,7 +1,7 @@
 //! Reads an object of the API server without the parts that a JSON decoder does not survive. Knows nothing of kinds.
 //!
 //! A schema with an open field lets any user store a megabyte of any shape. As a tree that takes up to a hundred times the
-//! memory of its text, and one object that is too deep fails its whole list (decision 46).
+//! memory of its text, and one object that is too deep fails its whole list.
 //!
 //! ```
 //! let deep = format!("{}{}", "[".repeat(1_000), "]".repeat(1_000));

@@ -1,7 +1,7 @@
 //! The part of an API's plan that exists only with extensions. Plain data: `model` decides it, `translate` writes it.
 //!
 //! A match without conditions is one public *leaf*. A match with conditions is an internal leaf, which a public *selector*
-//! reaches through a *dispatcher*. Decision 56 has the reasons.
+//! reaches through a *dispatcher*. "Ranked APIs" in docs/src/design.md has the reasons.
 
 use std::sync::Arc;
 

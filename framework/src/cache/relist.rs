@@ -1,4 +1,5 @@
-//! Begins a new list for a watch that is open, for a new leader (decision 44) or after the upgrade of a CRD. Never touches the store.
+//! Begins a new list for a watch that is open, for a new leader, whose watch may be dead, or after the upgrade of a CRD.
+//! Never touches the store.
 
 use std::time::Duration;
 

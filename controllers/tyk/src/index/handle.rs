@@ -195,7 +195,7 @@ impl Index {
     }
 
     /// Completes when answers can be given and none is older than the caches were at the call. A new leader waits for this:
-    /// an older answer would undo the last leader's writes to Tyk (decision 44).
+    /// an older answer would undo the last leader's writes to Tyk.
     pub(crate) async fn catch_up(&self) {
         if self.0.caches.is_some() {
             self.0.inbox.flush().await;

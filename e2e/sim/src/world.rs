@@ -311,7 +311,7 @@ impl World {
         let lease = format!("{}-leader", flags.instance);
         let is_deleted = self.server.get("Lease", OPERATOR_NAMESPACE, &lease).is_none();
         if is_deleted && !self.judge.leaders(&flags.instance).is_empty() {
-            // Nothing tells this process of the holder, which makes the Lease anew at its next renewal: decision 24.
+            // Nothing tells this process of the holder, which makes the Lease anew at its next renewal.
             self.judge.excuse(&flags.instance, self.now + FENCE);
         }
         let identity = format!("{who}-{}", one.boots);

@@ -315,7 +315,7 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
     }
     let recorded = text(bucket.status(), "/bucketId");
     if !flags.watches(cluster_of(bucket).0) {
-        // Decision 30: a cluster that the operator cannot see is not a missing one.
+        // A cluster that the operator cannot see is not a missing one.
         must.push(said("False", "ClusterNotVisible", ANY));
         return judge_said("buckets.ready", bucket, &must, judgement);
     }

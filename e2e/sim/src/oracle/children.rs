@@ -14,7 +14,7 @@ use super::{
 const ACME: &str = "/.well-known/acme-challenge/";
 const OUR_PREFIX: &str = "routewright.dev/";
 
-/// Decisions 1, 6, 9: the child is exactly what is wanted.
+/// The child is exactly what is wanted.
 pub(crate) fn judge_child(flags: &Flags, wanted: &Wanted<'_>, child: Object<'_>, judgement: &mut Judgement) {
     let (expected, found) = match wanted.kind {
         Kind::Ingress => (ingress_spec(wanted), normal_ingress(wanted, child.spec())),
@@ -46,7 +46,7 @@ fn ingress_spec(wanted: &Wanted<'_>) -> Value {
     spec
 }
 
-/// The live spec without what may differ: solver paths of cert-manager under our hosts (decision 10).
+/// The live spec without what may differ: solver paths of cert-manager under our hosts.
 fn normal_ingress(wanted: &Wanted<'_>, live: &Value) -> Value {
     let mut spec = live.clone();
     if let Some(rules) = spec.get_mut("rules").and_then(Value::as_array_mut) {
@@ -76,7 +76,7 @@ fn is_solver(path: &Value) -> bool {
     text(path, "/path").is_some_and(|path| path.starts_with(ACME))
 }
 
-/// Decision 1: all hostnames, one rule, a rewrite as soon as one hostname needs it.
+/// All hostnames, one rule, a rewrite as soon as one hostname needs it.
 fn route_spec(wanted: &Wanted<'_>) -> Value {
     let backend = &wanted.backend;
     let mut reference = json!({
@@ -241,7 +241,7 @@ struct ParentState {
     entries: usize,
 }
 
-/// Decision 7: every parentRef has an entry with Accepted and ResolvedRefs True at the route's generation.
+/// Every parentRef has an entry with Accepted and ResolvedRefs True at the route's generation.
 pub(crate) fn readiness(route: Object<'_>) -> Readiness {
     let parents = list(route.spec(), "/parentRefs").iter();
     let states: Vec<Readiness> = parents

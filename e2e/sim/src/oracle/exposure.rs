@@ -579,13 +579,13 @@ fn cross_namespace(bucket: Object<'_>, kind: Kind, cluster: Object<'_>) -> Optio
     abroad.then(|| Refusal::kept(Said::failed(&["namespace"])))
 }
 
-/// Decision 5: a connect-only cluster has no Service, so exposure needs backendRef.
+/// A connect-only cluster has no Service, so exposure needs backendRef.
 fn no_service(bucket: Object<'_>, site: &Site<'_>) -> Option<Refusal> {
     let own = !at(bucket.spec(), "/websiteExposure/backendRef").is_object();
     (own && site.connect_only).then(|| Refusal::kept(Said::failed(&["backendRef"])))
 }
 
-/// Decision 4: the alias that status records; reservations do not count.
+/// The alias that status records; reservations do not count.
 fn recorded_alias<'a>(bucket: Object<'a>) -> Option<&'a str> {
     let reserved = |alias: &&str| alias.starts_with("garage-rsv-") || alias.starts_with("cosi-rsv-");
     text(bucket.status(), "/globalAlias").filter(|alias| !reserved(alias))
@@ -704,7 +704,7 @@ impl<'a> Site<'a> {
         }
     }
 
-    /// Decisions 2, 3, 5: the hostnames, and the host to rewrite to, if one needs it.
+    /// The hostnames, and the host to rewrite to, if one needs it.
     fn hosts(
         &self,
         bucket: Object<'_>,
@@ -743,7 +743,7 @@ impl<'a> Site<'a> {
     }
 }
 
-/// Decision 6: the port of bindAddress, else bindPort, else 3902.
+/// The port of bindAddress, else bindPort, else 3902.
 fn web_port(spec: &Value) -> Result<i64, NotWanted> {
     let bind_port = at(spec, "/webApi/bindPort").as_i64().filter(|port| *port > 0);
     match text(spec, "/webApi/bindAddress") {
@@ -757,7 +757,7 @@ fn web_port(spec: &Value) -> Result<i64, NotWanted> {
     }
 }
 
-/// Decision 6: the cluster's own Service, or backendRef.
+/// The cluster's own Service, or backendRef.
 fn backend(bucket: Object<'_>, kind: Kind, site: &Site<'_>) -> Backend {
     let reference = at(bucket.spec(), "/websiteExposure/backendRef");
     let default_port = match kind {

@@ -219,7 +219,7 @@ fn judge_definition(
     );
 }
 
-/// Decision 22: whether the target has a Gateway of another controllerName whose class names an OperatorContext.
+/// Whether the target has a Gateway of another controllerName whose class names an OperatorContext.
 fn is_shared(
     world: &World<'_>,
     platform: &Platform<'_>,

@@ -70,7 +70,7 @@ impl Wanted {
 /// One entry of `matches`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Match {
-    /// For a regular expression, its literal folder (decision 56).
+    /// For a regular expression, its literal folder.
     pub(super) path: String,
     is_exact: bool,
     regex: Option<Wanted>,

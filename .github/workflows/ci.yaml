@@ -65,7 +65,7 @@ jobs:
             target
           key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}-{1}', github.run_id, github.run_attempt) || '' }}
   kind:
-    # The scenarios of docs/src/scenarios.md and the demos, on a cluster that the repository does not build.
+    # The scenarios that `cargo e2e scenarios` lists and the demos, on a cluster that the repository does not build.
     runs-on: ubuntu-24.04
     timeout-minutes: 170
     # This job has never run. Until it has passed once, its failure must not block a release.

@@ -1,4 +1,4 @@
-# Puts each known fault back, and fails if the simulator misses one: docs/src/simulator.md. Too slow for every commit.
+# Puts each known fault back, and fails if the simulator misses one: e2e/sim/README.md. Too slow for every commit.
 name: proof
 on:
   schedule:

@@ -7,7 +7,7 @@ use crate::error::{IoContext, Result};
 
 /// The scenarios that only the harness's own node can run, and what each needs. Any other scenario fails on an external
 /// cluster if it asks for the node.
-const LEFT_OUT: [(&str, &str); 8] = [
+const LEFT_OUT: [(&str, &str); 9] = [
     (
         "a_node_ends_with_its_owner_however_that_ends",
         "a new node, because it tests the node itself",
@@ -39,6 +39,10 @@ const LEFT_OUT: [(&str, &str); 8] = [
     (
         "beside_the_real_garage_operator_no_bucket_is_lost_or_doubled",
         "a binary of garage-operator, which it starts inside the node",
+    ),
+    (
+        "the_operator_keeps_what_every_released_version_stored",
+        "to write recorded objects into etcd, with their uids",
     ),
 ];
 

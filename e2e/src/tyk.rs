@@ -230,16 +230,29 @@ impl Tyk {
         self.cluster.apply(&list.to_string()).map(drop)
     }
 
+    /// The credential of the REST API.
+    pub fn secret(&self) -> &str {
+        &self.secret
+    }
+
     /// A request to the REST API, with the credential.
     ///
     /// # Errors
     /// When nothing answers.
     pub async fn rest(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Answer> {
+        let body = body.map(|b| b.to_string().into_bytes()).unwrap_or_default();
+        self.send(method, path, body).await
+    }
+
+    /// Sends a request like [`Tyk::rest`], with a body that need not be JSON.
+    ///
+    /// # Errors
+    /// When nothing answers.
+    pub async fn send(&self, method: &str, path: &str, body: Vec<u8>) -> Result<Answer> {
         let headers = [
             ("Host".to_owned(), "tyk".to_owned()),
             ("X-Tyk-Authorization".to_owned(), self.secret.clone()),
         ];
-        let body = body.map(|b| b.to_string().into_bytes()).unwrap_or_default();
         self.cluster
             .request(self.control, CONTROL, method, path, &headers, body)
             .await

@@ -1,0 +1,41 @@
+//! Starts this checkout's operator on what released operators stored. `records/NAME.json` holds the state that one of them left
+//! in Kubernetes, Tyk and Garage; `records/NAME.announced` lists what an upgrade from there may write.
+//!
+//! `RECORD=VERSION cargo e2e test upgrade` adds the records of a version instead (see `recorder`).
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing
+)]
+
+mod record;
+mod recorder;
+mod replay;
+mod restore;
+mod site;
+mod state;
+
+use routewright_e2e::scenario;
+
+#[tokio::test]
+async fn the_operator_keeps_what_every_released_version_stored() {
+    scenario(
+        "the_operator_keeps_what_every_released_version_stored",
+        async |s| {
+            let site = site::Site::start(&s).await?;
+            if let Ok(version) = std::env::var("RECORD") {
+                recorder::record_version(&site, &version).await?;
+                return Ok(());
+            }
+            // The records share their names and the cluster's id, so they take turns.
+            let names = record::list_names();
+            assert!(names.len() >= 3, "a released record is missing: {names:?}");
+            for name in names {
+                replay::upgrade_from(&site, &name).await?;
+            }
+            Ok(())
+        },
+    )
+    .await;
+}

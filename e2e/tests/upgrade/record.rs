@@ -1,0 +1,76 @@
+//! The files of the folder `records`.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+
+use routewright_e2e::cluster::repository;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::state::State;
+
+/// A value that is shorter than this stays on one line.
+const WIDTH: usize = 200;
+
+/// The state that one operator left.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Record {
+    /// The programs that took part.
+    pub(crate) about: String,
+    /// The operator's chart values.
+    pub(crate) values: Value,
+    pub(crate) stored: State,
+}
+
+fn folder() -> PathBuf {
+    repository().join("e2e/tests/upgrade/records")
+}
+
+pub(crate) fn list_names() -> BTreeSet<String> {
+    let files = fs::read_dir(folder())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    files
+        .filter_map(|file| Some(file.to_str()?.strip_suffix(".json")?.to_owned()))
+        .collect()
+}
+
+/// Returns the lines of `NAME.announced` without comments. A record without that file announces nothing.
+pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
+    let text = fs::read_to_string(folder().join(format!("{name}.announced"))).unwrap_or_default();
+    let lines = text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(str::to_owned).collect()
+}
+
+impl Record {
+    pub(crate) fn read(name: &str) -> Self {
+        serde_json::from_slice(&fs::read(folder().join(format!("{name}.json"))).unwrap()).unwrap()
+    }
+
+    pub(crate) fn write(&self, name: &str) {
+        let text = format_json(&serde_json::to_value(self).unwrap(), "");
+        fs::write(folder().join(format!("{name}.json")), text + "\n").unwrap();
+    }
+}
+
+/// Formats JSON with short values, and each entry of managedFields, on one line.
+fn format_json(value: &Value, indent: &str) -> String {
+    let (line, inner) = (value.to_string(), format!("{indent} "));
+    let format = |value| format_json(value, &inner);
+    let (open, parts, close): (_, Vec<String>, _) = match value {
+        _ if line.len() < WIDTH || value.get("fieldsV1").is_some() => return line,
+        Value::Array(items) => ('[', items.iter().map(format).collect(), ']'),
+        Value::Object(fields) => {
+            let field = |(key, value): (&String, _)| format!("{}: {}", Value::from(&**key), format(value));
+            ('{', fields.iter().map(field).collect(), '}')
+        }
+        _ => return line,
+    };
+    format!(
+        "{open}\n{inner}{}\n{indent}{close}",
+        parts.join(&format!(",\n{inner}"))
+    )
+}

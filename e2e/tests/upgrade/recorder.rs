@@ -1,0 +1,112 @@
+//! Leads an operator through the life of the folder `life`, and records what it stored. The operator and its CRDs are those of
+//! the checkout, unless `ROUTEWRIGHT_BINARY` names another binary and `RECORD_CRDS` a folder with its CRDs.
+
+use routewright_e2e::cluster::repository;
+use routewright_e2e::operator::{self, Operator};
+use routewright_e2e::{Result, sh, tools};
+use serde_json::{Value, json};
+
+use crate::record::Record;
+use crate::site::Site;
+use crate::state;
+
+/// Writes the record `VERSION`, and `VERSION-extensions` if that version has extensions.
+pub(crate) async fn record_version(site: &Site, version: &str) -> Result<()> {
+    if let Ok(folder) = std::env::var("RECORD_CRDS") {
+        site.cluster
+            .kubectl(["apply", "--server-side", "--force-conflicts", "-f", &folder])?;
+        site.cluster.established()?;
+    }
+    let help = sh::run(sh::command(operator::binary()?, ["run", "--help"]))?;
+    let on = json!({"enabled": true});
+    let base = json!({"ingress": on, "gatewayAPI": on, "garageBuckets": on, "tyk": on});
+    let mut values = base.clone();
+    if help.contains("--enable-garage-keys") {
+        values["garageKeys"] = on;
+    }
+    record(site, version, version, values).await?;
+    if help.contains("--tyk-extensions") {
+        let mut values = base;
+        values["tyk"]["extensions"] = json!(["all"]);
+        record(site, &format!("{version}-extensions"), version, values).await?;
+    }
+    Ok(())
+}
+
+async fn record(site: &Site, name: &str, version: &str, values: Value) -> Result<()> {
+    let mut operator = Operator::process(site.cluster, values.clone()).await?;
+    create_objects(site, &values).await?;
+    site.settle(&operator).await?;
+    edit_objects(site, &values).await?;
+    site.settle(&operator).await?;
+    operator.terminate()?;
+    let about = format!(
+        "Routewright {version} with Garage {} and {}. All credentials are throw-away values.",
+        tools::GARAGE,
+        site.tyk.which.name()
+    );
+    let stored = state::read(site, &operator).await?;
+    Record {
+        about,
+        values,
+        stored,
+    }
+    .write(name);
+    operator.restart()?;
+    site.delete_managed().await?;
+    site.clear(&state::read(site, &operator).await?).await
+}
+
+async fn create_objects(site: &Site, values: &Value) -> Result<()> {
+    let apply = |file: &str| {
+        let path = repository().join("e2e/tests/upgrade/life").join(file);
+        site.cluster.apply(&std::fs::read_to_string(path).unwrap())
+    };
+    let apply_secret = |ns: &str, name: &str, kind: &str, data: Value| {
+        let metadata = json!({"name": name, "namespace": ns});
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": kind, "stringData": data});
+        site.cluster.apply(&secret.to_string())
+    };
+    // rcgen's certificates are valid until the year 4096.
+    let tls = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
+    let pair = json!({"tls.crt": tls.cert.pem(), "tls.key": tls.signing_key.serialize_pem()});
+    apply_secret("tyk", "certificate", "kubernetes.io/tls", pair)?;
+    apply("base.yaml")?;
+    if values.get("garageKeys").is_some() {
+        let key = site.garage.create_key("made by hand").await?;
+        let credentials = json!({"access-key-id": key.id, "secret-access-key": key.secret});
+        apply_secret("storage", "handed-over", "Opaque", credentials)?;
+        apply("keys.yaml")?;
+    }
+    if values["tyk"].get("extensions").is_some() {
+        apply("extensions.yaml")?;
+    }
+    Ok(())
+}
+
+/// Renames a bucket, moves a route, deletes one of each, and rotates a key.
+async fn edit_objects(site: &Site, values: &Value) -> Result<()> {
+    let (storage, shop) = (&site.storage, &site.shop);
+    storage
+        .merge("GarageBucket", "docs", json!({"spec": {"globalAlias": "docs"}}))
+        .await?;
+    shop.merge(
+        "HTTPRoute",
+        "pages",
+        json!({"spec": {"hostnames": ["www.example.com"]}}),
+    )
+    .await?;
+    for (stage, kind) in [(storage, "GarageBucket"), (shop, "HTTPRoute")] {
+        stage.delete(kind, "short-lived").await?;
+        stage.gone(kind, "short-lived").await?;
+    }
+    if values.get("garageKeys").is_some() {
+        let rotate = json!({"metadata": {"annotations": {"routewright.dev/rotate": "1"}}});
+        storage.merge("GarageKey", "author", rotate).await?;
+        let has_overlap = |key: &Value| key.pointer("/status/overlapEndsAt").map(drop);
+        storage
+            .until("rotated", "GarageKey", "author", has_overlap)
+            .await?;
+    }
+    Ok(())
+}

@@ -535,7 +535,8 @@ async fn a_field_comes_when_the_crd_has_it() {
     ])));
     server.cut_watches("sites");
     server.edit("Site", "shop", "a", json!({"spec": {"text": "6"}}));
-    tokio::time::sleep(HOUR).await;
+    // A requeue has a jitter of a tenth.
+    tokio::time::sleep(HOUR + HOUR / 10).await;
     quiet(&server).await;
     assert_eq!(
         place(&server, "a"),

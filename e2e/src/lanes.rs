@@ -50,12 +50,12 @@ type Durations = BTreeMap<String, u64>;
 impl<'a> Lanes<'a> {
     /// For tests whose servers are inside their process.
     pub(crate) fn in_process(filter: &'a [String]) -> Self {
-        Self::new(2, 3, filter, Vec::new())
+        Self::new(2, 2, filter, Vec::new())
     }
 
     /// For programs that start a node each. Programs that share an external cluster run one after the other.
     pub(crate) fn on_nodes(filter: &'a [String], environment: Vec<(&'static str, OsString)>) -> Self {
-        let mut lanes = Self::new(4, 4, filter, environment);
+        let mut lanes = Self::new(3, 3, filter, environment);
         if external::is_selected() {
             lanes.lanes = 1;
         }

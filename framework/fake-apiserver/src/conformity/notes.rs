@@ -154,7 +154,7 @@ pub struct Notes {
     lines: Vec<String>,
     uids: Vec<String>,
     versions: Vec<String>,
-    last_version: BTreeMap<String, String>,
+    last_seen: BTreeMap<String, Value>,
 }
 
 impl Notes {
@@ -165,7 +165,7 @@ impl Notes {
             lines: Vec::new(),
             uids: Vec::new(),
             versions: Vec::new(),
-            last_version: BTreeMap::new(),
+            last_seen: BTreeMap::new(),
         }
     }
 
@@ -321,10 +321,9 @@ impl Notes {
         }
         let meta = &json["metadata"];
         let key = format!("{}/{}", json["kind"], meta["name"]);
-        let version = seen.version();
-        let change = match self.last_version.insert(key, version.clone()) {
+        let change = match self.last_seen.insert(key, json.clone()) {
             None => "new",
-            Some(old) if old == version => "same",
+            Some(old) if is_same_version(&old, json, &self.versions) => "same",
             Some(_) => "changed",
         };
         let mut out = format!("version {change}");
@@ -576,4 +575,45 @@ fn replace_word(line: &str, word: &str, with: &str, not_before: &[char], not_aft
     }
     out.push_str(rest);
     out
+}
+
+/// Whether a write stored nothing new. A write whose changes the server discards still stamps its entry in managedFields, so it
+/// gets a new version exactly if a second has begun since the last stamp. Notes must not depend on that. `seen` has the versions of all
+/// answers in order: a change that was undone meanwhile leaves only a stamp too, but also a version between the two.
+fn is_same_version(old: &Value, new: &Value, seen: &[String]) -> bool {
+    let without_stamps = |object: &Value| {
+        let mut object = object.clone();
+        object["metadata"]["resourceVersion"].take();
+        if let Some(entries) = object["metadata"]["managedFields"].as_array_mut() {
+            for entry in entries.iter_mut() {
+                entry["time"].take();
+            }
+            entries.sort_by_key(Value::to_string);
+        }
+        object
+    };
+    let [before, after] = [old, new].map(|object| object["metadata"]["resourceVersion"].as_str());
+    let is_next = seen.iter().rev().nth(1).map(String::as_str) == before;
+    before == after || (is_next && without_stamps(old) == without_stamps(new))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::is_same_version;
+
+    #[test]
+    fn a_new_stamp_alone_is_no_new_version() {
+        let object = |version: &str, time: &str, size: u8| {
+            let entries = json!([{"manager": "x", "time": time}]);
+            json!({"metadata": {"resourceVersion": version, "managedFields": entries}, "spec": {"size": size}})
+        };
+        let old = object("1", "10:00:00", 1);
+        let seen = ["1", "2", "3"].map(str::to_owned);
+        assert!(is_same_version(&old, &old, &seen[..1]));
+        assert!(is_same_version(&old, &object("2", "10:00:01", 1), &seen[..2]));
+        assert!(!is_same_version(&old, &object("2", "10:00:01", 2), &seen[..2]));
+        assert!(!is_same_version(&old, &object("3", "10:00:01", 1), &seen));
+    }
 }

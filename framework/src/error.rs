@@ -6,7 +6,7 @@
 //! assert_eq!(text, "dial 10.0.0.2:443 failed");
 //! ```
 
-use std::{borrow::Cow, time::Duration};
+use std::{borrow::Cow, error::Error, time::Duration};
 
 use kube::core::Status;
 
@@ -57,6 +57,14 @@ impl ErrorClass {
             Self::NotReady => "not_ready",
         }
     }
+
+    /// The least pause before a watch, discovery or the election asks again.
+    pub(crate) fn least_pause(self) -> Duration {
+        match self {
+            Self::RateLimited(Some(delay)) => delay.min(LONGEST_PAUSE),
+            _ => Duration::ZERO,
+        }
+    }
 }
 
 /// A failed reconcile. The message must be stable (no ids, times, attempt numbers): it may end up on a condition.
@@ -67,7 +75,7 @@ pub struct ReconcileError {
     pub class: ErrorClass,
     /// Describes the failure. Names the object and the remedy, if one exists.
     pub message: String,
-    /// The whole text behind the message, where that left out volatile parts. For the log only.
+    /// The volatile parts that the message left out, or the cause of a failed connection. For the log only.
     pub detail: Option<Box<str>>,
     /// The latest requeue that the rest of the reconcile needs, whatever the class.
     pub no_later_than: Option<Duration>,
@@ -94,7 +102,7 @@ impl ReconcileError {
             kube::Error::Api(status) if !text.contains(status.message.trim()) => {
                 Some(bounded(&status.message, MAX_SERVER_TEXT).into())
             }
-            _ => None,
+            _ => describe_cause(error).map(Into::into),
         };
         Self {
             detail,
@@ -104,6 +112,8 @@ impl ReconcileError {
     }
 }
 
+/// The longest delay that the API server's flow control asks for. A proxy that asks for more must not blind the operator.
+const LONGEST_PAUSE: Duration = Duration::from_secs(32);
 /// The API limit of a condition's `message`, in bytes.
 pub const MAX_MESSAGE: usize = 32_768;
 /// A text of the API server is cut to this many bytes.
@@ -296,6 +306,39 @@ pub fn classify(error: &kube::Error) -> (ErrorClass, String) {
             server_text(&other.to_string()).into_owned(),
         ),
     }
+}
+
+/// Like [`classify`], with the cause of a failed connection. For logs and probes: a condition keeps the shorter text.
+pub(crate) fn classify_with_cause(error: &kube::Error) -> (ErrorClass, String) {
+    let (class, text) = classify(error);
+    match describe_cause(error) {
+        Some(cause) => (class, format!("{text}: {cause}")),
+        None => (class, text),
+    }
+}
+
+/// Returns the chain of causes of a failed connection, without the parts that change with each try.
+fn describe_cause(error: &kube::Error) -> Option<String> {
+    let first: &(dyn Error + 'static) = match error {
+        kube::Error::Service(inner) if !inner.is::<ReconcileError>() => inner.as_ref(),
+        kube::Error::HyperError(inner) => inner,
+        kube::Error::ReadEvents(inner) => inner,
+        _ => return None,
+    };
+    let mut text = String::new();
+    for cause in std::iter::successors(Some(first), |&cause| cause.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text = if text.is_empty() {
+                cause
+            } else {
+                format!("{text}: {cause}")
+            };
+        }
+    }
+    // rustls adds the current time to an expired certificate.
+    let stable = text.split(": verification time").next().unwrap_or_default();
+    Some(server_text(stable).into_owned())
 }
 
 /// Class of an error answer by (code, reason, causes).

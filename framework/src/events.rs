@@ -21,7 +21,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 
-use crate::error::{bounded, classify};
+use crate::error::{bounded, classify_with_cause};
 
 /// Publishes events. A trait, so that layers can be tested alone. A failure never fails the reconcile.
 #[async_trait]
@@ -96,7 +96,7 @@ impl EventSink for KubeEvents {
         };
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         if let Err(error) = recorder.publish(&event, about).await {
-            self.warn(&note.reason, &classify(&error).1);
+            self.warn(&note.reason, &classify_with_cause(&error).1);
         } else {
             self.problem.lock().take();
         }

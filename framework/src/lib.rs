@@ -30,6 +30,7 @@ mod plan;
 pub mod prelude;
 mod process;
 pub mod pruned;
+mod refusal;
 mod request;
 pub mod run;
 pub mod slot;
@@ -48,6 +49,7 @@ pub use outcome::{HoldReason, Outcome};
 pub use owner::OwnerPatch;
 pub use per_object::PerObject;
 pub use plan::{Applied, Plan, Settled, Verdict};
+pub use refusal::{RetryAfterLayer, RetryAfterService};
 pub use request::{BoxReconcile, Patched, Patches, Request};
 pub use status::{
     Condition, ConditionStatus, Entries, Entry, Limits, Note, Report, StatusContract, StatusField,

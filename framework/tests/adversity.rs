@@ -520,7 +520,7 @@ async fn a_bad_value_of_one_object_costs_no_other_its_field() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_field_comes_when_the_crd_has_it() {
+async fn an_omitted_field_is_tried_again_after_an_hour_if_nothing_watches_the_crd() {
     let server = server();
     server.serve(sites_with(schema::object([("kind", schema::string())])));
     let (_triggers, _stop) = start_childless(&server, Counting, CONTRACT);

@@ -10,6 +10,8 @@ use crate::{cause::Cause, kinds::ResourceDef};
 pub(crate) enum Failure {
     /// `404 page not found` as text: the path is not served.
     Text404,
+    /// The 429 of flow control: text, and the seconds only in `Retry-After`.
+    Throttled(u32),
     /// A `Status` object. Boxed: it is much larger than the other answers.
     Status(Box<StatusBody>),
 }
@@ -67,12 +69,13 @@ impl Failure {
     pub(crate) fn code(&self) -> StatusCode {
         let code = match self {
             Failure::Text404 => 404,
+            Failure::Throttled(_) => 429,
             Failure::Status(body) => body.code,
         };
         StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 
-    /// Returns the `Status` object, or `None` for the plain-text answer.
+    /// Returns the `Status` object, or `None` for a plain-text answer.
     pub(crate) fn json(&self) -> Option<Value> {
         let Failure::Status(body) = self else { return None };
         let mut status = json!({

@@ -139,7 +139,7 @@ impl Matcher {
 pub enum Fault {
     /// Refused with 409 Conflict ("has been modified"); nothing is done.
     Conflict,
-    /// Refused with 429 and `Retry-After` in seconds; nothing is done.
+    /// Refused as by flow control: 429, a text body, and the delay only in the header `Retry-After`. Nothing is done.
     TooManyRequests {
         /// Seconds.
         retry_after: u32,

@@ -179,6 +179,13 @@ impl Reply {
                     status.retry_after,
                     whole(Bytes::from(value.to_string())),
                 ),
+                (_, Failure::Throttled(seconds)) => (
+                    "text/plain; charset=utf-8",
+                    Some(*seconds),
+                    whole(Bytes::from_static(
+                        b"Too many requests, please try again later.\n",
+                    )),
+                ),
                 _ => (
                     "text/plain; charset=utf-8",
                     None,
@@ -208,12 +215,7 @@ fn failure_of(fault: &Fault, def: Option<&ResourceDef>, call: &Call) -> Option<F
                 "the object has been modified; please apply your changes to the latest version and try again",
             ),
         },
-        Fault::TooManyRequests { retry_after } => Failure::new(
-            429,
-            "TooManyRequests",
-            "the server has received too many requests and has asked us to try again later",
-        )
-        .retry_after(*retry_after),
+        Fault::TooManyRequests { retry_after } => Failure::Throttled(*retry_after),
         Fault::Status(code) => match code {
             400 => Failure::bad_request("the server could not understand the request"),
             401 => Failure::new(401, "Unauthorized", "Unauthorized"),

@@ -133,12 +133,13 @@ async fn faults_hit_what_they_match_as_often_as_they_say() {
         Fault::TooManyRequests { retry_after: 3 },
         Times::Count(1),
     );
-    let Err(kube::Error::Api(status)) = api.list(&ListParams::default()).await else {
-        panic!("not refused")
-    };
+    let request = http::Request::get("/api/v1/configmaps").body(Vec::new().into());
+    let (head, body) = server.client().send(request.unwrap()).await.unwrap().into_parts();
+    assert_eq!(head.status, 429);
+    assert_eq!(head.headers["retry-after"], "3");
     assert_eq!(
-        (status.code, status.details.clone().unwrap().retry_after_seconds),
-        (429, 3)
+        body.collect_bytes().await.unwrap(),
+        "Too many requests, please try again later.\n"
     );
 }
 

@@ -18,7 +18,7 @@ pub enum Change<K> {
         /// The last cached version.
         old: Arc<K>,
     },
-    /// The first full list is in the store and was delivered.
+    /// The first full list is in the store and was delivered, or a refused namespace is permitted again.
     Ready,
     /// The watch was stopped and its store dropped. Listeners must draw no conclusions about the objects.
     Stopped,

@@ -100,7 +100,7 @@ impl<K: Cached> Handle<K> {
     }
 
     /// Adds a listener. The listener first receives the present state (`Applied` for each object, and `Ready` if the cache
-    /// has synced), then every change. `Ready` comes again when a refused namespace has been listed. The listener runs with
+    /// has synced), then every change. `Ready` comes again when a refused namespace is permitted. The listener runs with
     /// a lock held: it must be quick and must not start, stop or listen to the same watch. It may query the watch freely.
     pub fn listen(&self, listener: Listener<K>) -> WatchGuard {
         let mut gate = self.0.gate.lock();
@@ -117,6 +117,21 @@ impl<K: Cached> Handle<K> {
             // Outside of the lock: the listener may own a guard of this watch.
             drop(removed);
         })
+    }
+
+    /// Begins a new list, unless the watch is stopped. Listeners hear of every object, even at the same resourceVersion.
+    pub fn refresh(&self) {
+        if let Some(writer) = &mut self.0.gate.lock().writer {
+            self.0.relists.send_modify(|count| *count += 1);
+            writer.distrust_versions_until(*self.0.relists.borrow());
+        }
+    }
+
+    /// Finds out whether the watch of a namespace is still permitted. The API server checks that only when a request begins.
+    pub(crate) fn verify_permission(&self, namespace: Option<&str>) {
+        if let Some(writer) = &self.0.gate.lock().writer {
+            writer.reopen(namespace);
+        }
     }
 
     /// Returns the current failure of the watch.

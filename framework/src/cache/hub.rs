@@ -47,11 +47,8 @@ trait AnyWatch: Any + Send + Sync {
 
 impl<K: Cached> AnyWatch for Handle<K> {
     fn refresh_if_kind(&self, kind: &str) {
-        if self.0.label.kind == kind
-            && let Some(writer) = &mut self.0.gate.lock().writer
-        {
-            self.0.relists.send_modify(|count| *count += 1);
-            writer.distrust_versions_until(*self.0.relists.borrow());
+        if self.0.label.kind == kind {
+            self.refresh();
         }
     }
 

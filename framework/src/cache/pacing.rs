@@ -1,5 +1,6 @@
 //! One paced client per watch, for the gaps of kube's `watcher`: it re-opens a watch that ends at once without a pause, waits
-//! without end for an answer that never begins, and notices a dead connection after 295 s only.
+//! without end for an answer that never begins, notices a dead connection after 295 s only, reads an error answer as a stream
+//! of events, and logs a missing permission at every try.
 
 use std::{
     pin::Pin,
@@ -9,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::Request;
+use http::{Request, Response};
 use http_body::Frame;
 use kube::{Client, client::Body};
 use parking_lot::Mutex;
@@ -17,10 +18,12 @@ use tokio::{
     sync::watch,
     time::{Instant, Sleep, sleep_until, timeout},
 };
+use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use tower::BoxError;
 
 use crate::backoff::doubled;
-use crate::error::{ErrorClass, ReconcileError};
+use crate::error::{ErrorClass, ReconcileError, classify};
+use crate::refusal::read_refusal;
 
 /// The head of an answer must come within this time; the API server answers a watch at once.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
@@ -36,26 +39,39 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(90);
 /// A watch that has been open for this long works.
 const OPEN: Duration = Duration::from_secs(5);
 
-/// Signals the start time of the open watch request to its loop.
+/// Connects the open watch request with its loop.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pulse(watch::Sender<Option<Instant>>);
+pub(crate) struct Pulse {
+    began: watch::Sender<Option<Instant>>,
+    /// The token that ends the open request, and the time when [`Pulse::reopen`] last did that.
+    end: Arc<Mutex<(CancellationToken, Option<Instant>)>>,
+}
 
 impl Pulse {
+    /// Ends the open request, at most once per [`SERIES`]. The watch resumes where it was.
+    pub(crate) fn reopen(&self) {
+        let (token, last) = &mut *self.end.lock();
+        if last.is_none_or(|last| last.elapsed() >= SERIES) {
+            *last = Some(Instant::now());
+            std::mem::take(token).cancel();
+        }
+    }
+
     fn record_start(&self) -> Instant {
         let now = Instant::now();
-        self.0.send_replace(Some(now));
+        self.began.send_replace(Some(now));
         now
     }
 
     /// The watch that began then has ended, or is known to work.
     fn clear_start(&self, began: Instant) {
-        self.0
+        self.began
             .send_if_modified(|now| now.take_if(|now| *now == began).is_some());
     }
 
     /// Completes once per watch, when it has been open for a while.
     pub(crate) async fn stays_open(&self) {
-        let mut began = self.0.subscribe();
+        let mut began = self.began.subscribe();
         loop {
             // The sender lives as long as `self`.
             let Some(since) = *began.borrow_and_update() else {
@@ -120,10 +136,12 @@ pub(crate) fn paced(client: &Client, metadata_only: bool, pulse: &Pulse) -> Clie
                 let start = pace.lock().next_start(Instant::now());
                 sleep_until(start).await;
             }
-            match timeout(ANSWER_LIMIT, client.send(request)).await {
-                Ok(Ok(answer)) if watches && answer.status().is_success() => {
+            let end = pulse.end.lock().0.clone();
+            match timeout(ANSWER_LIMIT, send(&client, request)).await {
+                Ok(Ok(answer)) if watches => {
                     let open = OpenWatch {
                         began: pulse.record_start(),
+                        end: Box::pin(end.cancelled_owned()),
                         pulse,
                         silence: None,
                     };
@@ -132,9 +150,7 @@ pub(crate) fn paced(client: &Client, metadata_only: bool, pulse: &Pulse) -> Clie
                         watch: Some(open),
                     }))
                 }
-                Ok(answer) => answer
-                    .map(|answer| answer.map(|inner| ResponseBody { inner, watch: None }))
-                    .map_err(BoxError::from),
+                Ok(answer) => answer.map(|answer| answer.map(|inner| ResponseBody { inner, watch: None })),
                 Err(_) => Err(BoxError::from(ReconcileError::new(
                     ErrorClass::Timeout,
                     "the API server did not begin to answer in time",
@@ -143,6 +159,16 @@ pub(crate) fn paced(client: &Client, metadata_only: bool, pulse: &Pulse) -> Clie
         }
     });
     Client::new(service, namespace)
+}
+
+/// Turns an error answer into an error of our own type, which kube passes on without logging it.
+async fn send(client: &Client, request: Request<Body>) -> Result<Response<Body>, BoxError> {
+    let answer = client.send(request).await?;
+    if answer.status().is_success() {
+        return Ok(answer);
+    }
+    let (class, text) = classify(&kube::Error::Api(read_refusal(answer).await?.boxed()));
+    Err(ReconcileError::new(class, text).into())
 }
 
 /// Body of an answer; that of a watch fails when bookmarks stop coming.
@@ -155,6 +181,7 @@ struct ResponseBody {
 struct OpenWatch {
     pulse: Pulse,
     began: Instant,
+    end: Pin<Box<WaitForCancellationFutureOwned>>,
     /// Armed by the first bookmark.
     silence: Option<Pin<Box<Sleep>>>,
 }
@@ -194,6 +221,9 @@ impl http_body::Body for ResponseBody {
             let data = frame.as_ref().and_then(|f| f.as_ref().ok()?.data_ref());
             open.record_frame(data);
             return Poll::Ready(frame.map(|frame| frame.map_err(BoxError::from)));
+        }
+        if open.end.as_mut().poll(cx).is_ready() {
+            return Poll::Ready(None);
         }
         let Some(silence) = &mut open.silence else {
             return Poll::Pending;

@@ -23,7 +23,7 @@ use super::{
     scope::{Scope, Selector},
 };
 use crate::backoff::{Backoff, Jitter};
-use crate::error::classify;
+use crate::error::{ErrorClass, classify_with_cause};
 use crate::kind::ApiKind;
 use crate::metrics::{KindLabel, Metrics};
 
@@ -91,9 +91,15 @@ struct ApiStates {
     snapshot: ArcSwap<Snapshot>,
     changed: watch::Sender<u64>,
     metrics: Option<Metrics>,
+    /// Signals that the schema of a kind may have changed.
+    schemas: parking_lot::Mutex<HashMap<ApiKind, watch::Sender<()>>>,
 }
 
 impl ApiStates {
+    fn schema_signal(&self, kind: ApiKind) -> watch::Sender<()> {
+        self.schemas.lock().entry(kind).or_default().clone()
+    }
+
     fn set(&self, kind: ApiKind, state: ApiState) {
         let mut changed = false;
         self.snapshot.rcu(|old| {
@@ -160,7 +166,8 @@ impl Presence {
                 )
             });
             if let Some(crd) = &crd {
-                let task = tokio::spawn(relist_after_upgrades(crd.clone(), kind, hub.relister()));
+                let schema = apis.schema_signal(kind);
+                let task = tokio::spawn(relist_after_upgrades(crd.clone(), kind, hub.relister(), schema));
                 self.tasks.lock().push(AbortOnDropHandle::new(task));
             }
             groups
@@ -208,6 +215,11 @@ impl Presence {
     /// Counts changes; wakes at each.
     pub fn changed(&self) -> watch::Receiver<u64> {
         self.apis.changed.subscribe()
+    }
+
+    /// Wakes after the CRD of a followed kind was upgraded or deleted.
+    pub(crate) fn schema_changed(&self, kind: ApiKind) -> watch::Receiver<()> {
+        self.apis.schema_signal(kind).subscribe()
     }
 }
 
@@ -287,10 +299,13 @@ fn build_crd_listener<K>(changed: Arc<Notify>, listed: Arc<Notify>) -> Listener<
 
 /// Lists a kind again after each change of its CRD's spec. An open watch keeps the old schema for a moment, and prunes the new
 /// fields of the objects written meanwhile. The next watch resumes behind those writes, so the cache would lack the fields.
-async fn relist_after_upgrades(crd: CrdWatch, kind: ApiKind, relister: Relister) {
+async fn relist_after_upgrades(crd: CrdWatch, kind: ApiKind, relister: Relister, schema: watch::Sender<()>) {
     let upgraded = Arc::new(Notify::new());
-    let signal = Arc::clone(&upgraded);
+    let (signal, deleted) = (Arc::clone(&upgraded), schema.clone());
     let _guard = crd.listen(Box::new(move |change| {
+        if matches!(change, Change::Deleted { .. }) {
+            deleted.send_replace(());
+        }
         if let Change::Applied { old: Some(old), new } = change
             && old.metadata.generation != new.metadata.generation
             && new.metadata.deletion_timestamp.is_none()
@@ -301,6 +316,7 @@ async fn relist_after_upgrades(crd: CrdWatch, kind: ApiKind, relister: Relister)
     loop {
         upgraded.notified().await;
         tokio::time::sleep(RELIST_AFTER).await;
+        schema.send_replace(());
         relister.refresh_kind(kind);
     }
 }
@@ -346,7 +362,7 @@ async fn follow_group(client: Client, apis: Arc<ApiStates>, mut members: Vec<Fol
                         }
                     }
                 }
-                Err(error) => {
+                Err((class, error)) => {
                     if problem.as_ref() != Some(&error) {
                         tracing::warn!(
                             group,
@@ -355,7 +371,7 @@ async fn follow_group(client: Client, apis: Arc<ApiStates>, mut members: Vec<Fol
                         );
                         problem = Some(error);
                     }
-                    sooner(backoff.next_wait());
+                    sooner(backoff.next_wait().max(class.least_pause()));
                 }
             }
         }
@@ -385,7 +401,11 @@ async fn follow_group(client: Client, apis: Arc<ApiStates>, mut members: Vec<Fol
 }
 
 /// Kinds (with plural) of a group version; none if it is not served at all.
-async fn discover(client: &Client, group: &str, version: &str) -> Result<Vec<(String, String)>, String> {
+async fn discover(
+    client: &Client,
+    group: &str,
+    version: &str,
+) -> Result<Vec<(String, String)>, (ErrorClass, String)> {
     let asked = async {
         if group.is_empty() {
             client.list_core_api_resources(version).await
@@ -396,10 +416,10 @@ async fn discover(client: &Client, group: &str, version: &str) -> Result<Vec<(St
         }
     };
     match timeout(ANSWER_LIMIT, asked).await {
-        Err(_) => Err("no answer in time".to_owned()),
+        Err(_) => Err((ErrorClass::Timeout, "no answer in time".to_owned())),
         Ok(Ok(list)) => Ok(list.resources.into_iter().map(|r| (r.kind, r.name)).collect()),
         // Only the API server's own "not found" is an answer.
         Ok(Err(kube::Error::Api(status))) if status.code == 404 => Ok(Vec::new()),
-        Ok(Err(error)) => Err(classify(&error).1),
+        Ok(Err(error)) => Err(classify_with_cause(&error)),
     }
 }

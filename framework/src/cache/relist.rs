@@ -1,22 +1,20 @@
-//! Begins a new list for a watch that is open, for a new leader, whose watch may be dead, or after the upgrade of a CRD.
+//! Decides when a watch that is open lists again: for a new leader, whose watch may be dead, or after the upgrade of a CRD.
 //! Never touches the store.
 
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream::BoxStream};
+use futures::stream::BoxStream;
 use kube::runtime::watcher::{Error, Event};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until},
 };
 
 use crate::backoff::{Backoff, Jitter};
-use crate::error::{ErrorClass, classify};
+use crate::error::ErrorClass;
 
 /// First and longest pause after a list that failed.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
-/// The longest wait for the first page. The open watch is not read meanwhile.
-const PAGE_LIMIT: Duration = Duration::from_secs(15);
 
 pub(super) type Events<K> = BoxStream<'static, Result<Event<K>, Error>>;
 
@@ -26,6 +24,7 @@ pub(crate) struct Relist {
     served: u64,
     not_before: Instant,
     backoff: Backoff,
+    failure: Option<String>,
 }
 
 impl Relist {
@@ -36,6 +35,7 @@ impl Relist {
             served: 0,
             not_before: Instant::now(),
             backoff: Backoff::new(BACKOFF.0, BACKOFF.1, Jitter::random()),
+            failure: None,
         }
     }
 
@@ -46,7 +46,7 @@ impl Relist {
 
     /// Records that a list begins for another reason; it serves every request so far.
     pub(crate) fn serve_all(&mut self) {
-        self.served = *self.requests.borrow();
+        self.served = self.requested();
     }
 
     /// Completes when a request is open and the pause after a failure is over.
@@ -56,22 +56,25 @@ impl Relist {
         sleep_until(self.not_before).await;
     }
 
-    /// Returns the first event after `Init` of a new watcher, and its other events; `None` if its list fails.
-    pub(crate) async fn begin<K: 'static>(&mut self, events: Events<K>) -> Option<(Event<K>, Events<K>)> {
-        let requests = *self.requests.borrow();
-        let mut events = events.skip(1).boxed();
-        match timeout(PAGE_LIMIT, events.next()).await {
-            Ok(Some(Ok(first))) => {
-                self.served = requests;
-                self.backoff.reset();
-                return Some((first, events));
-            }
+    /// The count of requests so far.
+    pub(crate) fn requested(&self) -> u64 {
+        *self.requests.borrow()
+    }
+
+    /// Records that the first page of the list for this count of `requests` has arrived.
+    pub(crate) fn record_begin(&mut self, requests: u64) {
+        self.served = requests;
+        self.backoff.reset();
+        self.failure = None;
+    }
+
+    /// Records that the list for this count of `requests` failed. Returns whether the failure differs from the last one.
+    pub(crate) fn record_failure(&mut self, requests: u64, class: ErrorClass, message: &str) -> bool {
+        match class {
             // A retry cannot fix a missing permission.
-            Ok(Some(Err(Error::InitialListFailed(error)))) if classify(&error).0 == ErrorClass::Forbidden => {
-                self.served = requests;
-            }
-            _ => self.not_before = Instant::now() + self.backoff.next_wait(),
+            ErrorClass::Forbidden => self.served = requests,
+            _ => self.not_before = Instant::now() + self.backoff.next_wait().max(class.least_pause()),
         }
-        None
+        self.failure.replace(message.to_owned()).as_deref() != Some(message)
     }
 }

@@ -14,6 +14,7 @@ use super::{
     decode::{DecodeFailure, Decoded},
     health::{Problem, SourceStatus},
     objects::ObjectSet,
+    pacing::Pulse,
     store::{Cache, Cached, ObjectName},
 };
 use crate::error::ErrorClass;
@@ -44,6 +45,9 @@ struct SourceProgress {
     refusals: u32,
     /// The count of relists when the last complete list began.
     relists: u64,
+    /// The namespace was refused after its first list, and has not worked since.
+    has_lost_permission: bool,
+    pulse: Pulse,
 }
 
 impl<K: Cached> StoreWriter<K> {
@@ -86,6 +90,32 @@ impl<K: Cached> StoreWriter<K> {
         }
     }
 
+    pub(super) fn set_pulse(&mut self, source: usize, pulse: Pulse) {
+        if let Some(source) = self.sources.get_mut(source) {
+            source.pulse = pulse;
+        }
+    }
+
+    /// Opens the watch request that covers this namespace again.
+    pub(super) fn reopen(&self, namespace: Option<&str>) {
+        let statuses = self.cache.sources.lock();
+        for (source, status) in self.sources.iter().zip(statuses.iter()) {
+            if status.namespace.is_none() || status.namespace.as_deref() == namespace {
+                source.pulse.reopen();
+            }
+        }
+    }
+
+    /// Tells the listeners if a namespace that works had lost its permission. No event of an object reports that.
+    pub(super) fn announce_permission(&mut self, source: usize, notify: Broadcast<'_, K>) {
+        let source = self.sources.get_mut(source);
+        if source.is_some_and(|source| std::mem::take(&mut source.has_lost_permission))
+            && self.first_list.is_none()
+        {
+            notify(Change::Ready);
+        }
+    }
+
     /// Records the health of one namespace and logs each change.
     pub(super) fn set_problem(&mut self, source: usize, problem: Option<Problem>) {
         let mut sources = self.cache.sources.lock();
@@ -97,6 +127,7 @@ impl<K: Cached> StoreWriter<K> {
             _ => 0,
         };
         status.refused = this.refusals >= REFUSALS_MEAN_FORBIDDEN;
+        this.has_lost_permission |= status.synced && this.refusals > 0;
         if status.problem == problem {
             return;
         }

@@ -28,7 +28,7 @@ use super::{
     watch::SharedWatch,
 };
 use crate::backoff::{Backoff, Jitter};
-use crate::error::{ErrorClass, classify, classify_status};
+use crate::error::{ErrorClass, classify_status, classify_with_cause};
 
 /// First wait after a failed watch or list, and the longest one.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(15));
@@ -66,6 +66,9 @@ impl<K: Cached> WatchLoop<'_, K> {
         let mut backoff = Backoff::new(BACKOFF.0, BACKOFF.1, Jitter::random());
         loop {
             let pulse = Pulse::default();
+            self.watch.write_store(self.epoch, |writer, _| {
+                writer.set_pulse(self.source, pulse.clone())
+            });
             let run = self.follow_events(
                 &pulse,
                 self.build_watcher_factory(namespace.clone(), pulse.clone()),
@@ -118,13 +121,9 @@ impl<K: Cached> WatchLoop<'_, K> {
                                 backoff.reset();
                             }
                             // The open watch stays until the new list has begun to arrive: it may be a healthy one.
-                            () = relist.due() => match relist.begin(open()).await {
-                                Some((first, rest)) => {
-                                    (events, listing) = (rest, true);
-                                    self.apply_event(Event::Init);
-                                    break Some(Ok(first));
-                                }
-                                None => self.record_relist(relist.served()),
+                            () = relist.due() => if let Some((first, rest)) = self.begin_relist(&mut relist, open()).await {
+                                (events, listing) = (rest, true);
+                                break Some(Ok(first));
                             },
                         }
                     }
@@ -164,12 +163,41 @@ impl<K: Cached> WatchLoop<'_, K> {
                             _ => BACKOFF.1,
                         };
                         self.record_failure(class, message);
-                        sleep(backoff.next_wait_up_to(limit)).await;
+                        sleep(backoff.next_wait_up_to(limit).max(class.least_pause())).await;
                     }
                 }
             }
             sleep(backoff.next_wait()).await;
         }
+    }
+
+    /// Returns the first event after `Init` of a new watcher, and its other events. A failure is no problem of the open
+    /// watch, so it is only counted and logged.
+    async fn begin_relist(
+        &self,
+        relist: &mut Relist,
+        events: Events<Decoded<K>>,
+    ) -> Option<(Event<Decoded<K>>, Events<Decoded<K>>)> {
+        let requests = relist.requested();
+        let mut events = events.skip(1).boxed();
+        // The open watch is not read meanwhile: its events could be newer than the list.
+        let (class, message) = match timeout(LIST_LIMIT, events.next()).await {
+            Ok(Some(Ok(first))) => {
+                relist.record_begin(requests);
+                self.apply_event(Event::Init);
+                return Some((first, events));
+            }
+            Ok(Some(Err(error))) => classify_failure(&error),
+            Ok(None) | Err(_) => (ErrorClass::Timeout, "the list stopped half-way".to_owned()),
+        };
+        let watch = self.watch;
+        watch.metrics.watch_errors.get_or_create(&watch.label).inc();
+        if relist.record_failure(requests, class, &message) {
+            let (kind, class) = (&watch.label.kind, class.label());
+            tracing::warn!(%kind, class, "a new list fails, and the open watch stays: {message}");
+        }
+        self.record_relist(relist.served());
+        None
     }
 
     fn apply_event(&self, event: Event<Decoded<K>>) {
@@ -187,7 +215,10 @@ impl<K: Cached> WatchLoop<'_, K> {
 
     fn record_success(&self) {
         let watch = self.watch;
-        watch.write_store(self.epoch, |writer, _| writer.set_problem(self.source, None));
+        watch.write_store(self.epoch, |writer, notify| {
+            writer.set_problem(self.source, None);
+            writer.announce_permission(self.source, notify);
+        });
         if let Ok(now) = SystemTime::now().duration_since(UNIX_EPOCH) {
             let last_event = watch.metrics.watch_last_event.get_or_create(&watch.label);
             last_event.set(now.as_secs_f64());
@@ -207,17 +238,17 @@ impl<K: Cached> WatchLoop<'_, K> {
 fn classify_failure(error: &watcher::Error) -> (ErrorClass, String) {
     match error {
         watcher::Error::InitialListFailed(e) => {
-            let (class, text) = classify(e);
+            let (class, text) = classify_with_cause(e);
             (class, format!("list: {text}"))
         }
         watcher::Error::WatchStartFailed(e) | watcher::Error::WatchFailed(e) => {
             let (class, text) = match e {
-                // The text body of a 404 or 5xx is parsed as an event: says nothing about what is served.
+                // For example the page of a proxy.
                 kube::Error::SerdeError(_) => (
                     ErrorClass::Transient,
                     "the answer is no stream of events".to_owned(),
                 ),
-                e => classify(e),
+                e => classify_with_cause(e),
             };
             (class, format!("watch: {text}"))
         }

@@ -216,13 +216,13 @@ pub(super) fn to_failure(error: WriteError, target: Target<'_>) -> ChildState {
         let text = format!("{target} was changed or replaced meanwhile");
         return ChildState::Failed(ErrorClass::Conflict, text);
     };
-    // The detail differs between attempts, so it goes only to the log.
+    // The detail may differ between attempts, so it goes only to the log.
     if let Some(detail) = &error.detail {
         tracing::info!(
             kind = target.kind.kind,
             namespace = target.namespace,
             name = target.name,
-            "the API server said: {detail}"
+            "the cause of the error: {detail}"
         );
     }
     ChildState::Failed(error.class, error.message)

@@ -15,6 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::memory::ChildKey;
 use crate::cache::Child;
 use crate::cache::pacing::{Pulse, paced};
+use crate::error::classify;
 
 /// How many names are watched at the most.
 pub const MAX_WATCHES: usize = 256;
@@ -144,7 +145,13 @@ async fn watch_name(client: Client, key: ChildKey, wake: Wake, seen: Seen) {
             Err(error) => {
                 record_seen(&seen, None);
                 tracing::debug!(kind = key.kind.kind, name = key.name, %error, "watch on a foreign object");
-                tokio::time::sleep(pause).await;
+                let asked = match &error {
+                    watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error) => {
+                        classify(error).0.least_pause()
+                    }
+                    _ => Duration::ZERO,
+                };
+                tokio::time::sleep(pause.max(asked)).await;
                 pause = (pause * 2).min(Duration::from_secs(60));
             }
         }

@@ -3,7 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
-use kube::{Resource, core::NamespaceResourceScope, runtime::reflector::ObjectRef};
+use kube::{
+    Resource,
+    core::{NamespaceResourceScope, ObjectMeta},
+    runtime::reflector::ObjectRef,
+};
 
 use super::{
     manager::Operator,
@@ -218,6 +222,13 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
     /// Writes the status of one object at most once per `interval`, for values that change in bursts.
     pub fn status_interval(mut self, interval: Duration) -> Self {
         self.registration.status_interval = Some(interval);
+        self
+    }
+
+    /// Forces the status of the objects that `is_forced` selects, if the contract's mode is `Apply`. For a status that
+    /// another operator may own on some objects only.
+    pub fn force_status_if(mut self, is_forced: fn(&ObjectMeta) -> bool) -> Self {
+        self.registration.is_forced = is_forced;
         self
     }
 

@@ -20,6 +20,7 @@ mod endpoints;
 mod error;
 mod manager;
 mod presence_trigger;
+mod recovery;
 mod registration;
 mod settings;
 

@@ -3,9 +3,16 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
+use kube::core::ObjectMeta;
 use parking_lot::Mutex;
 
-use super::{context::Context, error::StartError, manager::Operator, presence_trigger::PresenceTrigger};
+use super::{
+    context::Context,
+    error::StartError,
+    manager::Operator,
+    presence_trigger::PresenceTrigger,
+    recovery::{on_permission, retry_omitted_fields, verify_permission_after_refusal},
+};
 use crate::cache::{ApiState, Cached, Change, Child, Handle, SourceStatus, WatchGuard};
 use crate::children::blocker::Blockers;
 use crate::children::caches::ChildCaches;
@@ -83,6 +90,7 @@ pub(super) struct Registration<C: Controller> {
     pub resync: Option<Duration>,
     pub timeouts: Timeouts,
     pub status_interval: Option<Duration>,
+    pub is_forced: fn(&ObjectMeta) -> bool,
 }
 
 impl<C: Controller> Registration<C> {
@@ -105,6 +113,7 @@ impl<C: Controller> Registration<C> {
             resync: None,
             timeouts: Timeouts::default(),
             status_interval: None,
+            is_forced: |_| false,
         }
     }
 
@@ -127,7 +136,11 @@ impl<C: Controller> Registration<C> {
         context.on_gone::<C>(Arc::new(parts.forget()));
         let most = context.concurrency().saturating_mul(OWNER_PATCH_FACTOR);
         let writer = self.limit_writes(&context, most, KubeOwnerWriter(context.client.clone()));
-        let stack = build(parts, writer);
+        let schema = context.presence.schema_changed(kind);
+        let (reporter, queue) = (Arc::clone(&parts.reporter), self.queue.clone());
+        let omitted = retry_omitted_fields(schema, reporter, self.objects.clone(), queue);
+        operator.tasks.push(omitted.boxed());
+        let stack = verify_permission_after_refusal(build(parts, writer), self.objects.clone());
         operator.listeners.extend(self.attach_listeners(&written));
         let watches = self.resolve_dependencies(operator, &trigger);
         if operator.is_followed(&kind) && !self.requires.contains(&kind) {
@@ -161,6 +174,10 @@ impl<C: Controller> Registration<C> {
             let trigger = written.without_echoes(on_change_of_self(&self.queue, matters));
             guards.push(self.objects.listen(trigger));
         }
+        guards.push(
+            self.objects
+                .listen(on_permission(self.objects.clone(), self.queue.clone())),
+        );
         guards
     }
 
@@ -239,7 +256,9 @@ impl<C: Controller> Registration<C> {
             context.concurrency(),
             KubeStatusWriter(context.client.clone()),
         );
-        let mut reporter = Reporter::new(contract, writer, Arc::new(context.events::<C>())).sharing(written);
+        let mut reporter = Reporter::new(contract, writer, Arc::new(context.events::<C>()))
+            .sharing(written)
+            .forcing(self.is_forced);
         if let Some(interval) = self.status_interval {
             reporter = reporter.paced(interval);
         }

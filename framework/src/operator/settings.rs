@@ -16,8 +16,10 @@ use super::{
 use crate::{
     cache::{Presence, Scope, WatchHub},
     metrics::Metrics,
+    refusal::RetryAfterLayer,
     run::{
         Clients, Leadership, LeaseConfig, WriteGuard,
+        client::rebuild,
         leadership::lease_client,
         worker::{CONCURRENCY, DRAIN},
     },
@@ -136,7 +138,10 @@ impl OperatorBuilder {
             (Some(lease), ApiAccess::Config(config)) => {
                 Leadership::start(lease, lease_client(config)?, &metrics)?
             }
-            (Some(lease), ApiAccess::Client(client)) => Leadership::start(lease, client.clone(), &metrics)?,
+            (Some(lease), ApiAccess::Client(client)) => {
+                let client = rebuild(client.clone()).with_layer(&RetryAfterLayer).build();
+                Leadership::start(lease, client, &metrics)?
+            }
             (None, _) => {
                 metrics.leader.set(1);
                 Leadership::always()
@@ -151,7 +156,7 @@ impl OperatorBuilder {
     }
 
     /// Uses the caller's parts as they are, for tests that control the network or the Lease. `leadership` replaces
-    /// [`leader_election`](Self::leader_election), and the clients need their own [`WriteGuard`].
+    /// [`leader_election`](Self::leader_election), and the clients need their own [`WriteGuard`] and [`RetryAfterLayer`].
     pub fn connect_with(self, clients: Clients, leadership: Leadership, metrics: Metrics) -> Operator {
         let hub = WatchHub::new(clients.watch.clone(), metrics.clone());
         leadership.relist_on_takeover(&hub);

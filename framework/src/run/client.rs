@@ -3,14 +3,19 @@
 
 use std::time::Duration;
 
-use kube::{Client, Config, client::ClientBuilder};
+use http::{Request, Response};
+use kube::{
+    Client, Config,
+    client::{Body, ClientBuilder},
+};
+use tower::util::BoxService;
 
-use super::write_guard::WriteGuard;
-use crate::metrics::Metrics;
+use super::{
+    transport::{build_probing, limit_reads},
+    write_guard::WriteGuard,
+};
+use crate::{metrics::Metrics, refusal::RetryAfterLayer};
 
-/// A server that does not go on answering for this long is given up: without it a dead connection holds a request for the
-/// whole time of its reconcile. Not for watches, which are quiet by nature; the hub notices when bookmarks stop coming.
-const READ_LIMIT: Duration = Duration::from_secs(30);
 /// A server that does not go on reading for this long is given up.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -38,12 +43,9 @@ impl From<Client> for Clients {
 impl Clients {
     /// Counts and guards the requests of an existing client.
     pub fn around(client: Client, metrics: &Metrics, guard: &WriteGuard) -> Self {
-        let namespace = client.default_namespace().to_owned();
-        let send = tower::service_fn(move |request| {
-            let client = client.clone();
-            async move { client.send(request).await }
-        });
-        let counted = ClientBuilder::new(send, namespace).with_layer(&metrics.api_layer());
+        let counted = rebuild(client)
+            .with_layer(&RetryAfterLayer)
+            .with_layer(&metrics.api_layer());
         counted.with_layer(&guard.layer()).build().into()
     }
 
@@ -57,16 +59,29 @@ impl Clients {
         config.connect_timeout = Some(CONNECT_LIMIT);
         config.write_timeout = Some(WRITE_LIMIT);
         config.read_timeout = None;
-        let build = |config: Config| {
-            let counted = ClientBuilder::try_from(config)?.with_layer(&metrics.api_layer());
+        // First, because kube's builder installs the TLS provider of the process.
+        let api = ClientBuilder::try_from(config.clone())?.with_layer(&tower::layer::layer_fn(limit_reads));
+        let [api, watch] = [api, build_probing(config)?].map(|client| {
+            let counted = client
+                .with_layer(&RetryAfterLayer)
+                .with_layer(&metrics.api_layer());
             // Outermost, so that a refused write is not counted.
-            Ok::<_, kube::Error>(counted.with_layer(&guard.layer()).build())
-        };
-        let watch = build(config.clone())?;
-        config.read_timeout = Some(READ_LIMIT);
-        let api = build(config)?;
+            counted.with_layer(&guard.layer()).build()
+        });
         Ok(Self { watch, api })
     }
+}
+
+/// Starts a client that sends through an existing one.
+pub(crate) fn rebuild(
+    client: Client,
+) -> ClientBuilder<BoxService<Request<Body>, Response<Body>, kube::Error>> {
+    let namespace = client.default_namespace().to_owned();
+    let send = tower::service_fn(move |request| {
+        let client = client.clone();
+        async move { client.send(request).await }
+    });
+    ClientBuilder::new(BoxService::new(send), namespace)
 }
 
 #[cfg(test)]
@@ -81,7 +96,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::run::{Leadership, probes};
+    use crate::run::{Leadership, probes, transport::READ_LIMIT};
 
     #[tokio::test]
     async fn a_write_into_a_silent_connection_ends() {

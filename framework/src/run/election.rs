@@ -26,7 +26,7 @@ use super::{
     lease_config::LeaseConfig,
 };
 use crate::backoff::{Backoff, Jitter};
-use crate::error::{ErrorClass, classify};
+use crate::error::{ErrorClass, classify_with_cause};
 
 /// No answer to a request within this time counts as a failure, or earlier if the fence leaves less room for another try.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
@@ -350,7 +350,13 @@ impl Candidate {
         } else {
             AWAY_LIMIT
         };
-        self.backoff.next_wait_up_to(limit)
+        let pause = self.backoff.next_wait_up_to(limit);
+        // A holder that waited as long as the server asks would lose its Lease.
+        if claim.is_fresh() {
+            pause
+        } else {
+            pause.max(class.least_pause())
+        }
     }
 
     fn record_success(&mut self) {
@@ -399,7 +405,7 @@ async fn await_answer<T>(
             Err(Failure::Gone)
         }
         Ok(Err(error)) => {
-            let (class, text) = classify(&error);
+            let (class, text) = classify_with_cause(&error);
             Err(Failure::Other(class, text))
         }
         Err(_) => Err(Failure::Other(

@@ -22,7 +22,9 @@ use super::{
     claim::{Claim, FenceClock, LeaderState},
     election::{Candidate, RELEASE_LIMIT, WallClock, wall_clock},
 };
-use crate::{backoff::Jitter, cache::WatchHub, layers::leader_gate::Lease, metrics::Metrics};
+use crate::{
+    backoff::Jitter, cache::WatchHub, layers::leader_gate::Lease, metrics::Metrics, refusal::RetryAfterLayer,
+};
 
 /// A client for the Lease alone: no retries of its own. The election limits the wait for each answer.
 ///
@@ -34,7 +36,9 @@ pub fn lease_client(config: &Config) -> Result<Client, kube::Error> {
     config.connect_timeout = Some(Duration::from_secs(2));
     config.read_timeout = None;
     config.write_timeout = Some(Duration::from_secs(2));
-    Ok(ClientBuilder::try_from(config)?.build())
+    Ok(ClientBuilder::try_from(config)?
+        .with_layer(&RetryAfterLayer)
+        .build())
 }
 
 /// Whether this process leads. Cheap to clone and to ask.

@@ -46,6 +46,7 @@ mod script;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod unit;
 pub mod worker;
 pub mod workqueue;

@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use kube::Client;
+use kube::{Client, core::ObjectMeta};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -49,6 +49,8 @@ pub struct Reporter {
     mistyped: PerObject<RefusedPaths>,
     /// The resourceVersion, body and warning of a write that another manager's ownership refused.
     refused: PerObject<(String, Value, Note)>,
+    /// The objects whose status is applied with force although the contract's mode is `Apply`.
+    is_forced: fn(&ObjectMeta) -> bool,
     interval: Option<Duration>,
     /// The earliest time of the next write. Empty without an `interval`.
     next_write: PerObject<Instant>,
@@ -75,6 +77,7 @@ impl Reporter {
             undeclared: Mutex::default(),
             mistyped: PerObject::default(),
             refused: PerObject::default(),
+            is_forced: |_| false,
             interval: None,
             next_write: PerObject::default(),
         }
@@ -99,6 +102,33 @@ impl Reporter {
     pub fn paced(mut self, interval: Duration) -> Self {
         self.interval = Some(interval);
         self
+    }
+
+    /// Uses [`StatusMode::Force`] instead of [`StatusMode::Apply`] for the objects that `is_forced` selects.
+    #[must_use]
+    pub fn forcing(mut self, is_forced: fn(&ObjectMeta) -> bool) -> Self {
+        self.is_forced = is_forced;
+        self
+    }
+
+    /// Forgets the paths that the installed schema refused. Returns whether any were omitted.
+    pub(crate) fn forget_schema(&self) -> bool {
+        let undeclared = std::mem::take(&mut *self.undeclared.lock());
+        let mistyped = self.mistyped.count();
+        self.mistyped.retain(|_| false);
+        !undeclared.is_empty() || mistyped > 0
+    }
+
+    /// Returns the contract with the mode for this object.
+    fn contract_for(&self, meta: &ObjectMeta) -> StatusContract {
+        let mode = match self.contract.mode {
+            StatusMode::Apply if (self.is_forced)(meta) => StatusMode::Force,
+            mode => mode,
+        };
+        StatusContract {
+            mode,
+            ..self.contract
+        }
     }
 
     /// Drops the state of a deleted object.
@@ -213,7 +243,8 @@ impl StatusWrite<'_> {
         is_paced: bool,
     ) -> Result<Reported, ReconcileError> {
         let (reporter, id, target) = (self.reporter, self.id, self.target);
-        let (contract, events, writer) = (&reporter.contract, &reporter.events, &reporter.writer);
+        let contract = &reporter.contract_for(object.meta());
+        let (events, writer) = (&reporter.events, &reporter.writer);
         let overwrites = &reporter.memory.overwrites;
         self.warn_of_overflows(whole);
         let mut has_removed = false;
@@ -423,7 +454,7 @@ impl StatusWrite<'_> {
             namespace = target.namespace,
             name = target.name,
             paths,
-            "the installed CRD {what}: left out for an hour; upgrade the CRD"
+            "the installed CRD {what}, so it is left out; upgrade the CRD"
         );
         Ok(())
     }

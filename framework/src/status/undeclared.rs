@@ -1,5 +1,6 @@
 //! Remembers the status paths that the installed schema refuses, so that reports omit them: undeclared fields for all
-//! objects, mistyped values for one object. Each expires after an hour, because the CRD may be upgraded. Sends no request.
+//! objects, mistyped values for one object. Each expires after an hour, in case nothing reports an upgrade of the CRD.
+//! Sends no request.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -54,6 +55,10 @@ impl RefusedPaths {
             });
         }
         is_new
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Returns the refused paths of an uncut report, each with its expiry.

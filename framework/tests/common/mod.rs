@@ -303,7 +303,8 @@ impl Operator {
     }
 
     pub fn start_with(server: &ApiServer, outside: Option<Outside>) -> Self {
-        let client = server.client_as(USER);
+        let client = kube::client::ClientBuilder::new(server.service_as(USER), "default");
+        let client = client.with_layer(&reconcile_kit::RetryAfterLayer).build();
         let metrics = Metrics::new("lab");
         let hub = WatchHub::new(client.clone(), metrics.clone());
         let ours = Selector::labels("app.kubernetes.io/managed-by=lab");

@@ -1,6 +1,9 @@
 //! Counts the failures of each object, and turns them into the delay of its retry. Calls no service.
 
-use std::time::Duration;
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    time::Duration,
+};
 
 use tokio::time::Instant;
 
@@ -16,6 +19,8 @@ struct ObjectFailures {
     /// Reports with [`Outcome::Failed`] since the last success. They delay no trigger.
     reported: u32,
     errors: Option<ErrorStreak>,
+    /// The hash of the detail that was logged last.
+    detail: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,8 +74,8 @@ impl FailureCounts {
             }
             Err(error) => {
                 let retry = self.record_error(id, begun, &error);
-                if let Some(detail) = &error.detail {
-                    tracing::info!(error = %error, "the API server said: {detail}");
+                if let Some(detail) = error.detail.as_ref().filter(|detail| self.is_news(id, detail)) {
+                    tracing::info!(error = %error, "the cause of the error: {detail}");
                 }
                 tracing::debug!(class = error.class.label(), retry = ?retry, error = %error, "reconcile failed");
                 Outcome::Failed {
@@ -79,6 +84,12 @@ impl FailureCounts {
                 }
             }
         }
+    }
+
+    /// Whether the detail of an error differs from the last one of this object.
+    fn is_news(&self, id: ObjectId<'_>, detail: &str) -> bool {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(detail);
+        id.find(&self.0, |known| std::mem::replace(&mut known.detail, hash)) != Some(hash)
     }
 
     /// Counts an error of the reconcile that started at `begun`, and returns the delay of the retry.

@@ -8,7 +8,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::common::{ClusterReference, Open, SecretKeyReference, conditions, unless_false};
+use crate::common::{ClusterReference, Open, SecretKeyReference, add_field, conditions, unless_false};
 
 /// Desired state of a GarageCluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -129,7 +129,7 @@ pub struct ConnectTo {
 /// Web API of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true), transform = add_scheme)]
 pub struct WebApi {
     /// Whether the cluster serves websites; true when left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,6 +150,15 @@ pub struct WebApi {
     /// Whether Garage adds the host to its metrics. Carried only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_host_to_metrics: Option<bool>,
+}
+
+/// The field has no type, because this open object has always admitted any value for it.
+fn add_scheme(schema: &mut schemars::Schema) {
+    let field = serde_json::json!({
+        "description": "`http` or `https`: the scheme of status.websiteUrl of the buckets; `http` when left out.",
+        "x-kubernetes-preserve-unknown-fields": true,
+    });
+    add_field(schema, "scheme", field);
 }
 
 /// S3 API of the cluster.

@@ -101,6 +101,13 @@ impl From<Open> for Value {
     }
 }
 
+/// Adds a field to the schema alone: a new field of a struct would break the programs that build one.
+pub(crate) fn add_field(schema: &mut Schema, name: &str, field: Value) {
+    if let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) {
+        fields.insert(name.to_owned(), field);
+    }
+}
+
 /// Reads a part whose presence matters. `false` counts as absent: an older version of the kind, kept by a CRD that
 /// preserves unknown fields, switches such a part by a boolean.
 pub(crate) fn unless_false<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Open>, D::Error> {

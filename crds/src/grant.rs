@@ -1,13 +1,17 @@
 //! `GarageReferenceGrant`: consent, in the namespace of the target, to be referred to from another namespace.
+//!
+//! The entries are open. The API server would drop a misspelt `name` or `matchLabels` from a closed one, and the grant would
+//! cover more than its author meant. The operator sees the field instead, and the grant permits nothing.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use crate::common::Open;
+use crate::common::{Open, add_field};
 
-/// The references that may lead into the namespace of this grant.
+/// The references that may lead into the namespace of this grant. A grant with an unknown field permits nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "garage.rajsingh.info",
@@ -41,13 +45,14 @@ pub struct GarageReferenceGrantSpec {
 /// Source of a permitted reference.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
 #[x_kube(validation = (
     "has(self.__namespace__) != has(self.namespaceSelector)",
     "spec.from: set exactly one of namespace and namespaceSelector",
 ))]
 pub struct GrantFrom {
-    /// Kind of the referring object.
-    #[schemars(extend("enum" = ["GarageKey", "GarageBucket", "GarageAdminToken"]))]
+    /// Kind of the referring object. Routewright has no GarageAdminToken and no GarageReplication.
+    #[schemars(extend("enum" = ["GarageKey", "GarageBucket", "GarageAdminToken", "GarageReplication"]))]
     pub kind: String,
     /// Namespace of the referring object, by name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,12 +60,14 @@ pub struct GrantFrom {
     pub namespace: Option<String>,
     /// Namespace of the referring object, by its labels. An empty selector selects every namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
     pub namespace_selector: Option<LabelSelector>,
 }
 
 /// Target of a permitted reference.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true), transform = add_adoption)]
 pub struct GrantTo {
     /// Kind of the target.
     #[schemars(extend("enum" = ["GarageCluster", "GarageBucket", "GarageKey"]))]
@@ -69,4 +76,18 @@ pub struct GrantTo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub name: Option<String>,
+}
+
+fn add_adoption(schema: &mut schemars::Schema) {
+    let scope = json!({
+        "description": "For a GarageCluster. `Cluster` lets the GarageBuckets adopt, by spec.bucketId, every bucket that no \
+                        other GarageBucket has. `Referenced` when left out: they adopt only the buckets in bucketIds.",
+        "type": "string", "enum": ["Referenced", "Cluster"],
+    });
+    let ids = json!({
+        "description": "For a GarageCluster. Ids of the buckets that the GarageBuckets may adopt, for example in a restore.",
+        "type": "array", "items": {"type": "string", "maxLength": 64},
+    });
+    add_field(schema, "bucketScope", scope);
+    add_field(schema, "bucketIds", ids);
 }

@@ -166,6 +166,7 @@ impl<'de> Deserialize<'de> for Withheld {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(transform = add_website_url)]
 pub struct SecretTemplate {
     /// Name of the Secret, in the namespace of this object; metadata.name when left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -222,6 +223,31 @@ pub struct SecretTemplate {
     /// Further entries, copied as they are. Every reader of this object sees them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub additional_data: Option<BTreeMap<String, String>>,
+}
+
+/// Adds fields to the schema alone: a new field of the struct would break the programs that build one.
+fn add_website_url(schema: &mut schemars::Schema) {
+    let Some(fields) = schema
+        .get_mut("properties")
+        .and_then(|fields| fields.as_object_mut())
+    else {
+        return;
+    };
+    for (name, type_, description) in [
+        (
+            "includeWebsiteUrl",
+            "boolean",
+            "Whether the Secret has the URL of the bucket's website. Needs exactly one entry in bucketPermissions, with bucketRef.",
+        ),
+        (
+            "websiteUrlKey",
+            "string",
+            "Entry with the URL of the website; `website-url` when left out.",
+        ),
+    ] {
+        let field = schemars::json_schema!({"description": description, "type": type_, "nullable": true});
+        fields.insert(name.to_owned(), field.into());
+    }
 }
 
 /// Permissions on one bucket: exactly one of bucketRef, bucketId and globalAlias names it.

@@ -26,6 +26,7 @@ pub mod common;
 pub mod generate;
 pub mod grant;
 pub mod key;
+mod managed;
 mod object;
 pub mod reference;
 pub mod rules;

@@ -47,7 +47,7 @@ pub const TYK_GROUP: &str = "tyk.tyk.io";
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true), transform = crate::managed::add_managed)]
 pub struct OperatorContextSpec {
     /// Connection to Tyk, written out. Counts only in the context of a GatewayClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,6 +73,7 @@ pub struct OperatorContextSpec {
 /// Settings of the Tyk gateways behind a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = add_gateway_fields)]
 pub struct GatewaySettings {
     /// The gateways set `ignore_canonical_mime_header_key`. The extension `header-add` needs this setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -90,6 +91,27 @@ pub struct GatewaySettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16), inner(range(min = 1, max = 65535)))]
     pub reserved_ports: Option<Vec<i32>>,
+}
+
+/// Adds fields to the schema alone: a new field of the struct would break the programs that build one.
+fn add_gateway_fields(schema: &mut schemars::Schema) {
+    let switch = |description: &str| serde_json::json!({"description": description, "type": "boolean", "nullable": true});
+    let javascript = "The gateways set `enable_jsvm`. With any extension, redirects then keep path and query as they were sent.";
+    let marker = "Each Pod of an open-source gateway answers `GET /routewright-ready` for the host `routewright_ready` with 200 once it has all routes. Use that as its readiness probe.";
+    let service = serde_json::json!({
+        "description": "The Service of the gateways' control API, if the URL does not name it. Each of its Pods is kept in sync.",
+        "type": "object", "nullable": true, "required": ["name"],
+        "properties": {
+            "name": {"description": "The name of the Service.", "type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"},
+            "namespace": {"description": "The context's own namespace when left out.", "type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}});
+    if let Some(fields) = schema
+        .get_mut("properties")
+        .and_then(|fields| fields.as_object_mut())
+    {
+        fields.insert("javascript".to_owned(), switch(javascript));
+        fields.insert("readinessMarker".to_owned(), switch(marker));
+        fields.insert("controlServiceRef".to_owned(), service);
+    }
 }
 
 /// The data plane of the Gateways that match all of `gateways`, `selector` and `namespaceSelector`. An entry without

@@ -209,6 +209,9 @@ spec:
                       Lower case, or Garage never matches it. `.<cluster>.<namespace>.svc` when left out.
                     maxLength: 253
                     type: string
+                  scheme:
+                    description: "`http` or `https`: the scheme of status.websiteUrl of the buckets; `http` when left out."
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
             type: object

@@ -278,6 +278,22 @@ spec:
                   Settings of the Tyk gateways that extensions need and that Tyk does not report.
                   Ignored in the context of a Gateway.
                 properties:
+                  controlServiceRef:
+                    description: >-
+                      The Service of the gateways' control API, if the URL does not name it. Each of
+                      its Pods is kept in sync.
+                    properties:
+                      name:
+                        description: The name of the Service.
+                        pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
+                        type: string
+                      namespace:
+                        description: The context's own namespace when left out.
+                        pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
                   hopPort:
                     description: >-
                       A port that `ports_whitelist` allows for `http` and that no Service exposes.
@@ -286,10 +302,21 @@ spec:
                     maximum: 65535
                     minimum: 1
                     type: integer
+                  javascript:
+                    description: >-
+                      The gateways set `enable_jsvm`. With any extension, redirects then keep path
+                      and query as they were sent.
+                    type: boolean
                   rawHeaderNames:
                     description: >-
                       The gateways set `ignore_canonical_mime_header_key`. The extension `header-add`
                       needs this setting.
+                    type: boolean
+                  readinessMarker:
+                    description: >-
+                      Each Pod of an open-source gateway answers `GET /routewright-ready` for the
+                      host `routewright_ready` with 200 once it has all routes. Use that as its readiness
+                      probe.
                     type: boolean
                   reservedPorts:
                     description: >-
@@ -305,6 +332,66 @@ spec:
                   websockets:
                     description: The gateways set `http_server_options.enable_websockets`.
                     type: boolean
+                type: object
+              managed:
+                description: >-
+                  Gives each Gateway of the class its own Tyk. Needs `--enable-tyk-managed`, and
+                  excludes `env`, `secretRef`, `dataPlane` and `dataPlanes`. Counts only in the
+                  context of a GatewayClass.
+                properties:
+                  env:
+                    description: Further variables of Tyk's container, as in a Pod.
+                    items:
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                  image:
+                    description: Image of Tyk Gateway 5.14 or newer.
+                    maxLength: 512
+                    type: string
+                  javascript:
+                    description: "Tyk runs scripts: those of redirects, and those of TykOasApiDefinitions. True when left out."
+                    type: boolean
+                  pod:
+                    description: "`affinity`, `imagePullSecrets`, `nodeSelector`, `priorityClassName`, `tolerations` and `topologySpreadConstraints` of all Pods."
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  redis:
+                    description: The Redis of each Gateway.
+                    properties:
+                      image:
+                        description: Image of Valkey or Redis.
+                        maxLength: 512
+                        type: string
+                      resources:
+                        description: Requests and limits of its container.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      secretName:
+                        description: >-
+                          Secret in each Gateway's namespace that leads to your Redis. When left out,
+                          Routewright runs one.
+                        maxLength: 512
+                        type: string
+                    type: object
+                  replicas:
+                    description: Pods of each Gateway. When left out, an autoscaler may set the number.
+                    format: int32
+                    maximum: 1000
+                    minimum: 1
+                    type: integer
+                  resources:
+                    description: Requests and limits of Tyk's container.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceType:
+                    description: Type of each Gateway's Service; `LoadBalancer` when left out.
+                    enum:
+                    - LoadBalancer
+                    - NodePort
+                    - ClusterIP
+                    type: string
                 type: object
               secretRef:
                 description: "Secret with the connection: keys `TYK_MODE`, `TYK_URL`, `TYK_AUTH`, `TYK_ORG`, `TYK_TLS_INSECURE_SKIP_VERIFY`, `TYK_USER_OWNERS` and `TYK_USER_GROUP_OWNERS` (the last two separated by commas). Its values beat those of env. Counts only in the context of a GatewayClass."

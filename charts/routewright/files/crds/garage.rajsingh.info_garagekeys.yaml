@@ -271,6 +271,11 @@ spec:
                   includeRegion:
                     description: Whether the Secret has the region; true when left out.
                     type: boolean
+                  includeWebsiteUrl:
+                    description: >-
+                      Whether the Secret has the URL of the bucket's website. Needs exactly one entry
+                      in bucketPermissions, with bucketRef.
+                    type: boolean
                   labels:
                     additionalProperties:
                       type: string
@@ -293,6 +298,9 @@ spec:
                     type: string
                   type:
                     description: Type of the Secret. Routewright writes only `Opaque`.
+                    type: string
+                  websiteUrlKey:
+                    description: Entry with the URL of the website; `website-url` when left out.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true

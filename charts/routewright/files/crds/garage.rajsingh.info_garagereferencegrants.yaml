@@ -31,7 +31,9 @@ spec:
         description: Lets objects of other namespaces refer to objects in this one.
         properties:
           spec:
-            description: The references that may lead into the namespace of this grant.
+            description: >-
+              The references that may lead into the namespace of this grant. A grant with an
+              unknown field permits nothing.
             properties:
               from:
                 description: Kinds and namespaces that may refer to something here.
@@ -39,11 +41,14 @@ spec:
                   description: Source of a permitted reference.
                   properties:
                     kind:
-                      description: Kind of the referring object.
+                      description: >-
+                        Kind of the referring object. Routewright has no GarageAdminToken and no
+                        GarageReplication.
                       enum:
                       - GarageKey
                       - GarageBucket
                       - GarageAdminToken
+                      - GarageReplication
                       type: string
                     namespace:
                       description: Namespace of the referring object, by name.
@@ -95,9 +100,11 @@ spec:
                             requirements are ANDed.
                           type: object
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                   required:
                   - kind
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                   x-kubernetes-validations:
                   - message: "spec.from: set exactly one of namespace and namespaceSelector"
                     rule: has(self.__namespace__) != has(self.namespaceSelector)
@@ -109,6 +116,20 @@ spec:
                 items:
                   description: Target of a permitted reference.
                   properties:
+                    bucketIds:
+                      description: >-
+                        For a GarageCluster. Ids of the buckets that the GarageBuckets may adopt, for
+                        example in a restore.
+                      items:
+                        maxLength: 64
+                        type: string
+                      type: array
+                    bucketScope:
+                      description: "For a GarageCluster. `Cluster` lets the GarageBuckets adopt, by spec.bucketId, every bucket that no other GarageBucket has. `Referenced` when left out: they adopt only the buckets in bucketIds."
+                      enum:
+                      - Referenced
+                      - Cluster
+                      type: string
                     kind:
                       description: Kind of the target.
                       enum:
@@ -123,6 +144,7 @@ spec:
                   required:
                   - kind
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 128
                 type: array
             required:

@@ -14,8 +14,9 @@ use crate::{
     facts::{
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS, KEYS},
         guards::Guards,
-        triggers::watch_facts,
+        triggers::{watch_facts, watch_remainders},
     },
+    grant_warnings::warn_of_flawed_grants,
     key::{self, Clock, KeyController, KeyEffects, metrics::KeyMeter},
     status_edits::{has_lost_ready, is_edited_in_pause},
 };
@@ -64,8 +65,10 @@ pub fn connect_by_http(
 /// Registers all controllers. Without its flag, the controller of keys is absent and needs no right.
 pub fn register(mut operator: Operator, options: &Options) -> Operator {
     let caches = Caches::new(&operator.context()).guarded(options.guards.clone());
+    let warnings = warn_of_flawed_grants(&operator.context(), caches.grants.clone());
     operator = operator
         .presence(Origin::Crd, &[BUCKETS, CLUSTERS, GRANTS])
+        .task(warnings)
         .task(follow_namespaces(caches.clone()));
     operator = exposure::controllers::register(operator, &caches, options.ingress, options.gateway_api);
     operator = register_buckets(operator, &caches, options);
@@ -82,7 +85,7 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
     let (access, clock) = (options.access.clone(), options.clock.clone());
     let effects = KeyEffects::new(&context, &controller, access, meter.clone(), clock);
     let builder = operator.listens(&keys, meter.follow()).controller(controller);
-    key::triggers::watch_inputs(builder, caches, keys)
+    key::triggers::watch_inputs(caches.key_remainders.watch(builder), caches, keys)
         .enabled_by(KEYS_FEATURE, true)
         .effects(effects)
         .status(key::CONTRACT)
@@ -92,10 +95,10 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let events = Arc::new(operator.context().events::<BucketController>());
     let rivals = Rivals::new(caches, &options.cluster_domain);
     let keys = options.keys.then(|| KeyCheck::new(&operator.context(), caches));
-    let controller = BucketController::new(Arc::new(caches.clone()), rivals.clone(), keys.clone());
+    let controller = BucketController::new(caches.clone(), rivals.clone(), keys.clone());
     let builder = KeyCheck::watch_keys(keys.as_ref(), operator.controller(controller));
     let queue = builder.queue();
-    watch_facts(builder, caches)
+    watch_facts(watch_remainders(builder, caches), caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(|old, new| has_lost_ready(old, new) || is_edited_in_pause(old, new))
         .listens(&caches.buckets, rivals.on_bucket(&queue))
@@ -105,7 +108,8 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
 }
 
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
-    let builder = operator.controller(ClusterController(Arc::new(caches.clone())));
+    let controller = ClusterController(Arc::new(caches.clone()));
+    let builder = caches.cluster_remainders.watch(operator.controller(controller));
     let on_target = on_target(&builder);
     let feature = if options.keys { KEYS_FEATURE } else { FEATURE };
     builder

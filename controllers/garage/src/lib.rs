@@ -14,7 +14,9 @@ pub mod connect_only;
 pub mod controllers;
 pub mod exposure;
 pub mod facts;
+mod grant_warnings;
 pub mod key;
+mod last_access;
 mod pause;
 mod status_edits;
 #[cfg(any(test, feature = "testing"))]

@@ -53,6 +53,8 @@ pub enum Fault {
 #[derive(Clone, Debug, Default)]
 struct FakeBucket {
     aliases: BTreeSet<String>,
+    /// Aliases that the bucket still lists after it lost a race for them.
+    lost_aliases: BTreeSet<String>,
     website: Option<WebsiteDocuments>,
     quotas: BucketQuotas,
     rules: rules::FakeRules,
@@ -60,12 +62,14 @@ struct FakeBucket {
     bytes: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct FakeState {
     made: u64,
     buckets: BTreeMap<BucketId, FakeBucket>,
     /// `None` marks a deleted key, whose id stays taken.
     keys: BTreeMap<KeyId, Option<KeyInfo>>,
+    /// The ids of `keys`, the oldest first.
+    key_order: Vec<KeyId>,
     log: Vec<(Call, String)>,
     faults: Vec<(Call, Fault)>,
     health: Option<ClusterHealth>,
@@ -89,6 +93,12 @@ impl FakeGarage {
         let garage = Self::default();
         lock(&garage.0).made = made;
         garage
+    }
+
+    /// Returns a Garage with the same content, which later changes of this one do not reach.
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        Self(Arc::new(Mutex::new(lock(&self.0).clone())))
     }
 
     /// The next call of this name meets `fault`; faults of one call are used up in the order given.
@@ -140,6 +150,18 @@ impl FakeGarage {
             .keys()
             .filter_map(|id| state.info(Call::GetBucketInfo, id).ok())
             .collect()
+    }
+
+    /// Binds an alias as a node does that has not seen its owner: the alias leads to `id`, and the owner still lists it.
+    pub fn win_alias_race(&self, id: &BucketId, alias: &str) {
+        for (other, bucket) in &mut lock(&self.0).buckets {
+            if other == id {
+                bucket.lost_aliases.remove(alias);
+                bucket.aliases.insert(alias.to_owned());
+            } else if bucket.aliases.remove(alias) {
+                bucket.lost_aliases.insert(alias.to_owned());
+            }
+        }
     }
 
     /// Takes a bucket away, behind the Admin API's back.
@@ -204,7 +226,7 @@ impl FakeState {
         };
         Ok(BucketInfo {
             id: id.clone(),
-            global_aliases: bucket.aliases.iter().cloned().collect(),
+            global_aliases: bucket.aliases.union(&bucket.lost_aliases).cloned().collect(),
             website_access: bucket.website.is_some(),
             website_config: bucket.website.clone(),
             lifecycle_rules: bucket.rules.lifecycle.clone(),
@@ -333,6 +355,7 @@ impl GarageAdmin for FakeGarage {
                 );
             }
             if let Some(bucket) = s.buckets.get_mut(id) {
+                bucket.lost_aliases.remove(alias);
                 bucket.aliases.insert(alias.to_owned());
             }
             s.info(Call::AddBucketAlias, id)

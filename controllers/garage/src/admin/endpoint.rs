@@ -12,7 +12,7 @@ use super::Call;
 pub struct Endpoint(pub(super) Url);
 
 /// An endpoint in a form that compares equal for all its spellings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CanonicalEndpoint {
     scheme: String,
     host: String,

@@ -189,7 +189,7 @@ pub struct KeyInfo {
     /// Its name. Names need not be unique.
     pub name: String,
     /// The time from which Garage refuses the key.
-    #[serde(default, deserialize_with = "read_expiration")]
+    #[serde(default, deserialize_with = "read_time")]
     pub expiration: Option<Timestamp>,
     /// Its permissions apart from buckets.
     pub permissions: KeyRights,
@@ -197,7 +197,7 @@ pub struct KeyInfo {
     pub buckets: Vec<KeyBucket>,
 }
 
-fn read_expiration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+fn read_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
     let text = Option::<String>::deserialize(deserializer)?;
     text.map(|text| KeySettings::parse_expiration(&text).ok_or_else(|| D::Error::custom("not a time")))
         .transpose()
@@ -277,6 +277,9 @@ pub struct ListedKey {
     pub id: String,
     /// Its name.
     pub name: String,
+    /// The time of its creation; absent for a key of Garage 1.
+    #[serde(default, deserialize_with = "read_time")]
+    pub created: Option<Timestamp>,
 }
 
 /// One entry of `ListBuckets`.

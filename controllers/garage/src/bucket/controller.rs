@@ -1,23 +1,21 @@
 //! Joins `plan` and `report` to the framework. No decision lives here.
 
-use std::sync::Arc;
-
 use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Request};
 use routewright_crds::GarageBucket;
 
 use super::{BucketPlan, BucketState, KeyCheck, ownership::Rivals, plan, report, report_error};
-use crate::facts::Facts;
+use crate::facts::caches::Caches;
 
 /// Reconciles GarageBuckets with the buckets in Garage.
 pub struct BucketController {
-    facts: Arc<dyn Facts>,
+    caches: Caches,
     rivals: Rivals,
     keys: Option<KeyCheck>,
 }
 
 impl BucketController {
-    pub(crate) fn new(facts: Arc<dyn Facts>, rivals: Rivals, keys: Option<KeyCheck>) -> Self {
-        Self { facts, rivals, keys }
+    pub(crate) fn new(caches: Caches, rivals: Rivals, keys: Option<KeyCheck>) -> Self {
+        Self { caches, rivals, keys }
     }
 }
 
@@ -29,7 +27,7 @@ impl Controller for BucketController {
 
     async fn plan(&self, request: &Request<GarageBucket>) -> Result<Plan<BucketPlan>, ReconcileError> {
         let claimed_by = self.rivals.claimed_by(&request.object);
-        let mut planned = plan(&request.object, self.facts.as_ref(), claimed_by)?;
+        let mut planned = plan(&request.object, &self.caches, claimed_by)?;
         if let (BucketPlan::Work(work), Some(keys)) = (&mut planned, &self.keys)
             && work.wanted.deletion.is_none()
         {
@@ -41,7 +39,7 @@ impl Controller for BucketController {
     }
 
     fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
-        match end {
+        let report = match end {
             // A problem with the rules comes before a key's, because the old rules may still delete objects.
             End::Settled {
                 plan: BucketPlan::Work(work),
@@ -54,6 +52,7 @@ impl Controller for BucketController {
             End::Settled { done, .. } => report(bucket, done),
             End::Held(_) => Report::untouched(Outcome::Done),
             End::Failed(error) => report_error(bucket, error),
-        }
+        };
+        self.caches.bucket_remainders.amend_report(bucket, report)
     }
 }

@@ -1,14 +1,14 @@
 //! Picks the next step of the state machine. Pure: no client and no clock.
 
 use super::{
-    Creation, Deletion, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported, Usage,
-    WantedBucket,
+    Creation, Deletion, Doubt, End, Known, Phase, Refusal, RefusalReason, StatusProjection, Unsupported,
+    Usage, WantedBucket,
     rules::{RuleStep, pick_rule_step},
     step::{Lookup, Observed, Question, Step},
     values::{compute_update, reservation_alias, wanted_alias, wanted_quotas, website_url},
 };
 use crate::{
-    admin::{BucketId, BucketQuotas},
+    admin::{BucketId, BucketInfo, BucketQuotas},
     facts::alias::is_reservation,
 };
 
@@ -155,41 +155,27 @@ fn next_recorded(
     alias: &str,
     quotas: BucketQuotas,
 ) -> Result<Step, Refusal> {
+    let is_bound = known.aliases.iter().any(|a| a == alias);
     let info = match &observed.by_id {
+        // If the alias leads to the bucket, one answer shows both.
+        Lookup::Unknown if is_bound && observed.by_alias == Lookup::Unknown => {
+            return Ok(Step::Look(Question::Alias(alias.to_owned())));
+        }
         Lookup::Unknown => return Ok(Step::Look(Question::Id(id.clone()))),
         Lookup::Found(info) => info,
         Lookup::Absent => {
             return Err(Refusal::new(
                 RefusalReason::BucketLost,
                 "status.bucketId",
-                "the bucket no longer exists in Garage; nothing is created in its place \
-                 unasked: delete this GarageBucket and create it again for a new, empty bucket",
+                "Garage does not have the bucket, and nothing is created in its place; check the address in the \
+                 GarageCluster and the data of Garage. If the bucket is lost, delete this GarageBucket and create it \
+                 again for a new, empty one",
             ));
         }
     };
     let id = id.clone();
-    if !known.aliases.iter().any(|a| a == alias) {
-        // Record the alias before binding it, so that a later change of the spec finds it.
-        let mut aliases = known.aliases.clone();
-        aliases.retain(|a| info.has_alias(a));
-        aliases.push(alias.to_owned());
-        return Ok(Step::PersistAliases(aliases));
-    }
-    if !info.has_alias(alias) {
-        if observed.alias_taken {
-            return Err(alias_taken(wanted, alias));
-        }
-        return Ok(Step::AddAlias(id, alias.to_owned()));
-    }
-    let (own, _) = own_reservation(wanted, known);
-    if info.has_alias(&own) {
-        return Ok(Step::DropReservation(id, own));
-    }
-    if let Some(old) = known.aliases.iter().find(|a| *a != alias && info.has_alias(a)) {
-        return Ok(Step::RemoveOldAlias(id, old.clone()));
-    }
-    if known.aliases.len() != 1 {
-        return Ok(Step::PersistAliases(vec![alias.to_owned()]));
+    if let Some(step) = pick_alias_step(wanted, known, observed, info, alias)? {
+        return Ok(step);
     }
     if let Some(update) = compute_update(info, wanted.website.as_ref(), quotas) {
         return Ok(Step::Update(id, update));
@@ -200,6 +186,7 @@ fn next_recorded(
         RuleStep::End(outcome) => outcome,
     };
     if known.creation == Creation::Late {
+        let (own, _) = own_reservation(wanted, known);
         match &observed.by_reservation {
             Lookup::Unknown => return Ok(Step::Look(Question::Reservation(own))),
             // The object has a second bucket, from a create that finished after the controller stopped waiting.
@@ -215,11 +202,57 @@ fn next_recorded(
         phase: rules.problem.as_ref().map_or(Phase::Ready, |_| Phase::Failed),
         rules,
         website_enabled: info.website_access,
-        website_url: website_url(info, alias, wanted.web_root.as_deref()),
+        website_url: website_url(info, alias, wanted.web_root.as_deref(), wanted.is_https),
         website_config: info.website_config.clone().filter(|_| info.website_access),
         usage: Usage::of(info),
         created_at: info.created.clone(),
     }))))
+}
+
+/// Returns `None` once the wanted alias leads to the bucket, and the object's earlier aliases do not.
+fn pick_alias_step(
+    wanted: &WantedBucket,
+    known: &Known,
+    observed: &Observed,
+    info: &BucketInfo,
+    alias: &str,
+) -> Result<Option<Step>, Refusal> {
+    let id = info.id.clone();
+    let mut kept = known.aliases.clone();
+    kept.retain(|a| a == alias || (info.has_alias(a) && !observed.lost_aliases.contains(a)));
+    if !kept.iter().any(|a| a == alias) {
+        // Record the alias before binding it, so that a later change of the spec finds it.
+        kept.push(alias.to_owned());
+        return Ok(Some(Step::PersistAliases(kept)));
+    }
+    match &observed.by_alias {
+        _ if observed.alias_taken => return Err(alias_taken(wanted, alias)),
+        Lookup::Found(other) if other.id != id => return Err(alias_taken(wanted, alias)),
+        Lookup::Found(_) if info.has_alias(alias) => {}
+        Lookup::Unknown if info.has_alias(alias) => {
+            return Ok(Some(Step::Look(Question::Alias(alias.to_owned()))));
+        }
+        _ => return Ok(Some(Step::AddAlias(id, alias.to_owned()))),
+    }
+    let is_removable = |a: &String| {
+        info.has_alias(a) && !observed.lost_aliases.contains(a) && !observed.dangling_aliases.contains(a)
+    };
+    let (own, _) = own_reservation(wanted, known);
+    if is_removable(&own) {
+        return Ok(Some(Step::DropReservation(id, own)));
+    }
+    // The backup of a half-made bucket has the reservation of the earlier object.
+    if let Some(earlier) = known
+        .reservation
+        .as_ref()
+        .filter(|a| is_reservation(a) && is_removable(a))
+    {
+        return Ok(Some(Step::DropReservation(id, earlier.clone())));
+    }
+    if let Some(old) = kept.iter().find(|a| *a != alias && is_removable(a)) {
+        return Ok(Some(Step::RemoveOldAlias(id, old.clone())));
+    }
+    Ok((kept != known.aliases).then_some(Step::PersistAliases(kept)))
 }
 
 fn next_deleting(
@@ -231,7 +264,7 @@ fn next_deleting(
     if deletion == Deletion::Retain || known.claimed_by.is_some() {
         return Ok(Step::End(End::Gone));
     }
-    if observed.not_empty {
+    if observed.not_empty || matches!(&observed.by_id, Lookup::Found(info) if info.objects > 0) {
         return Ok(Step::End(End::Stay(Refusal::new(
             RefusalReason::BucketNotEmpty,
             "spec.deletionPolicy",
@@ -239,10 +272,17 @@ fn next_deleting(
              it, or set deletionPolicy: Retain",
         ))));
     }
-    if let Some(id) = recorded_id(known)?
-        && observed.by_id != Lookup::Absent
-    {
-        return Ok(Step::Delete(id));
+    if let Some(id) = recorded_id(known)? {
+        let wait = |doubt| Ok(Step::End(End::Stay(describe_doubt(doubt))));
+        match observed.by_id {
+            Lookup::Unknown if known.has_held_objects => return Ok(Step::Look(Question::Id(id))),
+            Lookup::Found(_) if known.doubts.contains(&Doubt::Empty) => return wait(Doubt::Empty),
+            Lookup::Unknown | Lookup::Found(_) => return Ok(Step::Delete(id)),
+            Lookup::Absent if known.doubts.contains(&Doubt::Absent) && !observed.has_deleted => {
+                return wait(Doubt::Absent);
+            }
+            Lookup::Absent => {}
+        }
     }
     // A run may have been killed after creating a bucket and before recording it, and a creation that was given up
     // may have happened late.
@@ -261,6 +301,25 @@ fn next_deleting(
     })
 }
 
+fn describe_doubt(doubt: Doubt) -> Refusal {
+    let answer = match doubt {
+        Doubt::Absent => "does not find the bucket",
+        Doubt::Empty => "shows the bucket as empty now",
+    };
+    let detail = format!(
+        "Garage {answer}, but the node that answers may be behind; the deletion goes on when Garage has a \
+         quorum and repeats this after half a minute. Or set deletionPolicy: Retain"
+    );
+    Refusal::new(RefusalReason::DeletionUnconfirmed, "status.bucketId", &detail)
+}
+
+/// Returns the answer that a refusal waits to hear again.
+pub(super) fn find_doubt(refusal: &Refusal) -> Option<Doubt> {
+    [Doubt::Absent, Doubt::Empty]
+        .into_iter()
+        .find(|doubt| describe_doubt(*doubt) == *refusal)
+}
+
 fn alias_taken(wanted: &WantedBucket, alias: &str) -> Refusal {
     let field = if wanted.global_alias.as_deref().is_some_and(|a| !a.is_empty()) {
         "spec.globalAlias"
@@ -272,8 +331,9 @@ fn alias_taken(wanted: &WantedBucket, alias: &str) -> Refusal {
         reason: RefusalReason::AliasTaken,
         field,
         message: format!(
-            "{field}: the alias {alias:?} belongs to another bucket in Garage; choose another spec.globalAlias, or \
-             set spec.bucketId to take that bucket over"
+            "{field}: the alias {alias:?} belongs to another bucket in Garage; choose another spec.globalAlias. If \
+             that bucket is yours, set spec.bucketId, or after a restore ask for the annotation \
+             routewright.dev/restore-buckets on the GarageCluster"
         ),
     }
 }

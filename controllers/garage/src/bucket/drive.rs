@@ -30,6 +30,17 @@ pub trait Recorder: Send + Sync {
     async fn create_bucket(&self, admin: &dyn GarageAdmin, alias: &str) -> Result<BucketInfo, AdminError> {
         admin.create_bucket(alias).await
     }
+    /// Learns that Garage has deleted a bucket.
+    fn note_deletion(&self) {}
+    /// Binds an alias. An implementation can keep the calls for one alias apart.
+    async fn bind_alias(
+        &self,
+        admin: &dyn GarageAdmin,
+        id: &BucketId,
+        alias: &str,
+    ) -> Result<BucketInfo, AdminError> {
+        admin.add_alias(id, alias).await
+    }
 }
 
 /// The cause of an interrupted run. The next run resumes at the same step.
@@ -41,6 +52,9 @@ pub enum DriveError {
     /// A write on the owner failed.
     #[error(transparent)]
     Owner(#[from] ReconcileError),
+    /// Garage keeps the last name of a bucket, and the node that answered does not know the new one yet.
+    #[error("{0}; the node that answered may be behind")]
+    Behind(AdminError),
     /// A write succeeded and is wanted again.
     #[error(
         "the bucket in Garage does not keep what is written; does something else work on it at the same time?"
@@ -53,6 +67,7 @@ impl From<DriveError> for ReconcileError {
         match error {
             DriveError::Admin(error) => Self::from(&error),
             DriveError::Owner(error) => error,
+            DriveError::Behind(_) => Self::new(reconcile_kit::ErrorClass::Transient, error.to_string()),
             DriveError::Restless => Self::new(reconcile_kit::ErrorClass::Conflict, error.to_string()),
         }
     }
@@ -101,9 +116,7 @@ async fn perform_step(
         Step::Look(Question::Reservation(alias)) => {
             observed.by_reservation = classify_lookup(admin.bucket_by_alias(&alias).await)?;
         }
-        Step::Look(Question::Alias(alias)) => {
-            observed.by_alias = classify_lookup(admin.bucket_by_alias(&alias).await)?;
-        }
+        Step::Look(Question::Alias(alias)) => follow_alias(admin, &alias, known, observed).await?,
         Step::PersistReservation(alias) => {
             owner
                 .persist_annotation(RESERVATION_ANNOTATION, Some(&alias))
@@ -136,12 +149,12 @@ async fn perform_step(
             Err(e) if e.class() == AdminErrorClass::Conflict => observed.by_reservation = Lookup::Unknown,
             Err(e) => return Err(e.into()),
         },
-        Step::AddAlias(id, alias) => match admin.add_alias(&id, &alias).await {
+        Step::AddAlias(id, alias) => match owner.bind_alias(admin, &id, &alias).await {
             Err(e) if e.class() == AdminErrorClass::AliasTaken => observed.alias_taken = true,
-            answer => observed.by_id = classify_lookup(answer)?,
+            answer => (observed.by_id, observed.by_alias) = (classify_lookup(answer)?, Lookup::Unknown),
         },
         Step::DropReservation(id, alias) | Step::RemoveOldAlias(id, alias) => {
-            observed.by_id = classify_lookup(admin.remove_alias(&id, &alias).await)?;
+            remove_alias(admin, &id, alias, observed).await?;
         }
         Step::Update(id, update) => {
             observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
@@ -155,6 +168,10 @@ async fn perform_step(
         Step::Delete(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
             answer => {
+                if answer.is_ok() {
+                    observed.has_deleted = true;
+                    owner.note_deletion();
+                }
                 let absent = classify_deletion(answer)?;
                 if known.bucket_id.as_deref() == Some(id.as_str()) {
                     observed.by_id = absent;
@@ -165,6 +182,43 @@ async fn perform_step(
         },
     }
     Ok(None)
+}
+
+/// If the alias leads to the recorded bucket, the answer also shows that bucket.
+async fn follow_alias(
+    admin: &dyn GarageAdmin,
+    alias: &str,
+    known: &Known,
+    observed: &mut Observed,
+) -> Result<(), AdminError> {
+    observed.by_alias = classify_lookup(admin.bucket_by_alias(alias).await)?;
+    if observed.by_id == Lookup::Unknown
+        && matches!(&observed.by_alias, Lookup::Found(info) if known.bucket_id.as_deref() == Some(info.id.as_str()))
+    {
+        observed.by_id = observed.by_alias.clone();
+    }
+    Ok(())
+}
+
+/// Garage answers 500 for an alias that does not lead to the bucket, so a lookup tells that case from an outage.
+async fn remove_alias(
+    admin: &dyn GarageAdmin,
+    id: &BucketId,
+    alias: String,
+    observed: &mut Observed,
+) -> Result<(), DriveError> {
+    match admin.remove_alias(id, &alias).await {
+        Err(error) if error.class() == AdminErrorClass::Invalid => return Err(DriveError::Behind(error)),
+        Err(error) if error.class() == AdminErrorClass::Unavailable => {
+            match classify_lookup(admin.bucket_by_alias(&alias).await) {
+                Ok(Lookup::Found(other)) if other.id != *id => observed.lost_aliases.push(alias),
+                Ok(Lookup::Absent) => observed.dangling_aliases.push(alias),
+                _ => return Err(error.into()),
+            }
+        }
+        answer => observed.by_id = classify_lookup(answer)?,
+    }
+    Ok(())
 }
 
 async fn persist_rule_kinds(

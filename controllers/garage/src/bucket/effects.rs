@@ -13,13 +13,14 @@ use tokio::time::Instant;
 
 use super::{
     BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known, Recorder,
-    Usage, WantedBucket, Work, drive, ownership::Rivals, pending_creates::PendingCreates, plan::is_foreign,
-    status::usage_to_publish,
+    Usage, WantedBucket, Work, alias_binds::AliasBinds, doubts::Doubts, drive, ownership::Rivals,
+    pending_creates::PendingCreates, plan::is_foreign, status::usage_to_publish,
 };
 use crate::{
-    admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin},
+    admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, CanonicalEndpoint, GarageAdmin},
     connect_only::{HandleVerdict, admin_access::Access},
     facts::reference::cluster_of,
+    last_access::LastAccess,
 };
 
 /// Keeps a deleted GarageBucket until its bucket is deleted or retained.
@@ -28,22 +29,28 @@ pub const FINALIZER: &str = "routewright.dev/garage-bucket";
 /// The calls of [`BucketController`] to Garage.
 pub struct BucketEffects {
     access: Arc<dyn Access>,
+    last_access: LastAccess,
     rivals: Rivals,
     /// For released objects, which get no report.
     events: Arc<dyn EventSink>,
     /// The time of the last change to the usage figures in the status.
     usage_changed: PerObject<Instant>,
     creates: PendingCreates,
+    binds: AliasBinds,
+    doubts: Doubts,
 }
 
 impl BucketEffects {
     pub(crate) fn new(access: Arc<dyn Access>, rivals: Rivals, events: Arc<dyn EventSink>) -> Self {
         Self {
             access,
+            last_access: LastAccess::default(),
             rivals,
             events,
             usage_changed: PerObject::default(),
             creates: PendingCreates::default(),
+            binds: AliasBinds::default(),
+            doubts: Doubts::default(),
         }
     }
 
@@ -60,7 +67,11 @@ impl BucketEffects {
             BucketPlan::Work(work) => self.drive_bucket(request, work, owner).await?,
             BucketPlan::Release => None,
             BucketPlan::Abandon(why) => {
-                self.warn_abandoned(&request.object, why).await;
+                if !super::departure::delete_without_cluster(&request.object, &self.last_access, &self.rivals)
+                    .await?
+                {
+                    self.warn_abandoned(&request.object, why).await;
+                }
                 None
             }
         })
@@ -82,18 +93,26 @@ impl BucketEffects {
                 return Ok(Some(BucketState::Blocked(BlockReason::ClusterNotReady, message)));
             }
         };
+        self.last_access.remember(&bucket.metadata, &admin);
         if request.deleting && known.bucket_id.is_none() && known.reservation.is_some() {
             // The object was deleted during its creation, and the creating process may have crashed.
             self.creates.presume(wanted);
         }
 
         known.creation = self.creates.state_of(wanted);
+        if request.deleting {
+            self.doubts
+                .prepare(admin.as_ref(), bucket, wanted, &mut known)
+                .await;
+        }
         let recorder = ObjectRecorder {
             effects: self,
             owner,
             bucket,
             wanted,
+            garage: self.rivals.find_endpoint(&target.cluster),
         };
+        super::restore::restore_by_alias(bucket, work, admin.as_ref(), &recorder, &self.rivals).await?;
         let mut end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
         if let Err(DriveError::Admin(error)) = &end
             && error.class() == AdminErrorClass::Unauthorized
@@ -102,7 +121,15 @@ impl BucketEffects {
             // The token may have changed since it was read. `known` holds the records of the first run.
             end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
         }
-        Ok(match end? {
+        let is_gone = end == Ok(End::Gone);
+        for alias in (work.known.aliases.iter()).filter(|alias| is_gone || !known.aliases.contains(alias)) {
+            let id = known.bucket_id.as_deref().unwrap_or_default();
+            self.binds.release(&(recorder.garage.clone(), alias.clone()), id);
+        }
+        self.binds.prune();
+        let end = end?;
+        self.doubts.record(wanted, &end);
+        Ok(match end {
             End::Done(mut status) => {
                 if known.creation == Creation::Late {
                     self.creates.forget(&wanted.namespace, &wanted.name);
@@ -112,7 +139,13 @@ impl BucketEffects {
             }
             End::Refuse(refusal) => Some(BucketState::Refused(refusal)),
             End::Stay(refusal) => Some(BucketState::Kept(refusal)),
-            End::Gone => None,
+            End::Gone => {
+                if self.doubts.rests_on_denial(wanted) {
+                    let why = "The Garage that answers does not have the bucket, and may be the wrong one";
+                    self.warn_abandoned(bucket, why).await;
+                }
+                None
+            }
         })
     }
 
@@ -186,7 +219,9 @@ impl Effects<BucketController> for BucketEffects {
 
     fn on_gone(&self, namespace: &str, name: &str) {
         self.creates.forget(namespace, name);
+        self.doubts.forget(namespace, name);
         self.usage_changed.remove(namespace, name);
+        self.last_access.0.remove(namespace, name);
     }
 }
 
@@ -196,13 +231,27 @@ struct ObjectRecorder<'a> {
     owner: &'a OwnerPatch,
     bucket: &'a GarageBucket,
     wanted: &'a WantedBucket,
+    garage: Option<CanonicalEndpoint>,
 }
 
 #[async_trait]
 impl Recorder for ObjectRecorder<'_> {
     async fn create_bucket(&self, admin: &dyn GarageAdmin, alias: &str) -> Result<BucketInfo, AdminError> {
+        self.effects.creates.check_pause(self.wanted)?;
         let call = admin.create_bucket(alias);
         self.effects.creates.track(self.wanted, call).await
+    }
+    async fn bind_alias(
+        &self,
+        admin: &dyn GarageAdmin,
+        id: &BucketId,
+        alias: &str,
+    ) -> Result<BucketInfo, AdminError> {
+        let key = (self.garage.clone(), alias.to_owned());
+        self.effects.binds.bind(admin, key, id).await
+    }
+    fn note_deletion(&self) {
+        self.effects.doubts.note_deletion(self.wanted);
     }
     fn claim(&self, id: &BucketId) -> Option<String> {
         self.effects.rivals.reserve_id(self.bucket, id)

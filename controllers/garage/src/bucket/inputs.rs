@@ -35,6 +35,8 @@ pub struct WantedBucket {
     pub rules: WantedRules,
     /// The cluster's effective web root domain; `None` while its web API is off.
     pub web_root: Option<String>,
+    /// The cluster's `webApi.scheme` is `https`.
+    pub is_https: bool,
     /// An unsupported field, which blocks all changes.
     pub unsupported: Option<Unsupported>,
     /// Set once the object is being deleted.
@@ -101,6 +103,19 @@ pub struct Known {
     pub claimed_by: Option<String>,
     /// Creations for this object that were not answered.
     pub creation: Creation,
+    /// The bucket of a deleted object held objects when Garage last said so.
+    pub has_held_objects: bool,
+    /// The answers that do not end a deletion yet.
+    pub doubts: Vec<Doubt>,
+}
+
+/// An answer that a node of Garage also gives when it is behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// The recorded bucket does not exist.
+    Absent,
+    /// The recorded bucket holds no objects.
+    Empty,
 }
 
 /// The state of the create calls for one object.
@@ -143,6 +158,7 @@ impl WantedBucket {
             max_objects: quotas.max_objects,
             rules: WantedRules::of(spec),
             web_root: web_root.map(str::to_owned),
+            is_https: false,
             unsupported: Unsupported::of(spec),
             deletion,
         }
@@ -158,7 +174,7 @@ impl Size {
 }
 
 impl Known {
-    /// Reads the records on the object. The caller adds `claimed_by` and `creation`.
+    /// Reads the records on the object. The caller adds the fields that come from memory.
     #[must_use]
     pub fn of(bucket: &GarageBucket) -> Self {
         let annotation = |key: &str| bucket.annotations().get(key);
@@ -169,8 +185,7 @@ impl Known {
                 .map(|a| parse_aliases(a))
                 .unwrap_or_default(),
             rules: RuleRecord::of(bucket),
-            claimed_by: None,
-            creation: Creation::Settled,
+            ..Self::default()
         }
     }
 }

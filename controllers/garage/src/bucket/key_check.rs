@@ -7,7 +7,7 @@ use reconcile_kit::{
     cache::{Found, Handle},
     operator::ControllerBuilder,
 };
-use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant, access::ServedRequest};
+use routewright_crds::{GarageBucket, GarageKey, access::ServedRequest};
 
 use super::{
     inputs::recorded_id,
@@ -17,7 +17,7 @@ use super::{
     },
 };
 use crate::facts::{
-    NotReady,
+    Grant, NotReady,
     caches::{Caches, KEYS},
     foreign_key::is_foreign,
     reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
@@ -173,7 +173,7 @@ impl KeyCheck {
             is_key_named(bucket, (namespace_of(&key.metadata), name_of(&key.metadata)))
         });
         let on_grant = builder.enqueue_affected(
-            |old: &GarageReferenceGrant, new| old.spec == new.spec,
+            |old: &Grant, new| old.spec == new.spec,
             |grant, bucket| {
                 let there = namespace_of(&grant.metadata);
                 there != namespace_of(&bucket.metadata)

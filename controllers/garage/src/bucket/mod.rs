@@ -4,8 +4,11 @@
 //! machine, `decide` picks the next step and `drive` performs it. The process may stop between any two steps: a bucket in
 //! Garage is always either recorded in `status.bucketId` or carries the reservation alias that the next run looks for.
 
+mod alias_binds;
 mod controller;
 mod decide;
+mod departure;
+mod doubts;
 mod drive;
 mod effects;
 mod inputs;
@@ -15,6 +18,7 @@ pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
 mod report;
+mod restore;
 mod rule_values;
 mod rules;
 mod status;
@@ -25,8 +29,8 @@ pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
 pub use effects::{BucketEffects, FINALIZER};
 pub use inputs::{
-    ALIASES_ANNOTATION, Creation, Deletion, Known, RESERVATION_ANNOTATION, Size, Unsupported, WantedBucket,
-    parse_aliases, website_documents,
+    ALIASES_ANNOTATION, Creation, Deletion, Doubt, Known, RESERVATION_ANNOTATION, Size, Unsupported,
+    WantedBucket, parse_aliases, website_documents,
 };
 pub(crate) use key_check::KeyCheck;
 pub use key_check::{UnservedEntry, UnservedReason};

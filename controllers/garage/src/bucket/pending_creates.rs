@@ -12,13 +12,21 @@ use crate::admin::{AdminError, AdminErrorClass, BucketInfo, CALL_TIMEOUT};
 /// The time during which an unanswered create can take effect: twice the longest call.
 pub(super) const GRACE: Duration = Duration::from_secs(2 * CALL_TIMEOUT.as_secs());
 
-/// The start times of each object's unanswered creates.
+/// The pause after an unanswered create. Garage's nodes compare their buckets every 10 s.
+const PAUSE: Duration = Duration::from_secs(12);
+
+/// Each object's unanswered creates.
 #[derive(Debug, Default)]
-pub(super) struct PendingCreates(PerObject<Vec<Instant>>);
+pub(super) struct PendingCreates {
+    /// The start times of the calls.
+    sent: PerObject<Vec<Instant>>,
+    /// The end and the error of the last call.
+    failed: PerObject<(Instant, AdminError)>,
+}
 
 impl PendingCreates {
     fn update<R>(&self, bucket: &WantedBucket, change: impl FnOnce(&mut Vec<Instant>) -> R) -> R {
-        self.0
+        self.sent
             .update(&bucket.namespace, &bucket.name, &bucket.uid, change)
     }
 
@@ -31,10 +39,25 @@ impl PendingCreates {
         // Record the create first, so that the record stays if the caller drops this future.
         self.update(bucket, |sent| sent.push(Instant::now()));
         let answer = create.await;
+        if let (Err(error), false) = (&answer, is_final(&answer)) {
+            let failure = (Instant::now(), error.clone());
+            self.failed
+                .insert(&bucket.namespace, &bucket.name, &bucket.uid, failure);
+        }
         if is_final(&answer) && self.update(bucket, |sent| sent.pop().is_none() || sent.is_empty()) {
             self.forget(&bucket.namespace, &bucket.name);
         }
         answer
+    }
+
+    /// Repeats the error of an unanswered create during [`PAUSE`]. A node that is behind does not find the bucket of that
+    /// call, and would make a second one.
+    pub(super) fn check_pause(&self, bucket: &WantedBucket) -> Result<(), AdminError> {
+        let recent = |(at, error): &mut (Instant, AdminError)| (at.elapsed() < PAUSE).then(|| error.clone());
+        let error = self
+            .failed
+            .with(&bucket.namespace, &bucket.name, &bucket.uid, recent);
+        error.flatten().map_or(Ok(()), Err)
     }
 
     /// Assumes that a crashed process sent a create just now, unless a create is already pending.
@@ -46,7 +69,9 @@ impl PendingCreates {
 
     pub(super) fn state_of(&self, bucket: &WantedBucket) -> Creation {
         let latest = |sent: &mut Vec<Instant>| sent.last().copied();
-        let latest = self.0.with(&bucket.namespace, &bucket.name, &bucket.uid, latest);
+        let latest = self
+            .sent
+            .with(&bucket.namespace, &bucket.name, &bucket.uid, latest);
         match latest.flatten() {
             None => Creation::Settled,
             Some(sent) if sent.elapsed() < GRACE => Creation::Open,
@@ -55,7 +80,8 @@ impl PendingCreates {
     }
 
     pub(super) fn forget(&self, namespace: &str, name: &str) {
-        self.0.remove(namespace, name);
+        self.sent.remove(namespace, name);
+        self.failed.remove(namespace, name);
     }
 }
 

@@ -9,11 +9,12 @@ use super::{
     step::{Observed, Step},
 };
 use crate::{
+    admin::BucketId,
     connect_only::{Followed, follow},
     facts::{
         Facts, FoundCluster, NotReady, Unseen,
         cluster::{self, Unavailable},
-        reference::{build_grant_reference, cluster_of, find_missing_grant},
+        reference::{build_grant_reference, cluster_of, find_missing_grant, may_adopt, namespace_of},
     },
     pause::find_pause,
 };
@@ -46,6 +47,8 @@ reconcile_kit::named_enum! {
         InvalidSpec,
         /// No grant lets this bucket use its cluster.
         GrantDenied,
+        /// No grant lets this object adopt the bucket in `spec.bucketId`.
+        BucketScopeDenied,
         /// The cluster is missing, not Running, or its Admin API cannot be used.
         ClusterNotReady,
         /// The cluster may exist, and this installation cannot see it.
@@ -59,7 +62,7 @@ impl BlockReason {
     /// Returns the phase of a bucket that is not being deleted; `None` keeps the phase.
     pub(super) fn phase(self, recorded: bool) -> Option<Phase> {
         match self {
-            Self::InvalidSpec | Self::GrantDenied => Some(Phase::Failed),
+            Self::InvalidSpec | Self::GrantDenied | Self::BucketScopeDenied => Some(Phase::Failed),
             // An outage or a pause does not change the bucket in Garage.
             Self::ClusterNotReady | Self::ClusterNotVisible | Self::Paused if recorded => None,
             Self::ClusterNotReady | Self::ClusterNotVisible | Self::Paused => Some(Phase::Pending),
@@ -130,8 +133,8 @@ pub fn plan(
         return unseen(why);
     }
     // A revoked grant must not block a deletion.
-    if !deleting && let Some(missing) = find_missing_grant(build_grant_reference(bucket), facts)? {
-        return Ok(BucketPlan::Blocked(BlockReason::GrantDenied, missing.message));
+    if !deleting && let Some(blocked) = check_grants(bucket, &known, facts)? {
+        return Ok(blocked);
     }
     let cluster = match found? {
         FoundCluster::Found(cluster) => cluster,
@@ -161,8 +164,38 @@ pub fn plan(
         Ok(followed) => followed,
         Err(broken) => return not_ready(&broken.message),
     };
-    let wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
+    let mut wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
+    wanted.is_https = !deleting && wanted.website.is_some() && facts.serves_https(namespace, name)?;
     Ok(plan_work(target, wanted, known))
+}
+
+/// Returns the plan of an object that may not use its cluster, or not adopt its bucket. A recorded bucket stays bound.
+fn check_grants(
+    bucket: &GarageBucket,
+    known: &Known,
+    facts: &dyn Facts,
+) -> Result<Option<BucketPlan>, NotReady> {
+    if let Some(missing) = find_missing_grant(build_grant_reference(bucket), facts)? {
+        return Ok(Some(BucketPlan::Blocked(
+            BlockReason::GrantDenied,
+            missing.message,
+        )));
+    }
+    // The state machine refuses a malformed id.
+    let id = bucket.spec.bucket_id.as_deref().and_then(BucketId::parse);
+    let Some(id) = id.filter(|_| known.bucket_id.is_none()) else {
+        return Ok(None);
+    };
+    if may_adopt(bucket, id.as_str(), facts)? {
+        return Ok(None);
+    }
+    let (own, (namespace, name)) = (namespace_of(&bucket.metadata), cluster_of(bucket));
+    let message = format!(
+        "spec.bucketId: GarageBuckets of namespace {own} may not adopt this bucket of GarageCluster {namespace}/{name}: \
+         create a GarageReferenceGrant in namespace {namespace} with spec.from [{{kind: GarageBucket, namespace: {own}}}] \
+         and spec.to [{{kind: GarageCluster, name: {name}, bucketIds: [{id}]}}]"
+    );
+    Ok(Some(BucketPlan::Blocked(BlockReason::BucketScopeDenied, message)))
 }
 
 fn plan_work(target: Followed, wanted: WantedBucket, known: Known) -> BucketPlan {

@@ -13,7 +13,10 @@ use super::{
     plan::{READY, is_foreign},
     rules::RuleProblem,
 };
-use crate::pause::PAUSED_OUTCOME;
+use crate::{
+    facts::reference::{name_of, non_empty},
+    pause::PAUSED_OUTCOME,
+};
 
 /// The parts of a bucket's status that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {
@@ -31,7 +34,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "quotaUsage",
         "size",
     ],
-    mode: StatusMode::Apply,
+    mode: StatusMode::Force,
 };
 
 const SHORT_RETRY: Duration = Duration::from_secs(60);
@@ -125,19 +128,43 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
             report
         }
         BucketState::Refused(Refusal { reason, message, .. }) => {
-            let outcome = Outcome::RequeueAfter(DRIFT);
-            report_not_ready(bucket, outcome, Some(Phase::Failed), reason.as_str(), message)
+            // A bucket that was never ready may be too new for the node that answered.
+            let is_new = bucket
+                .status
+                .as_ref()
+                .is_none_or(|status| status.created_at.is_none());
+            let outcome = Outcome::RequeueAfter(match reason {
+                RefusalReason::BucketLost if is_new => AFTER_GRACE,
+                _ => DRIFT,
+            });
+            let report = report_not_ready(bucket, outcome, Some(Phase::Failed), reason.as_str(), message);
+            // Exposure and keys read the alias from the status, and it now leads to another tenant's bucket.
+            match *reason == RefusalReason::AliasTaken && shows_wanted_alias(bucket) {
+                true => report
+                    .field("globalAlias", StatusField::Clear)
+                    .field("websiteUrl", StatusField::Clear),
+                false => report,
+            }
         }
         BucketState::Kept(Refusal { reason, message, .. }) => {
             let retry = match reason {
                 RefusalReason::BucketNotEmpty => SHORT_RETRY,
-                RefusalReason::CreationUnanswered => AFTER_GRACE,
+                RefusalReason::CreationUnanswered | RefusalReason::DeletionUnconfirmed => AFTER_GRACE,
                 _ => DRIFT,
             };
             let outcome = waiting("bucket contents", retry);
             report_not_ready(bucket, outcome, Some(Phase::Deleting), reason.as_str(), message)
         }
     }
+}
+
+fn shows_wanted_alias(bucket: &GarageBucket) -> bool {
+    let wanted = non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata));
+    bucket
+        .status
+        .as_ref()
+        .and_then(|status| status.global_alias.as_deref())
+        == Some(wanted)
 }
 
 fn report_ready(status: &StatusProjection) -> Report {

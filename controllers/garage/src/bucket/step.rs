@@ -22,14 +22,20 @@ pub(super) struct Observed {
     pub by_id: Lookup,
     /// The bucket with this object's reservation alias.
     pub by_reservation: Lookup,
-    /// The bucket with the wanted alias.
+    /// The bucket that the wanted alias leads to. A bucket's own list of aliases does not prove that.
     pub by_alias: Lookup,
     /// Garage refused the wanted alias because another bucket has it.
     pub alias_taken: bool,
+    /// Aliases that the bucket lists and that lead to another bucket. Garage cannot remove them.
+    pub lost_aliases: Vec<String>,
+    /// Aliases that the bucket lists and that lead nowhere, perhaps only on a node that is behind.
+    pub dangling_aliases: Vec<String>,
     /// This run wrote the lifecycle or CORS rules.
     pub has_written_rules: bool,
     /// Garage refused to delete because the bucket holds objects.
     pub not_empty: bool,
+    /// This run deleted the recorded bucket.
+    pub has_deleted: bool,
 }
 
 /// A lookup in Garage.
@@ -135,6 +141,8 @@ reconcile_kit::named_enum! {
         BucketNotEmpty,
         /// A creation was not answered, and its bucket may still appear.
         CreationUnanswered,
+        /// Garage must repeat an answer before it ends the deletion.
+        DeletionUnconfirmed,
         /// The spec has an unsupported field.
         Unsupported,
     }

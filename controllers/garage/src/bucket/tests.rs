@@ -64,8 +64,10 @@ fn reserved() -> Known {
     }
 }
 
+/// Every alias that the bucket lists leads to it.
 fn seen(by_id: Lookup) -> Observed {
     Observed {
+        by_alias: by_id.clone(),
         by_id,
         ..Observed::default()
     }
@@ -189,6 +191,20 @@ fn a_reservation_alias_of_somebody_else_on_the_object_is_worth_nothing() {
 }
 
 #[test]
+fn a_restored_object_drops_the_reservation_of_its_predecessor_and_no_other_alias() {
+    let earlier = reservation_alias("team", "site", "earlier-uid");
+    let step = |annotated: &str| {
+        let known = Known {
+            reservation: Some(annotated.into()),
+            ..recorded(&["site"])
+        };
+        next_step(&wanted(), &known, &seen(found(&[&earlier, "by-hand", "site"])))
+    };
+    assert_eq!(step(&earlier), Step::DropReservation(id(ID), earlier.clone()));
+    assert_eq!(done(step("by-hand")).phase, Phase::Ready);
+}
+
+#[test]
 fn an_alias_of_another_bucket_is_refused_before_anything_is_written() {
     let observed = Observed {
         by_alias: found(&["site"]),
@@ -223,6 +239,37 @@ fn an_alias_that_is_taken_in_between_is_refused_too() {
     };
     assert_eq!(
         refused(next_step(&wanted(), &recorded(&["site"]), &observed)).0,
+        RefusalReason::AliasTaken
+    );
+}
+
+#[test]
+fn an_alias_counts_only_if_it_leads_to_the_bucket() {
+    let step = |by_id, by_alias| {
+        let observed = Observed {
+            by_id,
+            by_alias,
+            ..Observed::default()
+        };
+        next_step(&wanted(), &recorded(&["site"]), &observed)
+    };
+    let look = Step::Look(Question::Alias("site".into()));
+    assert_eq!(step(Lookup::Unknown, Lookup::Unknown), look);
+    assert_eq!(step(found(&["site"]), Lookup::Unknown), look);
+    assert_eq!(
+        step(Lookup::Unknown, Lookup::Absent),
+        Step::Look(Question::Id(id(ID)))
+    );
+    assert_eq!(
+        step(found(&["site"]), Lookup::Absent),
+        Step::AddAlias(id(ID), "site".into())
+    );
+    let other = Lookup::Found(BucketInfo {
+        id: id(OTHER),
+        ..info(&["site"])
+    });
+    assert_eq!(
+        refused(step(found(&["site"]), other)).0,
         RefusalReason::AliasTaken
     );
 }
@@ -434,7 +481,7 @@ fn what_the_spec_gets_wrong_is_refused_with_its_field() {
 fn a_lost_bucket_is_not_made_again_behind_ones_back() {
     let (reason, field, message) = refused(next_step(&wanted(), &recorded(&["site"]), &seen(Lookup::Absent)));
     assert_eq!((reason, field), (RefusalReason::BucketLost, "status.bucketId"));
-    assert!(message.contains("no longer exists"), "{message}");
+    assert!(message.contains("check the address"), "{message}");
 }
 
 #[test]
@@ -698,7 +745,7 @@ fn the_url_needs_a_website_and_a_root_domain() {
         (&on, None, ""),
         (&info(&["site"]), Some(".web.example.com"), ""),
     ] {
-        assert_eq!(website_url(bucket, "site", root), url, "{root:?}");
+        assert_eq!(website_url(bucket, "site", root, false), url, "{root:?}");
     }
 }
 

@@ -106,9 +106,10 @@ pub(super) fn compute_update(
 }
 
 /// The website's address in Garage's own naming, without port. Empty if the bucket has no such address.
-pub(super) fn website_url(info: &BucketInfo, alias: &str, web_root: Option<&str>) -> String {
+pub(super) fn website_url(info: &BucketInfo, alias: &str, web_root: Option<&str>, is_https: bool) -> String {
+    let scheme = if is_https { "https" } else { "http" };
     match web_root.map(|root| root.trim_start_matches('.')) {
-        Some(root) if info.website_access && !root.is_empty() => format!("http://{alias}.{root}"),
+        Some(root) if info.website_access && !root.is_empty() => format!("{scheme}://{alias}.{root}"),
         _ => String::new(),
     }
 }

@@ -30,11 +30,10 @@ pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-cluster",
     conditions: &["Ready"],
     fields: &["phase"],
-    mode: StatusMode::Apply,
+    mode: StatusMode::Force,
 };
 
-/// garage-operator's finalizer. That operator reports on each cluster that carries it, in conditions of other types, so no
-/// conflict of field managers would stop this controller.
+/// garage-operator's finalizer. That operator reports on each cluster that carries it.
 const FOREIGN_FINALIZER: &str = "garagecluster.garage.rajsingh.info/finalizer";
 
 /// The alias that is looked up to see whether a token may read buckets.
@@ -73,29 +72,33 @@ impl Controller for ClusterController {
     }
 
     fn report(&self, cluster: &GarageCluster, end: End<'_, Self>) -> Report {
-        let probed = match end {
-            End::Settled {
-                done: Some(probed), ..
-            } => probed,
-            End::Failed(error) if HandleSpec::of(cluster).is_some() => {
-                return Report::untouched(Outcome::Done).note(true, "ReconcileFailed", error.message.clone());
-            }
-            _ => return Report::untouched(Outcome::Done),
-        };
-        let running = probed.phase == HandlePhase::Running;
-        let outcome = if running {
-            Outcome::RequeueAfter(probed.retry)
-        } else {
-            Outcome::Waiting {
-                reason: "admin api",
-                retry: probed.retry,
-            }
-        };
-        let ready = Condition::new("Ready", running, probed.reason.as_str(), probed.message.clone());
-        Report::new(outcome)
-            .condition(ready)
-            .field("phase", StatusField::Set(probed.phase.as_str().into()))
+        self.0.amend_cluster_report(cluster, report_probe(cluster, end))
     }
+}
+
+fn report_probe(cluster: &GarageCluster, end: End<'_, ClusterController>) -> Report {
+    let probed = match end {
+        End::Settled {
+            done: Some(probed), ..
+        } => probed,
+        End::Failed(error) if HandleSpec::of(cluster).is_some() => {
+            return Report::untouched(Outcome::Done).note(true, "ReconcileFailed", error.message.clone());
+        }
+        _ => return Report::untouched(Outcome::Done),
+    };
+    let running = probed.phase == HandlePhase::Running;
+    let outcome = if running {
+        Outcome::RequeueAfter(probed.retry)
+    } else {
+        Outcome::Waiting {
+            reason: "admin api",
+            retry: probed.retry,
+        }
+    };
+    let ready = Condition::new("Ready", running, probed.reason.as_str(), probed.message.clone());
+    Report::new(outcome)
+        .condition(ready)
+        .field("phase", StatusField::Set(probed.phase.as_str().into()))
 }
 
 /// Probes the Admin API of a handle.

@@ -68,6 +68,11 @@ pub enum Blocked {
         "status.globalAlias holds no alias of the bucket yet: the hostnames that Garage resolves are not known"
     )]
     WaitingForAlias,
+    /// The bucket has no alias, because the wanted one leads to another bucket. A kept object would serve that bucket.
+    #[error(
+        "status.globalAlias holds no alias of the bucket: another bucket has it, see the condition Ready"
+    )]
+    AliasTaken,
 }
 
 /// The effect of a block on the condition `WebsiteExposed`.
@@ -126,6 +131,10 @@ impl Blocked {
             Self::WaitingForAlias => {
                 let condition = Condition::False(Reason::WaitingForAlias);
                 (condition, Child::Kept, Status::TypeAndName, Some(SHORT_RETRY))
+            }
+            Self::AliasTaken => {
+                let condition = Condition::False(Reason::WaitingForAlias);
+                (condition, Child::Removed, Status::TypeAndName, Some(SHORT_RETRY))
             }
             Self::WebsiteOff | Self::WebApiOff { .. } => {
                 (failed, Child::Removed, Status::TypeOnly, Some(LONG_RETRY))

@@ -78,6 +78,16 @@ impl ClassState {
         }
     }
 
+    /// Whether the message of a condition reports a state that [is certain](Self::is_certain).
+    pub fn is_missing_in(message: &str) -> bool {
+        [
+            "so no controller serves it yet",
+            "is filled in only when an Ingress is created",
+        ]
+        .iter()
+        .any(|words| message.contains(words))
+    }
+
     /// Whether it is certain that no controller serves the Ingress by its class.
     pub fn is_certain(&self) -> bool {
         !matches!(self, Self::Fine | Self::Unchecked(_))

@@ -161,6 +161,12 @@ pub fn register(mut operator: Operator, caches: &Caches, ingress: bool, gateway_
     register_kind::<HttpRouteExposer>(operator, &own, gateway_api)
 }
 
+/// Whether Routewright manages the bucket. Only on other buckets can the condition have another rightful writer.
+fn is_managed(bucket: &kube::core::ObjectMeta) -> bool {
+    let mut finalizers = bucket.finalizers.iter().flatten();
+    finalizers.any(|name| name == crate::bucket::FINALIZER)
+}
+
 fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_enabled: bool) -> Operator {
     let context = operator.context();
     let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
@@ -170,6 +176,7 @@ fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_e
     let watches_classes = E::KIND == ExposureKind::Ingress && own.watches_classes;
     let builder = builder
         .predicate(status_matters)
+        .force_status_if(is_managed)
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
         .when(watches_classes, |c| c.watches_cache(&own.classes, on_class));
     watch_facts(builder, &own.garage).status(CONTRACT)

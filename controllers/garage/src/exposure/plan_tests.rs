@@ -11,14 +11,14 @@ use reconcile_kit::{
     children::state::SettledChild,
     layers::{plan::PlanService, requirements::RequirementsLayer},
 };
-use routewright_crds::{GarageCluster, GarageReferenceGrant};
+use routewright_crds::GarageCluster;
 use serde_json::{Value, from_value, json};
 use tower::{ServiceBuilder, ServiceExt};
 
 use super::*;
 use crate::{
     exposure::{condition, controllers::*, hostname, status},
-    facts::{FoundCluster, cluster},
+    facts::{FoundCluster, Grant, cluster},
 };
 
 fn report_verdict(
@@ -39,7 +39,7 @@ fn report_verdict(
 #[derive(Clone)]
 struct World {
     cluster: Result<FoundCluster, NotReady>,
-    grants: Result<Vec<Arc<GarageReferenceGrant>>, NotReady>,
+    grants: Result<Vec<Arc<Grant>>, NotReady>,
     labels: Result<Option<BTreeMap<String, String>>, NotReady>,
     classes: IngressClasses,
     child: Option<Arc<Child>>,
@@ -75,7 +75,7 @@ impl Facts for World {
         self.note("cluster");
         self.cluster.clone()
     }
-    fn grants(&self, _: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+    fn grants(&self, _: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         self.note("grants");
         self.grants.clone()
     }
@@ -525,7 +525,7 @@ fn foreign_cluster() -> GarageBucket {
     bucket
 }
 
-fn grant(from: Value) -> Arc<GarageReferenceGrant> {
+fn grant(from: Value) -> Arc<Grant> {
     Arc::new(
         from_value(json!({
             "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageReferenceGrant",
@@ -539,7 +539,7 @@ fn grant(from: Value) -> Arc<GarageReferenceGrant> {
 fn caches_are_asked_only_for_what_the_decision_needs() {
     let by_name = grant(json!({ "kind": "GarageBucket", "namespace": "sites" }));
     let by_label = grant(json!({ "kind": "GarageBucket", "namespaceSelector": {} }));
-    let asked = |bucket: GarageBucket, kind, grants: &[Arc<GarageReferenceGrant>]| {
+    let asked = |bucket: GarageBucket, kind, grants: &[Arc<Grant>]| {
         let world = World {
             grants: Ok(grants.to_vec()),
             ..World::running()

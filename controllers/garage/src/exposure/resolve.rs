@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
+use reconcile_kit::{Object as _, status::condition::find};
+use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
     blocked::{Blocked, blame_bucket, blame_cluster},
@@ -13,8 +14,8 @@ use super::{
     validate::{blame_hostname_list, check_bucket, check_default_hostname, check_guards, resolve_parents},
 };
 use crate::facts::{
-    FoundCluster, Unseen,
-    alias::is_reservation,
+    FoundCluster, Grant, Unseen,
+    alias::{TAKEN_REASON, is_reservation},
     cluster::{self, PortProblem, Shape, WEB_PORT_NAME},
     dns_name::HostnameProblem,
     grant,
@@ -29,7 +30,7 @@ pub(super) struct Inputs<'a> {
     /// The cluster that the bucket refers to ([`cluster_of`]).
     pub cluster: FoundCluster,
     /// Grants of the cluster's namespace; others are ignored. Not read when both are in one namespace.
-    pub grants: Vec<&'a GarageReferenceGrant>,
+    pub grants: Vec<&'a Grant>,
     /// Why some grants there cannot be seen, if so.
     pub unseen_grants: Option<Unseen>,
     /// Labels of the bucket's namespace, needed only if a grant selects by them. `None`: not found.
@@ -60,7 +61,7 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
     .map_err(|denied| Blocked::GrantDenied(denied.where_unseen(inputs.unseen_grants.clone())))?;
     let cluster = require_web_cluster(inputs)?;
 
-    let alias = recorded_alias(bucket).ok_or(Blocked::WaitingForAlias)?;
+    let alias = recorded_alias(bucket).ok_or_else(|| explain_missing_alias(bucket))?;
     let hostnames = resolve_hostnames(wanted, bucket, cluster, alias)?;
     if wanted.hostnames.is_empty() {
         check_default_hostname(bucket, &hostnames, inputs.guards)?;
@@ -95,6 +96,13 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
         annotations: wanted.annotations.clone().unwrap_or_default(),
         via,
     })
+}
+
+fn explain_missing_alias(bucket: &GarageBucket) -> Blocked {
+    match find(bucket.conditions(), "Ready") {
+        Some(ready) if ready.reason == TAKEN_REASON => Blocked::AliasTaken,
+        _ => Blocked::WaitingForAlias,
+    }
 }
 
 /// The cluster, if it can be used and serves websites.

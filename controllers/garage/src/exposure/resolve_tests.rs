@@ -5,7 +5,7 @@ use crate::{
     exposure::{
         ExposureKind, blocked::*, child::build_desired, condition::Reason, resolved::*, selection::Selection,
     },
-    facts::{guards::UNLIMITED, reference::needs_namespace_labels},
+    facts::{Grant, guards::UNLIMITED, reference::needs_namespace_labels},
 };
 use proptest::prelude::*;
 use serde_json::{Value, from_value, json};
@@ -96,11 +96,7 @@ fn decide(bucket: &GarageBucket, cluster: &GarageCluster) -> Result<Resolved, Bl
     decide_with(bucket, found(cluster), &[])
 }
 
-fn decide_with(
-    bucket: &GarageBucket,
-    cluster: FoundCluster,
-    grants: &[&GarageReferenceGrant],
-) -> Result<Resolved, Blocked> {
+fn decide_with(bucket: &GarageBucket, cluster: FoundCluster, grants: &[&Grant]) -> Result<Resolved, Blocked> {
     resolve(&Inputs {
         bucket,
         cluster,
@@ -111,7 +107,7 @@ fn decide_with(
     })
 }
 
-fn grant() -> GarageReferenceGrant {
+fn grant() -> Grant {
     from_value(json!({
         "apiVersion": "garage.rajsingh.info/v1beta1",
         "kind": "GarageReferenceGrant",
@@ -1116,7 +1112,7 @@ prop_compose! {
         elsewhere in any::<bool>(),
         granted in any::<bool>(),
         extra in prop::collection::btree_map("[a-z]{1,3}", "[a-z]{0,3}", 0..3),
-    ) -> (GarageBucket, GarageCluster, Vec<GarageReferenceGrant>) {
+    ) -> (GarageBucket, GarageCluster, Vec<Grant>) {
         let settings = json!({ "labels": extra, "annotations": extra });
         let mut exposure = json!({ "hostnames": hostnames });
         if via & 1 == 0 {
@@ -1151,7 +1147,7 @@ proptest! {
     /// I3: a hostname goes to Garage as it is only if Garage resolves it to this bucket; else it is rewritten to one.
     #[test]
     fn invariants_hold_for_whatever_is_generated((bucket, cluster, grants) in inputs()) {
-        let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
+        let grants: Vec<&Grant> = grants.iter().collect();
         let Ok(resolved) = decide_with(&bucket, found(&cluster), &grants) else { return Ok(()) };
         let body = resolved.body();
         let exposure = bucket.spec.website_exposure.as_ref().unwrap();
@@ -1206,7 +1202,7 @@ proptest! {
     /// The same inputs give the same child or the same refusal: no write without a change.
     #[test]
     fn decisions_and_messages_are_stable((bucket, cluster, grants) in inputs()) {
-        let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
+        let grants: Vec<&Grant> = grants.iter().collect();
         let decide = || decide_with(&bucket, found(&cluster), &grants);
         match (decide(), decide()) {
             (Ok(one), Ok(two)) => prop_assert_eq!(one.body().to_string(), two.body().to_string()),
@@ -1236,7 +1232,7 @@ proptest! {
             }
             Ok(())
         }
-        let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
+        let grants: Vec<&Grant> = grants.iter().collect();
         if let Ok(resolved) = decide_with(&bucket, found(&cluster), &grants) {
             walk(&resolved.body(), "")?;
         }
@@ -1251,7 +1247,7 @@ fn the_generator_produces_both_kinds_and_rewrites() {
     let (mut ingresses, mut routes, mut rewrites) = (0, 0, 0);
     for _ in 0..2000 {
         let (bucket, cluster, grants) = inputs().new_tree(&mut runner).unwrap().current();
-        let grants: Vec<&GarageReferenceGrant> = grants.iter().collect();
+        let grants: Vec<&Grant> = grants.iter().collect();
         match decide_with(&bucket, found(&cluster), &grants).map(|resolved| resolved.via) {
             Ok(Via::Ingress(_)) => ingresses += 1,
             Ok(Via::HttpRoute(settings)) => {

@@ -7,18 +7,20 @@ use k8s_openapi::{
 };
 use kube::{ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
-    ApiKind, Context,
+    ApiKind, Context, Report,
     cache::{
         ApiState, Coverage, Found, Handle, Problem, Scope, Selector, Undecodable, presence::PresenceSnapshot,
     },
 };
-use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageKey};
 
 use super::{
+    Grant,
     grant::has_selector,
     guards::Guards,
     hostname_labels::NamespaceLimit,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
+    remainder::Remainders,
 };
 
 /// `GarageBucket.garage.rajsingh.info/v1beta1`
@@ -41,9 +43,12 @@ pub struct Caches {
     /// Their clusters.
     pub clusters: Handle<GarageCluster>,
     /// Consent across namespaces.
-    pub grants: Handle<GarageReferenceGrant>,
+    pub grants: Handle<Grant>,
     /// Labels of namespaces; runs only while a grant or the guard of hostnames needs them.
     pub namespaces: Handle<PartialObjectMeta<Namespace>>,
+    pub(crate) bucket_remainders: Remainders<GarageBucket>,
+    pub(crate) cluster_remainders: Remainders<GarageCluster>,
+    pub(crate) key_remainders: Remainders<GarageKey>,
     guards: Arc<Guards>,
     presence: Arc<dyn PresenceSnapshot>,
     /// The CRD of GarageCluster; kept up to date by the presence of that kind.
@@ -59,6 +64,9 @@ impl Caches {
             clusters: context.cache(),
             grants: context.cache(),
             namespaces: context.hub.metadata(&Scope::All, &Selector::default()),
+            bucket_remainders: Remainders::new(context),
+            cluster_remainders: Remainders::new(context),
+            key_remainders: Remainders::new(context),
             guards: Arc::default(),
             presence: Arc::new(context.presence.clone()),
             cluster_crd: context.hub.metadata(&Scope::All, &cluster_crd),
@@ -117,11 +125,23 @@ impl Facts for Caches {
         matches!(self.cluster_crd.find_cluster(CLUSTER_CRD), Found::Absent)
     }
 
-    fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+    fn serves_https(&self, namespace: &str, name: &str) -> Result<bool, NotReady> {
+        match self.cluster_remainders.0.find(namespace, name).or_last() {
+            Found::Present(remainder) => Ok(remainder.is_https),
+            // The caller has found the cluster, so this cache lags.
+            _ => Err(NotReady(CLUSTERS.kind)),
+        }
+    }
+
+    fn amend_cluster_report(&self, cluster: &GarageCluster, report: Report) -> Report {
+        self.cluster_remainders.amend_report(cluster, report)
+    }
+
+    fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         if !self.is_served(&GRANTS)? || self.find_blind_spot(namespace)?.is_some() {
             return Ok(Vec::new());
         }
-        let is_there = |grant: &GarageReferenceGrant| grant.metadata.namespace.as_deref() == Some(namespace);
+        let is_there = |grant: &Grant| grant.metadata.namespace.as_deref() == Some(namespace);
         Ok(self.grants.store().filter(is_there))
     }
 

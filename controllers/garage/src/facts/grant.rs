@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt};
-use routewright_crds::{GarageReferenceGrant, GrantFrom, GrantTo};
+use routewright_crds::GrantFrom;
 
-use super::lookup::Unseen;
+use super::{Grant, grant_object::GrantTarget, lookup::Unseen};
 
 /// Kinds that an empty `spec.to` covers. A GarageKey must always be listed.
 const COVERED_BY_EMPTY_TO: [&str; 2] = ["GarageCluster", "GarageBucket"];
@@ -77,39 +77,58 @@ impl Denied {
 /// `None`: it was not found, and no selector matches it. Grants of other namespaces are ignored.
 pub(crate) fn check<'a>(
     reference: Reference<'_>,
-    grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
+    grants: impl IntoIterator<Item = &'a Grant>,
     namespace_labels: Option<&BTreeMap<String, String>>,
 ) -> Result<(), Denied> {
     if reference.from_namespace == reference.to_namespace {
         return Ok(());
     }
-    let mut labels_unknown = false;
-    for from in find_sources(reference, grants) {
-        match (&from.namespace, &from.namespace_selector) {
-            (Some(namespace), None) if namespace == reference.from_namespace => return Ok(()),
-            (None, Some(selector)) => match namespace_labels {
-                Some(labels) if selects(selector, labels) => return Ok(()),
-                Some(_) => {}
-                None => labels_unknown = true,
-            },
-            // Both, neither, or another namespace.
+    let (mut labels_unknown, mut flawed) = (false, Vec::new());
+    for (grant, from) in find_sources(reference, grants) {
+        let is_listed = match (&from.namespace, &from.namespace_selector, namespace_labels) {
+            (Some(namespace), None, _) => namespace == reference.from_namespace,
+            (None, Some(selector), Some(labels)) => selects(selector, labels),
+            // `None` also stands for labels that were not looked up, so a flawed grant is named without them.
+            (None, Some(_), None) if grant.spec.flaw.is_some() => true,
+            (None, Some(_), None) => {
+                labels_unknown = true;
+                false
+            }
+            // Both or neither.
+            _ => false,
+        };
+        match &grant.spec.flaw {
+            None if is_listed => return Ok(()),
+            Some(flaw) if is_listed => {
+                flawed.push((grant.metadata.name.as_deref().unwrap_or_default(), flaw))
+            }
             _ => {}
         }
     }
-    Err(Denied::new(reference, labels_unknown))
+    let mut denied = Denied::new(reference, labels_unknown);
+    if let Some((name, flaw)) = flawed.into_iter().min() {
+        denied.message += &format!(" (GarageReferenceGrant {name} there permits nothing, because {flaw})");
+    }
+    Err(denied)
+}
+
+/// Whether the grant has an entry for the referenced cluster that consents to the adoption of this bucket.
+pub(crate) fn covers_adoption(grant: &Grant, reference: Reference<'_>, id: &str) -> bool {
+    let mut targets = grant.spec.to.iter().flatten();
+    targets.any(|to| names_target(to, reference) && to.permits_adoption(id))
 }
 
 /// Whether the answer of [`check`] depends on the labels of the source's namespace: a grant for it selects by label and
 /// none names it. Namespaces need to be watched only then.
 pub(crate) fn depends_on_labels<'a>(
     reference: Reference<'_>,
-    grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
+    grants: impl IntoIterator<Item = &'a Grant>,
 ) -> bool {
     check(reference, grants, None).is_err_and(|denied| denied.labels_unknown)
 }
 
 /// Whether a grant selects namespaces by label, so that these have to be watched.
-pub(crate) fn has_selector(grant: &GarageReferenceGrant) -> bool {
+pub(crate) fn has_selector(grant: &Grant) -> bool {
     grant
         .spec
         .from
@@ -120,29 +139,28 @@ pub(crate) fn has_selector(grant: &GarageReferenceGrant) -> bool {
 /// Sources of the right kind in grants that cover the target.
 fn find_sources<'a>(
     reference: Reference<'_>,
-    grants: impl IntoIterator<Item = &'a GarageReferenceGrant>,
-) -> impl Iterator<Item = &'a GrantFrom> {
+    grants: impl IntoIterator<Item = &'a Grant>,
+) -> impl Iterator<Item = (&'a Grant, &'a GrantFrom)> {
     grants
         .into_iter()
         .filter(move |grant| {
             grant.metadata.namespace.as_deref() == Some(reference.to_namespace)
                 && covers(grant.spec.to.as_deref().unwrap_or_default(), reference)
         })
-        .flat_map(|grant| &grant.spec.from)
-        .filter(move |from| from.kind == reference.from_kind)
+        .flat_map(|grant| grant.spec.from.iter().map(move |from| (grant, from)))
+        .filter(move |(_, from)| from.kind == reference.from_kind)
 }
 
-fn covers(to: &[GrantTo], reference: Reference<'_>) -> bool {
+fn covers(to: &[GrantTarget], reference: Reference<'_>) -> bool {
     if to.is_empty() {
         return COVERED_BY_EMPTY_TO.contains(&reference.to_kind);
     }
-    to.iter().any(|to| {
-        to.kind == reference.to_kind
-            && to
-                .name
-                .as_deref()
-                .is_none_or(|name| name.is_empty() || name == reference.to_name)
-    })
+    to.iter().any(|to| names_target(to, reference))
+}
+
+fn names_target(to: &GrantTarget, reference: Reference<'_>) -> bool {
+    let is_named = |name: &str| name.is_empty() || name == reference.to_name;
+    to.kind == reference.to_kind && to.name.as_deref().is_none_or(is_named)
 }
 
 /// A selector that Kubernetes would call invalid selects nothing; an empty one selects everything.
@@ -162,7 +180,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn grant(namespace: &str, spec: Value) -> GarageReferenceGrant {
+    fn grant(namespace: &str, spec: Value) -> Grant {
         serde_json::from_value(json!({
             "apiVersion": "garage.rajsingh.info/v1beta1",
             "kind": "GarageReferenceGrant",
@@ -313,6 +331,47 @@ mod tests {
                 )),
                 "{selector}"
             );
+        }
+    }
+
+    #[test]
+    fn a_field_that_is_not_understood_voids_the_grant_and_the_message_names_it() {
+        let from = json!({ "kind": "GarageBucket", "namespace": "sites" });
+        let to = |to: Value| json!({ "from": [from], "to": [{ "kind": "GarageCluster" }, to] });
+        let selector =
+            json!({ "kind": "GarageBucket", "namespaceSelector": { "matchLabel": { "team": "data" } } });
+        for (spec, flaw) in [
+            (
+                json!({ "from": [from], "too": [] }),
+                "spec.too is unknown (nearest known field: to)",
+            ),
+            (
+                to(json!({ "kind": "GarageBucket", "nmae": "x" })),
+                "spec.to[1].nmae is unknown (nearest known field: name)",
+            ),
+            (
+                json!({ "from": [selector] }),
+                "spec.from[0].namespaceSelector.matchLabel is unknown (nearest known field: matchLabels)",
+            ),
+            (
+                to(json!({ "kind": "GarageBucket", "bucketIds": ["a"] })),
+                "spec.to[1] has bucketScope or bucketIds",
+            ),
+            (
+                to(json!({ "kind": "GarageCluster", "bucketScope": "Cluster", "bucketIds": [] })),
+                "spec.to[1] has bucketIds",
+            ),
+        ] {
+            let flawed = grant("storage", spec);
+            for labels in [None, Some(&labels(&[]))] {
+                let message = check(REFERENCE, [&flawed], labels).unwrap_err().to_string();
+                assert!(
+                    message.contains(&format!("g there permits nothing, because {flaw}")),
+                    "{message}"
+                );
+            }
+            let sound = grant("storage", json!({ "from": [from] }));
+            assert_eq!(check(REFERENCE, [&flawed, &sound], None), Ok(()));
         }
     }
 

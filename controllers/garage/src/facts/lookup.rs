@@ -3,10 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use reconcile_kit::{ErrorClass, ReconcileError};
-use routewright_crds::{GarageCluster, GarageReferenceGrant};
+use reconcile_kit::{ErrorClass, ReconcileError, Report};
+use routewright_crds::GarageCluster;
 
 use super::{
+    Grant,
     cluster::{Unavailable, check_available, phase},
     guards::{Guards, UNLIMITED},
     hostname_labels::NamespaceLimit,
@@ -21,8 +22,16 @@ pub trait Facts: Send + Sync + 'static {
     fn clusters_are_gone(&self) -> bool {
         false
     }
+    /// Whether the cluster's `spec.webApi.scheme` is `https`.
+    fn serves_https(&self, _namespace: &str, _name: &str) -> Result<bool, NotReady> {
+        Ok(false)
+    }
+    /// Adds the ignored fields of a cluster to its report.
+    fn amend_cluster_report(&self, _: &GarageCluster, report: Report) -> Report {
+        report
+    }
     /// All grants of a namespace that can be seen.
-    fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady>;
+    fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady>;
     /// Why some grants of a namespace cannot be seen, if so.
     fn unseen_grants(&self, _: &str) -> Option<Unseen> {
         None

@@ -8,11 +8,16 @@ pub(crate) mod cluster;
 pub(crate) mod dns_name;
 pub(crate) mod foreign_key;
 pub(crate) mod grant;
+mod grant_object;
 pub mod guards;
 pub mod hostname_labels;
 pub(crate) mod kind;
 mod lookup;
 pub mod reference;
+pub(crate) mod remainder;
+pub(crate) mod restore;
 pub(crate) mod triggers;
+mod unknown_fields;
 
+pub use grant_object::Grant;
 pub use lookup::{Facts, FoundCluster, NotReady, Unseen};

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageKey};
 
 use super::{
+    Grant,
     grant::{self, Reference},
     lookup::{Facts, NotReady},
 };
@@ -41,11 +42,26 @@ pub(crate) fn find_missing_grant(
     reference: Reference<'_>,
     facts: &dyn Facts,
 ) -> Result<Option<MissingGrant>, NotReady> {
+    find_missing_among(reference, facts, |_| true)
+}
+
+/// Whether the bucket object may adopt the bucket with this id. In its cluster's namespace it always may.
+pub(crate) fn may_adopt(bucket: &GarageBucket, id: &str, facts: &dyn Facts) -> Result<bool, NotReady> {
+    let reference = build_grant_reference(bucket);
+    let consents = |grant: &Grant| grant::covers_adoption(grant, reference, id);
+    Ok(find_missing_among(reference, facts, consents)?.is_none())
+}
+
+fn find_missing_among(
+    reference: Reference<'_>,
+    facts: &dyn Facts,
+    counts: impl Fn(&Grant) -> bool,
+) -> Result<Option<MissingGrant>, NotReady> {
     if reference.from_namespace == reference.to_namespace {
         return Ok(None);
     }
     let grants = facts.grants(reference.to_namespace)?;
-    let grants = || grants.iter().map(Arc::as_ref);
+    let grants = || grants.iter().map(Arc::as_ref).filter(|grant| counts(grant));
     let needs_labels = grant::depends_on_labels(reference, grants());
     let labels = match needs_labels {
         true => facts.namespace_labels(reference.from_namespace)?,
@@ -83,7 +99,7 @@ pub(crate) fn build_cluster_reference<'a>(
 }
 
 /// Whether the decision depends on the labels of the bucket's namespace.
-pub fn needs_namespace_labels(bucket: &GarageBucket, grants: &[&GarageReferenceGrant]) -> bool {
+pub fn needs_namespace_labels(bucket: &GarageBucket, grants: &[&Grant]) -> bool {
     grant::depends_on_labels(build_grant_reference(bucket), grants.iter().copied())
 }
 

@@ -1,14 +1,15 @@
 //! Maps a change of a cluster, grant or namespace to the buckets that it affects. No decision lives here.
 
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{ResourceExt, core::PartialObjectMeta};
+use kube::{Resource as _, ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{Controller, cache::Change, operator::ControllerBuilder};
-use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
-    Facts as _,
+    Facts as _, Grant,
     caches::Caches,
     reference::{cluster_of, name_of, namespace_of},
+    remainder::Remainder,
 };
 
 /// Lets a controller of buckets follow their clusters, the grants, and the labels of namespaces.
@@ -20,7 +21,7 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
         cluster_of(bucket) == (namespace_of(&cluster.metadata), name_of(&cluster.metadata))
     });
     let on_grant = builder.enqueue_affected(
-        |old: &GarageReferenceGrant, new| old.spec == new.spec,
+        |old: &Grant, new| old.spec == new.spec,
         |grant, bucket| is_abroad(bucket) && cluster_of(bucket).0 == namespace_of(&grant.metadata),
     );
     let (buckets, queue) = (caches.buckets.clone(), builder.queue());
@@ -39,6 +40,19 @@ pub(crate) fn watch_facts<C: Controller<Object = GarageBucket>>(
         .watches_cache(&caches.clusters, on_cluster)
         .watches_cache(&caches.grants, on_grant)
         .listens(&caches.namespaces, Box::new(on_namespace))
+}
+
+/// Lets a controller of buckets follow their unknown fields, and `spec.webApi.scheme` of their clusters.
+pub(crate) fn watch_remainders<C: Controller<Object = GarageBucket>>(
+    builder: ControllerBuilder<C>,
+    caches: &Caches,
+) -> ControllerBuilder<C> {
+    let on_scheme = builder.enqueue_affected(
+        |old: &Remainder<GarageCluster>, new| old.is_https == new.is_https,
+        |cluster, bucket| cluster_of(bucket) == (namespace_of(cluster.meta()), name_of(cluster.meta())),
+    );
+    let builder = caches.bucket_remainders.watch(builder);
+    builder.watches_cache(&caches.cluster_remainders.0, on_scheme)
 }
 
 /// Returns the namespace whose labels changed, or `Some(None)` if those of any namespace may have changed.
@@ -61,6 +75,7 @@ pub(crate) fn is_same_cluster(old: &GarageCluster, new: &GarageCluster) -> bool 
         && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
         && old.metadata.uid == new.metadata.uid
         && phase(old) == phase(new)
+        && super::restore::has_same_consent(old, new)
 }
 
 /// Whether the bucket's cluster lives in another namespace.

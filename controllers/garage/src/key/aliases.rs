@@ -33,7 +33,7 @@ pub(super) fn remove_surplus_aliases(
     kept: &BTreeSet<RecordedAlias>,
 ) -> Decided {
     let mut surplus = record.managed.aliases.difference(kept);
-    match surplus.find(|recorded| key.resolve_alias(&recorded.alias) == Some(&recorded.id)) {
+    match surplus.find(|recorded| recorded.is_on(key)) {
         Some(RecordedAlias { id, alias, .. }) => Err(KeyStep::Send(KeyRequest::RemoveAlias(
             key.access_key_id.clone(),
             id.clone(),
@@ -41,6 +41,14 @@ pub(super) fn remove_surplus_aliases(
         ))),
         None => Ok(()),
     }
+}
+
+/// Lists the recorded aliases that Garage has not denied for a while. A node that is behind can neither show nor remove a new
+/// alias. It also still shows a removed one, and a rotation would carry an alias without a record to the new key.
+pub(super) fn list_doubtful_aliases(wanted: &WantedKey, record: &KeyRecord) -> Vec<RecordedAlias> {
+    let recorded = record.managed.aliases.iter().filter(|_| record.current.is_some());
+    let doubtful = recorded.filter(|recorded| !wanted.absences.is_confirmed(&recorded.name()));
+    doubtful.cloned().collect()
 }
 
 /// Returns the aliases that a key lacks, by name. A bucket that has an alias keeps it; otherwise the oldest bucket wins.
@@ -72,6 +80,25 @@ pub(super) fn find_lacking_aliases(
         }
     }
     lacking
+}
+
+/// Lists the requested aliases that a key has. After a restore, they may lack a record.
+pub(super) fn list_present_aliases(wanted: &WantedKey, key: &KeyInfo) -> Vec<RecordedAlias> {
+    let mut present = Vec::new();
+    for one in &wanted.requests {
+        let Some(id) = &one.id else { continue };
+        let aliases = one.request.aliases.iter();
+        present.extend(
+            aliases
+                .filter(|alias| key.resolve_alias(alias) == Some(id))
+                .map(|alias| RecordedAlias {
+                    id: id.clone(),
+                    source: one.name_source(),
+                    alias: alias.clone(),
+                }),
+        );
+    }
+    present
 }
 
 /// Gives the keys the aliases that [`find_lacking_aliases`] returned, once they are recorded.

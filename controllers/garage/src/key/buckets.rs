@@ -7,8 +7,9 @@ use routewright_crds::{
 };
 
 use super::{
-    inputs::{BucketLocator, WantedAccess},
+    inputs::{BucketLocator, REQUEST_PREFIX, WantedAccess},
     problem::{KeyProblem, KeyReason},
+    record::KeyRecord,
     validate::require_cluster_namespace,
 };
 use crate::{
@@ -24,6 +25,13 @@ use crate::{
         },
     },
 };
+
+/// Limits the lookups that one missing key causes.
+const MOST_WITNESSES: usize = 8;
+
+pub(super) fn read_bucket_id(bucket: &GarageBucket) -> Option<BucketId> {
+    BucketId::parse(bucket.status.as_ref()?.bucket_id.as_deref()?)
+}
 
 /// The permitted part of `spec.bucketPermissions`.
 #[derive(Debug, Default)]
@@ -83,6 +91,31 @@ impl BucketJudge<'_> {
             permitted.problem = permitted.problem.or(problem);
         }
         Ok(permitted)
+    }
+
+    /// Returns buckets that identify the key's Garage: its own, and the oldest of its cluster if their objects are gone. A
+    /// newer one may have been created in a wrong Garage.
+    pub(super) fn list_witnesses(&self, record: &KeyRecord) -> Vec<BucketId> {
+        let (store, recorded) = (self.caches.buckets.store(), &record.managed.buckets);
+        let mut witnesses: Vec<_> = recorded.keys().take(MOST_WITNESSES).cloned().collect();
+        let is_in_use = |id: &BucketId| {
+            recorded[id].keys().any(|name| {
+                // An alias or an id has no slash, and no object.
+                let reference = name.trim_start_matches(REQUEST_PREFIX).split_once('/');
+                reference.is_none_or(|(namespace, name)| {
+                    let bucket = store.get(namespace, name);
+                    bucket.and_then(|bucket| read_bucket_id(&bucket)).as_ref() == Some(id)
+                })
+            })
+        };
+        if !witnesses.iter().any(is_in_use) {
+            let buckets = store.filter(|bucket| cluster_of(bucket) == cluster_of_key(self.key));
+            let dated = buckets
+                .iter()
+                .filter_map(|bucket| Some((&bucket.metadata.creation_timestamp, read_bucket_id(bucket)?)));
+            witnesses.extend(dated.min().map(|(_, id)| id));
+        }
+        witnesses
     }
 
     fn judge_entry(&self, field: &str, entry: &BucketPermission) -> Result<(String, EntryVerdict), NotReady> {
@@ -172,7 +205,7 @@ impl BucketJudge<'_> {
             return Ok(EntryVerdict::Refused(KeyReason::InvalidSpec.because(message)));
         }
         let status = bucket.status.as_ref();
-        let id = status.and_then(|status| BucketId::parse(status.bucket_id.as_deref()?));
+        let id = read_bucket_id(bucket);
         let alias = status
             .and_then(|status| non_empty(&status.global_alias))
             .filter(|a| !is_reservation(a));

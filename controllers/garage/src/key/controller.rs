@@ -1,5 +1,7 @@
 //! Joins the plan, the Secret and the report of a key to the framework. No decision about Garage lives here.
 
+use std::sync::Arc;
+
 use reconcile_kit::{
     Child, ChildPlan, Context, Controller, End, Outcome, PerObject, Plan, ReconcileError, Report, Request,
     cache::Handle,
@@ -7,10 +9,11 @@ use reconcile_kit::{
 use routewright_crds::GarageKey;
 
 use super::{
+    absences::Absences,
     buckets::BucketJudge,
     inputs::Goal,
     plan::{KeyPlan, plan_key},
-    report::{KeyState, report_error, report_key},
+    report::{DOUBT_RETRY, KeyState, report_error, report_key, report_missing_website},
     secret::{SECRETS, SecretLayout},
 };
 use crate::{
@@ -48,6 +51,7 @@ pub(crate) struct KeyController {
     secrets: Handle<Child>,
     cluster_domain: String,
     pub(super) verified: PerObject<VerifiedKey>,
+    pub(super) absences: PerObject<Absences>,
 }
 
 impl KeyController {
@@ -58,17 +62,18 @@ impl KeyController {
             secrets: context.children(SECRETS),
             cluster_domain: cluster_domain.to_owned(),
             verified: context.per_object::<Self, _>(),
+            absences: context.per_object::<Self, _>(),
         }
+    }
+
+    fn find_secret(&self, key: &GarageKey) -> Option<Arc<Child>> {
+        let store = self.secrets.store();
+        store.get(namespace_of(&key.metadata), SecretLayout::of(key).name())
     }
 
     /// Returns the credentials in the cached Secret.
     fn read_published(&self, key: &GarageKey) -> Option<Credentials> {
-        let layout = SecretLayout::of(key);
-        let live = self
-            .secrets
-            .store()
-            .get(namespace_of(&key.metadata), layout.name())?;
-        layout.read(&live)
+        SecretLayout::of(key).read(self.find_secret(key)?.as_ref())
     }
 }
 
@@ -85,12 +90,11 @@ impl Controller for KeyController {
             rivals: &self.rivals,
             key,
         };
-        let mut work = match plan_key(&judge, &self.cluster_domain)? {
+        let mut work = match plan_key(&judge, self.find_secret(key).as_deref(), &self.cluster_domain)? {
             KeyPlan::Work(work) => work,
             other => return Ok(Plan::new(other)),
         };
         let ((namespace, name, uid), layout) = (identify_key(key), SecretLayout::of(key));
-        work.wanted.published = self.read_published(key);
         let verified = self
             .verified
             .with(namespace, name, uid, |verified| verified.credentials.clone());
@@ -117,13 +121,33 @@ impl Controller for KeyController {
     }
 
     fn report(&self, key: &GarageKey, end: End<'_, Self>) -> Report {
-        match end {
-            End::Settled { done, children, .. } => report_key(key, done, children),
+        let report = match end {
+            End::Settled {
+                plan, done, children, ..
+            } => {
+                let (mut report, (namespace, name, uid)) =
+                    (report_key(key, done, children), identify_key(key));
+                if self
+                    .absences
+                    .with(namespace, name, uid, |absences| absences.is_open())
+                    == Some(true)
+                {
+                    report.outcome = report.outcome.no_later_than(Some(DOUBT_RETRY));
+                }
+                match plan {
+                    KeyPlan::Work(work) => work
+                        .website_problem
+                        .into_iter()
+                        .fold(report, report_missing_website),
+                    _ => report,
+                }
+            }
             End::Held(_) => Report::untouched(Outcome::Done),
             End::Failed(error) => {
                 let published = self.read_published(key).map(|credentials| credentials.id);
                 report_error(key, published.as_ref(), error)
             }
-        }
+        };
+        self.caches.key_remainders.amend_report(key, report)
     }
 }

@@ -5,12 +5,13 @@ use jiff::Timestamp;
 use reconcile_kit::{ErrorClass, ReconcileError};
 
 use super::{
+    absences::Absences,
     decide::KeySituation,
     inputs::WantedKey,
     record::KeyRecord,
     step::{KeyChange, KeyEnd, KeyObservations, KeyStep},
 };
-use crate::admin::{AdminErrorClass, GarageAdmin, KeyAnswer, KeyRequest};
+use crate::admin::{AdminErrorClass, GarageAdmin, KeyAnswer, KeyId, KeyRequest, Permissions};
 
 /// More steps than two keys with the most buckets need. A hostile Garage could otherwise list strays without end.
 const STEP_LIMIT: usize = 8192;
@@ -20,6 +21,8 @@ const STEP_LIMIT: usize = 8192;
 pub(super) trait KeyRecorder: Send + Sync {
     /// Fails if the object has changed since the plan.
     async fn persist(&self, record: &KeyRecord, change: Option<KeyChange>) -> Result<(), ReconcileError>;
+    /// Announces the deletion of a key that had no record.
+    async fn announce_stray(&self, id: &KeyId);
 }
 
 /// One run of the state machine.
@@ -31,17 +34,31 @@ pub(super) struct KeyDriver<'a> {
     pub now: Timestamp,
     /// The last run ended without a call that the token may not make.
     pub is_token_limited: bool,
+    /// The denials of earlier runs and of this one.
+    pub absences: Absences,
 }
 
 impl KeyDriver<'_> {
     /// Performs steps until the end or the first failure.
     pub(super) async fn drive(&mut self, admin: &dyn GarageAdmin) -> Result<KeyEnd, ReconcileError> {
         let mut observed = KeyObservations::default();
+        let end = self.perform_steps(admin, &mut observed).await;
+        self.absences.update(&self.record, &observed, end.is_ok());
+        self.absences
+            .withdraw(self.record.managed.all_buckets - self.wanted.all_buckets);
+        end
+    }
+
+    async fn perform_steps(
+        &mut self,
+        admin: &dyn GarageAdmin,
+        observed: &mut KeyObservations,
+    ) -> Result<KeyEnd, ReconcileError> {
         for _ in 0..STEP_LIMIT {
             let situation = KeySituation {
                 wanted: self.wanted,
                 record: &self.record,
-                observed: &observed,
+                observed,
                 now: self.now,
             };
             let step = situation.next_step();
@@ -51,7 +68,24 @@ impl KeyDriver<'_> {
                     self.is_token_limited = observed.is_token_limited;
                     return Ok(*end);
                 }
-                KeyStep::Send(request) => send_request(admin, request, &mut observed).await?,
+                KeyStep::Send(request) => send_request(admin, request, observed).await?,
+                KeyStep::DeleteStray(id) => {
+                    send_request(admin, KeyRequest::Delete(id.clone()), observed).await?;
+                    if observed.deleted.contains(&id) {
+                        self.recorder.announce_stray(&id).await;
+                    }
+                }
+                KeyStep::FindWitness(id) => {
+                    use AdminErrorClass::{NotFound, Unauthorized};
+                    let exists = match admin.bucket_by_id(&id).await {
+                        // A token for keys alone may not read buckets.
+                        Err(error) if matches!(error.class(), NotFound | Unauthorized) => false,
+                        answer => answer
+                            .map(|_| true)
+                            .map_err(|error| ReconcileError::from(&error))?,
+                    };
+                    observed.witnesses.insert(id, exists);
+                }
                 KeyStep::FindBucket(alias) => {
                     let id = match admin.bucket_by_alias(&alias).await {
                         Err(error) if error.class() == AdminErrorClass::NotFound => None,
@@ -59,11 +93,11 @@ impl KeyDriver<'_> {
                     };
                     observed.aliases.insert(alias, id);
                 }
-                KeyStep::Persist(record, change) => self.persist(*record, change, &mut observed).await?,
+                KeyStep::Persist(record, change) => self.persist(*record, change, observed).await?,
                 KeyStep::Announce(time) => {
                     let mut record = self.record.clone();
                     observed.announced = Some(record.sweep_after.replace(time));
-                    self.persist(record, None, &mut observed).await?;
+                    self.persist(record, None, observed).await?;
                 }
             }
         }
@@ -98,8 +132,10 @@ async fn send_request(
     let failure = answer.as_ref().err().map(|error| error.class());
     let key = request.key().and_then(|id| observed.keys.get_mut(id)?.as_mut());
     match (&request, failure, key) {
-        (Get(id), Some(NotFound), _) | (Delete(id), None | Some(NotFound), _) => {
+        (Get(id), Some(NotFound), _) => drop(observed.keys.insert(id.clone(), None)),
+        (Delete(id), None | Some(NotFound), _) => {
             observed.keys.insert(id.clone(), None);
+            observed.deleted.extend(failure.is_none().then(|| id.clone()));
             if let Some(listed) = &mut observed.listed {
                 listed.retain(|key| key.id != id.as_str());
             }
@@ -108,6 +144,7 @@ async fn send_request(
             observed.is_id_taken = true;
             observed.keys.remove(&credentials.id);
         }
+        (Import(..), Some(Invalid), _) => observed.is_import_malformed = true,
         (Update(_, settings), None, Some(key)) => {
             key.name.clone_from(&settings.name);
             (key.expiration, key.permissions.create_bucket) = (settings.expiration, settings.create_bucket);
@@ -118,7 +155,12 @@ async fn send_request(
         (Allow(_, bucket, added), None, Some(key)) => {
             key.set_permissions(bucket, key.permissions_on(bucket) | *added)
         }
-        (Deny(_, bucket, removed), None | Some(NotFound), Some(key)) => {
+        // "No such bucket" about a bucket that the key lists comes from a node that is behind, and revokes nothing.
+        (Deny(id, bucket, removed), None | Some(NotFound), Some(key))
+            if failure.is_none() || key.permissions_on(bucket) == Permissions::NONE =>
+        {
+            let denied = observed.denied.entry((id.clone(), bucket.clone())).or_default();
+            *denied = *denied | *removed;
             key.set_permissions(bucket, key.permissions_on(bucket) - *removed);
         }
         (AddAlias(.., alias), Some(AliasTaken), _) => drop(observed.refused_aliases.insert(alias.clone())),

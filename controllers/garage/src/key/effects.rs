@@ -13,6 +13,7 @@ use reconcile_kit::{
 use routewright_crds::{GarageKey, GarageKeyStatus, key::KeyImport};
 
 use super::{
+    absences::Absences,
     controller::{KeyController, VerifiedKey, identify_key},
     drive::{KeyDriver, KeyRecorder},
     inputs::{Goal, WantedKey, truncate_to_seconds},
@@ -21,17 +22,19 @@ use super::{
     problem::{KeyProblem, KeyReason},
     record::KeyRecord,
     report::KeyState,
+    restored::adopt_secret,
     secret::read_credentials,
     step::{KeyChange, KeyEnd, ServedKey},
     validate::find_import_secret,
 };
 use crate::{
-    admin::{Credentials, KeyId},
-    connect_only::admin_access::Access,
+    admin::{Credentials, GarageAdmin, KeyId},
+    connect_only::{Followed, admin_access::Access},
     facts::{
         foreign_key::is_foreign,
         reference::{cluster_of_key, namespace_of},
     },
+    last_access::LastAccess,
 };
 
 /// Keeps a deleted GarageKey until its key is deleted or released.
@@ -43,9 +46,13 @@ pub type Clock = Arc<dyn Fn() -> Timestamp + Send + Sync>;
 /// The calls of [`KeyController`] to Garage.
 pub(crate) struct KeyEffects {
     access: Arc<dyn Access>,
+    last_access: LastAccess,
     client: Client,
     keys: Handle<GarageKey>,
     verified: PerObject<VerifiedKey>,
+    absences: PerObject<Absences>,
+    /// The time of each object's first run, and whether a run found an import with a restored Secret and no record.
+    first_runs: PerObject<Option<(Timestamp, bool)>>,
     events: Arc<dyn EventSink>,
     meter: KeyMeter,
     clock: Clock,
@@ -61,9 +68,12 @@ impl KeyEffects {
     ) -> Self {
         Self {
             access,
+            last_access: LastAccess(context.per_object::<KeyController, _>()),
             client: context.client.clone(),
             keys: context.cache(),
             verified: controller.verified.clone(),
+            absences: controller.absences.clone(),
+            first_runs: context.per_object::<KeyController, _>(),
             events: Arc::new(context.events::<KeyController>()),
             meter,
             clock: clock.unwrap_or_else(|| Arc::new(Timestamp::now)),
@@ -81,20 +91,18 @@ impl KeyEffects {
             KeyPlan::NotOurs => return Ok(Some(KeyState::Unmanaged)),
             KeyPlan::Blocked(problem) => return Ok(Some(KeyState::Refused(problem.clone()))),
             KeyPlan::Release => return Ok(None),
-            KeyPlan::Abandon => {
-                for id in KeyRecord::of(key.status.as_ref()).keys() {
-                    self.warn_left(key, id, "the GarageCluster is gone").await;
-                }
-                return Ok(None);
-            }
             KeyPlan::Work(work) => work,
         };
-        Ok(match self.drive_key(key, work, owner).await? {
-            KeyEnd::Served(served) => Some(self.remember(key, work, served)),
+        let end = match &work.target {
+            Some(target) => self.drive_with_cluster(key, work, target, owner).await?,
+            None => self.drive_without_cluster(key, work, owner).await?,
+        };
+        Ok(match end {
+            KeyEnd::Served(served) => Some(self.publish_key(key, work, served).await?),
             KeyEnd::Refused(problem) => Some(KeyState::Refused(problem)),
             KeyEnd::Gone { unverified } => {
                 if let Some(id) = unverified {
-                    self.warn_left(key, &id, "nothing proves that the key belongs to this object")
+                    self.warn_left(key, &id, "Garage does not show the key as one of this object")
                         .await;
                 }
                 None
@@ -102,48 +110,99 @@ impl KeyEffects {
         })
     }
 
-    async fn drive_key(
+    async fn drive_with_cluster(
+        &self,
+        key: &GarageKey,
+        work: &KeyWork,
+        target: &Followed,
+        owner: &OwnerPatch,
+    ) -> Result<KeyEnd, ReconcileError> {
+        let admin = self.access.admin(&target.cluster, false).await;
+        let admin = admin.inspect(|admin| self.last_access.remember(&key.metadata, admin));
+        match (
+            admin.or_else(|verdict| self.last_access.recall(&key.metadata).ok_or(verdict)),
+            &work.wanted.goal,
+        ) {
+            (Ok(admin), _) => self.drive_key(key, work, admin.as_ref(), owner).await,
+            (Err(_), Goal::Restrict(problem)) => Ok(KeyEnd::Refused(problem.clone())),
+            (Err(verdict), _) => {
+                let (namespace, name) = cluster_of_key(key);
+                let message = format!(
+                    "GarageCluster {namespace}/{name}: {}{}",
+                    target.prefix, verdict.message
+                );
+                Ok(KeyEnd::Refused(KeyReason::ClusterNotReady.because(message)))
+            }
+        }
+    }
+
+    /// Finishes a deletion with the last client of the object, or else leaves the keys in Garage.
+    async fn drive_without_cluster(
         &self,
         key: &GarageKey,
         work: &KeyWork,
         owner: &OwnerPatch,
     ) -> Result<KeyEnd, ReconcileError> {
-        let admin = match (
-            self.access.admin(&work.target.cluster, false).await,
-            &work.wanted.goal,
-        ) {
-            (Ok(admin), _) => admin,
-            (Err(_), Goal::Restrict(problem)) => return Ok(KeyEnd::Refused(problem.clone())),
-            (Err(verdict), _) => {
-                let (namespace, name) = cluster_of_key(key);
-                let message = format!(
-                    "GarageCluster {namespace}/{name}: {}{}",
-                    work.target.prefix, verdict.message
-                );
-                return Ok(KeyEnd::Refused(KeyReason::ClusterNotReady.because(message)));
+        if let Some(admin) = self.last_access.recall(&key.metadata) {
+            match self.drive_key(key, work, admin.as_ref(), owner).await {
+                Err(error) if !self.last_access.may_retry(&key.metadata, &error) => {}
+                end => return end,
             }
-        };
+        }
+        for id in work.record.keys() {
+            self.warn_left(key, id, "the GarageCluster is gone").await;
+        }
+        Ok(KeyEnd::Gone { unverified: None })
+    }
+
+    async fn drive_key(
+        &self,
+        key: &GarageKey,
+        work: &KeyWork,
+        admin: &dyn GarageAdmin,
+        owner: &OwnerPatch,
+    ) -> Result<KeyEnd, ReconcileError> {
+        let ((namespace, name, uid), now) = (identify_key(key), truncate_to_seconds((self.clock)()));
+        let mut wanted = self.complete_import(key, work).await?;
+        let absences = self
+            .absences
+            .with(namespace, name, uid, |absences| absences.clone());
+        wanted.absences = absences.unwrap_or_default();
+        wanted.absences.now = now;
+        let has_only_secret = work.record.current.is_none()
+            && wanted.import.is_some()
+            && wanted.restore.secret == wanted.import;
+        (wanted.restore.began_at, wanted.restore.has_lost_record) =
+            self.first_runs.update(namespace, name, uid, |first| {
+                let (began_at, has_lost_record) = first.get_or_insert((now, false));
+                *has_lost_record |= has_only_secret;
+                (*began_at, *has_lost_record)
+            });
         let mut driver = KeyDriver {
-            wanted: &self.complete_import(key, work).await?,
+            wanted: &wanted,
+            absences: wanted.absences.clone(),
             recorder: &StatusRecorder {
                 effects: self,
                 key,
                 owner,
             },
             record: work.record.clone(),
-            now: truncate_to_seconds((self.clock)()),
+            now,
             is_token_limited: false,
         };
-        let end = driver.drive(admin.as_ref()).await;
+        let mut end = driver.drive(admin).await;
         let is_denied = end
             .as_ref()
             .is_err_and(|error| error.class == ErrorClass::Forbidden && !error.of_api_server);
         if (is_denied || driver.is_token_limited)
-            && let Ok(admin) = self.access.admin(&work.target.cluster, true).await
+            && let Some(target) = &work.target
+            && let Ok(admin) = self.access.admin(&target.cluster, true).await
         {
+            self.last_access.remember(&key.metadata, &admin);
             // The token may have changed since it was read.
-            return driver.drive(admin.as_ref()).await;
+            end = driver.drive(admin.as_ref()).await;
         }
+        self.absences.insert(namespace, name, uid, driver.absences);
         end
     }
 
@@ -161,10 +220,11 @@ impl KeyEffects {
             Some(verified) => Ok(verified.credentials),
             // After the import, the user may delete the source.
             None => self.read_import(key, import).await?.or_else(|problem| {
-                work.credentials
+                let known = work
+                    .credentials
                     .clone()
-                    .filter(|known| Some(&known.id) == recorded)
-                    .ok_or(problem)
+                    .filter(|known| Some(&known.id) == recorded);
+                known.or_else(|| wanted.restore.secret.clone()).ok_or(problem)
             }),
         };
         let problem = match read {
@@ -219,12 +279,27 @@ impl KeyEffects {
         !self.keys.store().filter(is_holder).is_empty()
     }
 
+    async fn publish_key(
+        &self,
+        key: &GarageKey,
+        work: &KeyWork,
+        served: ServedKey,
+    ) -> Result<KeyState, ReconcileError> {
+        let restored = work.secret_version.as_ref().filter(|_| served.may_adopt_secret);
+        let state = self.remember(key, work, served);
+        let Some(version) = restored else {
+            return Ok(state);
+        };
+        adopt_secret(&self.client, key, version).await?;
+        Ok(KeyState::Publishing)
+    }
+
     /// Hands the credentials to the next plan. The first Secret waits for all permissions, and so do the Pods that need it.
     fn remember(&self, key: &GarageKey, work: &KeyWork, mut served: ServedKey) -> KeyState {
         served.problem = work.problem.clone().or(served.problem);
         let has_secret =
             work.credentials.is_some() || key.status.as_ref().is_some_and(|s| s.secret_ref.is_some());
-        if served.problem.is_some() && !has_secret {
+        if served.problem.is_some() && !has_secret && !served.may_adopt_secret && !served.is_inherited {
             return KeyState::Served(served);
         }
         let (namespace, name, uid) = identify_key(key);
@@ -243,6 +318,7 @@ impl KeyEffects {
         let message = format!(
             "{why}. The key {id}, if it exists, stays valid in Garage with its permissions: check it with `garage key info`"
         );
+        self.meter.count_left();
         self.publish(key, true, "LeftInGarage", message).await;
     }
 
@@ -322,6 +398,11 @@ impl KeyRecorder for StatusRecorder<'_> {
         let message = match change {
             KeyChange::Created => format!("created the key {id}"),
             KeyChange::Imported => format!("imported the key {id}"),
+            KeyChange::Restored => {
+                format!(
+                    "took over the key {id}; permissions on buckets that no object names count as given by hand"
+                )
+            }
             KeyChange::Rotated => {
                 format!("the key {id} replaces the previous key, which stays valid for the overlap")
             }
@@ -334,5 +415,13 @@ impl KeyRecorder for StatusRecorder<'_> {
             .publish(self.key, change == KeyChange::Replaced, change.as_str(), message)
             .await;
         Ok(())
+    }
+
+    async fn announce_stray(&self, id: &KeyId) {
+        let message =
+            format!("deleted the key {id}, which had the marker of this object and no record in its status");
+        self.effects
+            .publish(self.key, true, "StrayKeyDeleted", message)
+            .await;
     }
 }

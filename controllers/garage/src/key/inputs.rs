@@ -1,12 +1,14 @@
 //! The desired state of a key, as the state machine reads it. `validate` and `buckets` check the spec.
 
+use std::collections::BTreeSet;
+
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use reconcile_kit::hex::hex;
 use routewright_crds::{DeletionPolicy, GarageKey};
 use sha2::{Digest, Sha256};
 
-use super::problem::KeyProblem;
+use super::{absences::Absences, problem::KeyProblem};
 use crate::{
     admin::{BucketId, Credentials, KeySettings, Permissions},
     bucket::key_requests::BucketRequest,
@@ -88,6 +90,37 @@ pub(super) struct RotationSchedule {
     pub request: Option<String>,
 }
 
+/// A GarageBucket that the key names or that names the key. No grant need permit it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct NamedBucket {
+    pub id: BucketId,
+    /// The name of the entry in the record.
+    pub source: String,
+    pub permissions: Permissions,
+    pub aliases: BTreeSet<String>,
+}
+
+/// The inputs of a takeover.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RestoreInputs {
+    /// The credentials in the Secret, if it has this installation's labels and lost its owner.
+    pub secret: Option<Credentials>,
+    /// The cluster's owner lets the object take a key by namespace and name alone.
+    pub has_consent: bool,
+    pub buckets: Vec<NamedBucket>,
+    /// The first grant or bucket that is missing, or another reason to refuse the object.
+    pub obstacle: Option<KeyProblem>,
+    /// The first run of this process for the object. The effects add it.
+    pub began_at: Timestamp,
+    /// This process saw an imported key come back with its Secret and without its status.
+    pub has_lost_record: bool,
+}
+
+/// Returns the last marker in a key's name, with all that follows it.
+pub(super) fn find_marker(name: &str) -> Option<&str> {
+    name.get(name.rfind(" [routewright ")?..)
+}
+
 /// The desired state of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WantedKey {
@@ -108,6 +141,11 @@ pub(super) struct WantedKey {
     pub is_claimed: bool,
     /// The credentials in the cached Secret.
     pub published: Option<Credentials>,
+    /// Buckets that only the right Garage has.
+    pub witnesses: Vec<BucketId>,
+    /// The denials of earlier runs. The effects add them.
+    pub absences: Absences,
+    pub restore: RestoreInputs,
 }
 
 impl WantedKey {
@@ -141,12 +179,23 @@ impl WantedKey {
             import: None,
             is_claimed: false,
             published: None,
+            witnesses: Vec::new(),
+            absences: Absences::default(),
+            restore: RestoreInputs::default(),
         }
     }
 
     /// Whether a key with this name belongs to this object.
     pub(super) fn owns(&self, name: &str) -> bool {
         name.ends_with(&self.marker)
+    }
+
+    /// Whether a key with this name belongs to another object with the same namespace and name.
+    pub(super) fn succeeds(&self, name: &str) -> bool {
+        let own = self.marker.rsplit_once(' ');
+        let found = find_marker(name).and_then(|marker| marker.rsplit_once(' '));
+        own.zip(found)
+            .is_some_and(|(own, found)| own.0 == found.0 && own.1 != found.1 && found.1.ends_with(']'))
     }
 
     /// Returns a value that needs the secret to compute, and that fits no other object.

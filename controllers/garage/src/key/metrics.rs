@@ -18,10 +18,11 @@ type KeyLabel = [(&'static str, &'static str); 1];
 pub struct KeyMeter {
     keys: Family<KeyLabel, Gauge>,
     changes: Family<KeyLabel, Counter>,
+    left: Counter,
 }
 
 impl KeyMeter {
-    /// Registers both metrics with every known series at 0.
+    /// Registers the metrics with every known series at 0.
     pub fn new(metrics: &Metrics) -> Self {
         let meter = Self::default();
         metrics.register(|registrar| {
@@ -34,6 +35,11 @@ impl KeyMeter {
                 "garage_key_changes",
                 "New current keys of GarageKeys by cause",
                 meter.changes.clone(),
+            );
+            registrar.register(
+                "garage_keys_left",
+                "Keys that may have stayed valid in Garage when their GarageKey went",
+                meter.left.clone(),
             );
         });
         for change in KeyChange::ALL {
@@ -55,6 +61,11 @@ impl KeyMeter {
 
     pub(super) fn count_change(&self, change: KeyChange) {
         self.changes.get_or_create(&[("change", change.as_str())]).inc();
+    }
+
+    /// The API server refuses the event `LeftInGarage` in a namespace that is being deleted.
+    pub(super) fn count_left(&self) {
+        self.left.inc();
     }
 
     /// Returns a listener that updates the gauge from the changes of a key cache.

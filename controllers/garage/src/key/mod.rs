@@ -6,12 +6,16 @@
 //! This controller alone writes permissions and local aliases, also those that a GarageBucket asks for (`requests`).
 //!
 //! The name of a key in Garage ends with the uid of its object. Only that marker permits changing or deleting the key:
-//! the status merely says where to look. The process may stop between any two steps.
+//! the status merely says where to look. A restored object gives the key its own marker (`takeover`). The process may
+//! stop between any two steps.
 
+mod absences;
 mod aliases;
 mod buckets;
 mod controller;
+mod created;
 mod decide;
+mod doubt;
 mod drive;
 mod effects;
 mod inputs;
@@ -22,10 +26,13 @@ mod problem;
 mod record;
 mod report;
 mod requests;
+mod restored;
 mod secret;
 mod step;
+mod takeover;
 pub(crate) mod triggers;
 mod validate;
+mod website;
 
 pub(crate) use controller::KeyController;
 pub(crate) use effects::KeyEffects;
@@ -35,3 +42,6 @@ pub use problem::KeyReason;
 pub(crate) use report::CONTRACT;
 
 pub use crate::facts::foreign_key::FOREIGN_FINALIZER;
+
+#[cfg(test)]
+mod tests;

@@ -4,13 +4,16 @@
 use std::collections::BTreeMap;
 
 use super::{
-    aliases::{add_aliases, find_lacking_aliases, keep_aliases, remove_surplus_aliases},
-    inputs::{BucketLocator, WantedAccess, WantedKey},
+    aliases::{
+        add_aliases, find_lacking_aliases, keep_aliases, list_doubtful_aliases, list_present_aliases,
+        remove_surplus_aliases,
+    },
+    inputs::{BucketLocator, REQUEST_PREFIX, WantedAccess, WantedKey},
     problem::{KeyProblem, KeyReason},
     record::{AccessMap, KeyRecord, ManagedAccess},
     step::{Decided, KeyObservations, KeyStep},
 };
-use crate::admin::{BucketId, KeyInfo, KeyRequest, Permissions};
+use crate::admin::{BucketId, KeyId, KeyInfo, KeyRequest, Permissions};
 
 /// The most buckets for `spec.allBuckets`. Garage lists them all in each answer about the key, and that answer has a limit.
 const MOST_BUCKETS: usize = 2000;
@@ -20,7 +23,7 @@ fn find_permissions(map: &AccessMap, id: &BucketId) -> Permissions {
     named.fold(Permissions::NONE, |all, one| all | *one)
 }
 
-fn add_access(map: &mut AccessMap, id: &BucketId, bucket: &str, permissions: Permissions) {
+pub(super) fn add_access(map: &mut AccessMap, id: &BucketId, bucket: &str, permissions: Permissions) {
     let named = map
         .entry(id.clone())
         .or_default()
@@ -74,6 +77,7 @@ pub(super) fn keep_wanted(wanted: &WantedKey, record: &KeyRecord) -> ManagedAcce
 pub(super) fn revoke_surplus(
     wanted: &WantedKey,
     record: &KeyRecord,
+    observed: &KeyObservations,
     key: &KeyInfo,
     kept: &ManagedAccess,
 ) -> Decided {
@@ -91,10 +95,31 @@ pub(super) fn revoke_surplus(
             return Err(KeyStep::Send(request));
         }
     }
+    // A node that is behind may not show a permission yet. Its record goes only after a revocation.
+    for id in managed.buckets.keys() {
+        let denied = observed.denied.get(&(key.access_key_id.clone(), id.clone()));
+        let unseen = find_permissions(&managed.buckets, id)
+            - find_permissions(&kept.buckets, id)
+            - kept.all_buckets
+            - denied.copied().unwrap_or_default();
+        if unseen != Permissions::NONE {
+            return Err(KeyStep::Send(KeyRequest::Deny(
+                key.access_key_id.clone(),
+                id.clone(),
+                unseen,
+            )));
+        }
+    }
     Ok(())
 }
 
-pub(super) fn persist_managed(record: &KeyRecord, mut managed: ManagedAccess) -> Decided {
+/// Records `managed`, and keeps the record of each alias and each permission on all buckets that a node may not show yet.
+pub(super) fn persist_managed(wanted: &WantedKey, record: &KeyRecord, mut managed: ManagedAccess) -> Decided {
+    managed.aliases.extend(list_doubtful_aliases(wanted, record));
+    let withdrawn = record.managed.all_buckets - wanted.all_buckets;
+    if record.current.is_some() && !wanted.absences.is_withdrawal_visible(withdrawn) {
+        managed.all_buckets = managed.all_buckets | withdrawn;
+    }
     managed.buckets.retain(|_, names| {
         names.retain(|_, permissions| *permissions != Permissions::NONE);
         !names.is_empty()
@@ -140,18 +165,22 @@ fn locate_buckets(
 }
 
 /// Gives the keys, the current one first, the wanted permissions and aliases. Returns the first part of the key's own spec
-/// that Garage cannot fulfil.
+/// that Garage cannot fulfil. `expects_buckets`: what buckets ask for is recorded even if a foreign key has it already.
 pub(super) fn align_access(
     wanted: &WantedKey,
     record: &KeyRecord,
     observed: &KeyObservations,
     keys: &[&KeyInfo],
+    expects_buckets: bool,
 ) -> Decided<Option<KeyProblem>> {
     let (located, missing) = locate_buckets(wanted, observed)?;
-    let held = wanted
-        .access
-        .iter()
-        .filter(|entry| entry.locator == BucketLocator::Held);
+    let held = wanted.access.iter().filter(|entry| match &entry.locator {
+        BucketLocator::Held => true,
+        BucketLocator::Id(_) => false,
+        BucketLocator::Alias(alias) => {
+            observed.aliases.get(alias) == Some(&None) && !wanted.absences.is_confirmed(alias)
+        }
+    });
     let held = keep_recorded(record, held);
     let foreign = keys.iter().find(|key| !wanted.owns(&key.name));
     let mut kept = ManagedAccess {
@@ -163,19 +192,32 @@ pub(super) fn align_access(
     for (id, name, permissions) in list_access(&located) {
         add_access(&mut kept.buckets, id, name, permissions);
         // The earlier permissions of a key without our marker belong to its creator.
+        let foreign = foreign.filter(|_| !(expects_buckets && name.starts_with(REQUEST_PREFIX)));
         let earlier = foreign.map_or(Permissions::NONE, |key| key.permissions_on(id));
         let earlier = earlier - find_permissions(&record.managed.buckets, id);
         add_access(&mut managed.buckets, id, name, permissions - earlier);
     }
     for key in keys {
-        revoke_surplus(wanted, record, key, &kept)?;
+        revoke_surplus(wanted, record, observed, key, &kept)?;
     }
     for key in keys {
         remove_surplus_aliases(record, key, &kept.aliases)?;
     }
     let aliases = find_lacking_aliases(wanted, record, keys);
     managed.aliases.extend(aliases.values().cloned());
-    persist_managed(record, managed)?;
+    if let Some(current) = keys.first().filter(|_| foreign.is_none() || expects_buckets) {
+        managed.aliases.extend(list_present_aliases(wanted, current));
+    }
+    // A previous key that Garage denied only once may still need the revocations.
+    let is_in_doubt =
+        |id: &KeyId| observed.keys.get(id) == Some(&None) && !wanted.absences.is_confirmed(id.as_str());
+    if record.previous.as_ref().is_some_and(is_in_doubt) {
+        for (id, name, permissions) in list_access(&record.managed.buckets) {
+            add_access(&mut managed.buckets, id, name, permissions);
+        }
+        managed.all_buckets = managed.all_buckets | record.managed.all_buckets;
+    }
+    persist_managed(wanted, record, managed)?;
     let mut given = located;
     // A rotation may have stopped halfway. The record proves nothing, so only what the previous key has moves over.
     if let [current, previous] = keys

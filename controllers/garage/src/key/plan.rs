@@ -1,6 +1,7 @@
 //! Checks the preconditions of a key: spec, grants and cluster. Reads caches and never calls Garage.
 
 use jiff::Timestamp;
+use reconcile_kit::Child;
 use routewright_crds::{DeletionPolicy, GarageKey};
 
 use super::{
@@ -9,9 +10,11 @@ use super::{
     inputs::{Goal, WantedKey, WantedRequest},
     problem::{KeyProblem, KeyReason},
     record::KeyRecord,
-    secret::{S3Location, locate_s3},
+    restored::list_named_buckets,
+    secret::{S3Location, SecretLayout, locate_s3},
     step::{KeyEnd, KeyObservations, KeyStep},
     validate::{read_all_buckets, validate_spec},
+    website::find_website_entry,
 };
 use crate::{
     admin::Credentials,
@@ -19,7 +22,8 @@ use crate::{
     facts::{
         Facts, FoundCluster, NotReady,
         foreign_key::is_foreign,
-        reference::{build_cluster_reference, cluster_of_key, find_missing_grant},
+        reference::{build_cluster_reference, cluster_of_key, find_missing_grant, namespace_of},
+        restore::may_restore_keys,
     },
     pause::find_pause,
 };
@@ -34,14 +38,13 @@ pub(crate) enum KeyPlan {
     Work(Box<KeyWork>),
     /// The object is deleted and needs no call to Garage.
     Release,
-    /// The object is deleted and its cluster is gone. The key stays in Garage.
-    Abandon,
 }
 
 /// The inputs of a run.
 #[derive(Debug, PartialEq)]
 pub(crate) struct KeyWork {
-    pub(super) target: Followed,
+    /// `None`: the object is deleted and its cluster is gone.
+    pub(super) target: Option<Followed>,
     pub(super) wanted: WantedKey,
     pub(super) record: KeyRecord,
     /// The first bucket that the key cannot use.
@@ -49,6 +52,10 @@ pub(crate) struct KeyWork {
     pub(super) s3: S3Location,
     /// The credentials that the planned Secret is built from.
     pub(super) credentials: Option<Credentials>,
+    /// Why the Secret lacks the URL of the website that the template asks for.
+    pub(super) website_problem: Option<&'static str>,
+    /// The version of the cached Secret.
+    pub(super) secret_version: Option<String>,
 }
 
 fn is_retained(key: &GarageKey) -> bool {
@@ -66,13 +73,17 @@ fn plan_retained_or_paused(key: &GarageKey, is_deleted: bool) -> Option<KeyPlan>
     find_pause(key).map(|message| KeyPlan::Blocked(KeyReason::Paused.because(message)))
 }
 
-pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<KeyPlan, NotReady> {
-    let (key, facts) = (judge.key, judge.caches);
+pub(super) fn plan_key(
+    judge: &BucketJudge<'_>,
+    secret: Option<&Child>,
+    cluster_domain: &str,
+) -> Result<KeyPlan, NotReady> {
+    let key = judge.key;
     if is_foreign(key) {
         return Ok(KeyPlan::NotOurs);
     }
     let (mut wanted, record) = (WantedKey::of(key), KeyRecord::of(key.status.as_ref()));
-    let (mut problem, mut alias) = (None, None);
+    let (mut problem, mut s3) = (None, S3Location::default());
     let is_deleted = wanted.goal != Goal::Serve;
     if let Some(plan) = plan_retained_or_paused(key, is_deleted) {
         return Ok(plan);
@@ -80,7 +91,7 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     // A revoked grant must not block a deletion.
     if !is_deleted {
         let reference = build_cluster_reference("GarageKey", &key.metadata, cluster_of_key(key));
-        if let Some(missing) = find_missing_grant(reference, facts)? {
+        if let Some(missing) = find_missing_grant(reference, judge.caches)? {
             let denied = KeyReason::GrantDenied.because(missing.message);
             if !missing.is_certain {
                 return Ok(KeyPlan::Blocked(denied));
@@ -88,14 +99,61 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
             wanted.goal = Goal::Restrict(denied);
         } else {
             let permitted = judge.judge_entries()?;
-            (wanted.access, problem, alias) = (permitted.access, permitted.problem, permitted.alias);
+            (wanted.access, problem, s3.bucket) = (permitted.access, permitted.problem, permitted.alias);
             add_other_access(judge, &record, &mut wanted)?;
             match validate_spec(key) {
                 Ok(rotation) => wanted.rotation = rotation,
                 Err(invalid) => wanted.goal = Goal::Restrict(invalid),
             }
         }
+        wanted.restore.buckets = list_named_buckets(judge);
+        wanted.restore.obstacle = find_obstacle(&wanted, problem.as_ref());
     }
+    let layout = SecretLayout::of(key);
+    wanted.published = secret.and_then(|secret| layout.read(secret));
+    wanted.restore.secret = secret.and_then(|secret| layout.read_restored(secret));
+    wanted.witnesses = judge.list_witnesses(&record);
+    let website = match wanted.goal {
+        Goal::Serve => find_website_entry(judge, &wanted.access)?,
+        _ => None,
+    };
+    s3.website = website.clone().and_then(Result::ok);
+    let work = KeyWork {
+        website_problem: website.and_then(Result::err),
+        target: None,
+        wanted,
+        record,
+        problem,
+        s3,
+        credentials: None,
+        secret_version: secret.map(|secret| secret.version().to_owned()),
+    };
+    plan_with_cluster(judge, work, cluster_domain)
+}
+
+/// Returns the first sign that the rest of a restore has not arrived.
+fn find_obstacle(wanted: &WantedKey, problem: Option<&KeyProblem>) -> Option<KeyProblem> {
+    if let Goal::Restrict(problem) = &wanted.goal {
+        return Some(problem.clone());
+    }
+    problem.cloned().or_else(|| {
+        let held = wanted.requests.iter().find(|request| request.id.is_none())?;
+        let message = format!(
+            "{} names this key and is not ready; see its condition Ready",
+            held.name_source()
+        );
+        Some(KeyReason::BucketNotReady.because(message))
+    })
+}
+
+/// Completes the work with the way to Garage.
+fn plan_with_cluster(
+    judge: &BucketJudge<'_>,
+    mut work: KeyWork,
+    cluster_domain: &str,
+) -> Result<KeyPlan, NotReady> {
+    let (key, facts, wanted) = (judge.key, judge.caches, &mut work.wanted);
+    let is_deleted = key.metadata.deletion_timestamp.is_some();
     let (namespace, name) = cluster_of_key(key);
     let found = facts.cluster(namespace, name)?;
     let name_cluster =
@@ -104,7 +162,10 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     {
         wanted.goal = Goal::Restrict(name_cluster(KeyReason::ClusterNotReady, &why));
     }
-    if let Some(plan) = plan_without_garage(&wanted, &record, found.require_available().is_ok()) {
+    if let FoundCluster::Found(cluster) = &found {
+        wanted.restore.has_consent = may_restore_keys(cluster, namespace_of(&key.metadata));
+    }
+    if let Some(plan) = plan_without_garage(wanted, &work.record, found.require_available().is_ok()) {
         return Ok(plan);
     }
     let block = |reason: KeyReason, why: &str| {
@@ -115,9 +176,9 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
     };
     let cluster = match (&found, found.require_available()) {
         (FoundCluster::Unseen(why), _) => return block(KeyReason::ClusterNotVisible, &why.to_string()),
-        (FoundCluster::Missing, _) if is_deleted => return Ok(KeyPlan::Abandon),
+        (FoundCluster::Missing, _) if is_deleted => return Ok(KeyPlan::Work(Box::new(work))),
         (FoundCluster::NotServed, _) if is_deleted && facts.clusters_are_gone() => {
-            return Ok(KeyPlan::Abandon);
+            return Ok(KeyPlan::Work(Box::new(work)));
         }
         // Deleting and revoking do not wait for the phase.
         (FoundCluster::Found(cluster), _) => cluster,
@@ -127,24 +188,16 @@ pub(super) fn plan_key(judge: &BucketJudge<'_>, cluster_domain: &str) -> Result<
         Ok(followed) => followed,
         Err(broken) => return block(KeyReason::ClusterNotReady, &broken.message),
     };
-    let s3 = match locate_s3(cluster, &target.cluster, cluster_domain) {
+    match locate_s3(cluster, &target.cluster, cluster_domain) {
+        Some(found) => (work.s3.endpoint, work.s3.region) = (found.endpoint, found.region),
         None if wanted.goal == Goal::Serve => {
             let why = "spec.connectTo.s3ApiEndpoint: must be an http or https URL without password and query";
             return block(KeyReason::ClusterNotReady, why);
         }
-        s3 => S3Location {
-            bucket: alias,
-            ..s3.unwrap_or_default()
-        },
-    };
-    Ok(KeyPlan::Work(Box::new(KeyWork {
-        target,
-        wanted,
-        record,
-        problem,
-        s3,
-        credentials: None,
-    })))
+        None => {}
+    }
+    work.target = Some(target);
+    Ok(KeyPlan::Work(Box::new(work)))
 }
 
 /// Adds the permitted requests of buckets and `spec.allBuckets`.

@@ -32,6 +32,8 @@ reconcile_kit::named_enum! {
         KeyClaimed,
         /// The recorded key lacks this object's marker.
         KeyNotOwned,
+        /// Garage denies the key, and may be wrong.
+        KeyLost,
         /// Garage refuses the key because of its expiry.
         KeyExpired,
         /// The Secret cannot be written.

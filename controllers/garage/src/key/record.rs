@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use routewright_crds::{GarageKeyStatus, access::ManagedAlias, key::ManagedPermission};
 use serde_json::{Value, json};
 
-use crate::admin::{BucketId, KeyId, Permissions};
+use crate::admin::{BucketId, KeyId, KeyInfo, Permissions};
 
 /// Permissions by bucket, and then by the spec's name for that bucket. A spec may name one bucket in several ways, and
 /// each name keeps its own permissions while the bucket cannot be looked up.
@@ -19,6 +19,17 @@ pub(super) struct RecordedAlias {
     pub id: BucketId,
     pub source: String,
     pub alias: String,
+}
+
+impl RecordedAlias {
+    /// Names it among the absences. The space sets it apart from key ids and global aliases.
+    pub(super) fn name(&self) -> String {
+        format!("{} {}", self.alias, self.id)
+    }
+
+    pub(super) fn is_on(&self, key: &KeyInfo) -> bool {
+        key.resolve_alias(&self.alias) == Some(&self.id)
+    }
 }
 
 /// Everything that an object gave to its keys.

@@ -29,6 +29,8 @@ pub(crate) const CONTRACT: StatusContract = StatusContract {
 };
 
 const SHORT_RETRY: Duration = Duration::from_secs(60);
+/// The delay before Garage is asked again about a key or alias that it denied.
+pub(super) const DOUBT_RETRY: Duration = Duration::from_secs(30);
 /// Gives the cache time to show the record before the reconcile that writes the Secret.
 const PUBLISH_DELAY: Duration = Duration::from_millis(100);
 
@@ -81,6 +83,7 @@ fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {
         R::Paused => (is_new.then_some("Pending"), PAUSED_OUTCOME),
         R::GarageUnavailable | R::ReconcileFailed => (is_new.then_some("Creating"), Outcome::Done),
         R::BucketNotFound | R::BucketNotReady | R::CreationUnanswered => (Some("Pending"), waiting),
+        R::KeyLost => (Some("Pending"), Outcome::RequeueAfter(SHORT_RETRY)),
         R::ImportFailed => (Some("Failed"), Outcome::RequeueAfter(SHORT_RETRY)),
         R::KeyExpired => (Some("Expired"), Outcome::RequeueAfter(DRIFT)),
         _ => (Some("Failed"), Outcome::RequeueAfter(DRIFT)),
@@ -98,6 +101,20 @@ fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {
     }
 }
 
+/// Says in the condition and in a Warning why the Secret lacks the URL of the website.
+pub(super) fn report_missing_website(mut report: Report, why: &str) -> Report {
+    let message = format!("spec.secretTemplate.includeWebsiteUrl has no effect: {why}");
+    let Some(ready) = report
+        .conditions
+        .iter_mut()
+        .find(|ready| ready.reason == KeyReason::KeyReady.as_str())
+    else {
+        return report;
+    };
+    ready.message = format!("{}. {message}", ready.message);
+    report.note(true, "WebsiteUrlMissing", message)
+}
+
 pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children) -> Report {
     let served = match state {
         KeyState::Unmanaged => return Report::untouched(Outcome::Done),
@@ -107,7 +124,12 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
             return report_problem(key, problem);
         }
         KeyState::Refused(problem) => {
-            return report_problem(key, problem).field(REQUESTS, StatusField::Clear);
+            let mut report = report_problem(key, problem).field(REQUESTS, StatusField::Clear);
+            // No error schedules the retry of a refusal.
+            if report.outcome == Outcome::Done {
+                report.outcome = Outcome::RequeueAfter(SHORT_RETRY);
+            }
+            return report;
         }
         KeyState::Served(served) => served,
     };

@@ -29,6 +29,8 @@ pub(super) struct S3Location {
     pub endpoint: String,
     pub region: String,
     pub bucket: Option<String>,
+    /// The name and value of the entry with the URL of the website.
+    pub website: Option<(String, String)>,
 }
 
 /// Finds the S3 API of `cluster`, whose Admin API is that of `target`.
@@ -68,8 +70,19 @@ pub(super) fn locate_s3(
     Some(S3Location {
         endpoint,
         region: region.to_owned(),
-        bucket: None,
+        ..S3Location::default()
     })
+}
+
+fn is_word(text: &str) -> bool {
+    text.len() <= 253
+        && text
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
+}
+
+fn is_entry_name(name: &str) -> bool {
+    is_word(name) && !matches!(name, "" | ".") && !name.starts_with("..")
 }
 
 /// The template of a key with its defaults.
@@ -132,6 +145,11 @@ impl<'a> SecretLayout<'a> {
             .collect()
     }
 
+    pub(super) fn may_add_entry(&self, name: &str) -> bool {
+        let entries = self.list_entries(("", ""), &S3Location::default());
+        is_entry_name(name) && entries.iter().all(|(taken, _)| *taken != name)
+    }
+
     pub(super) fn validate(&self) -> Result<(), KeyProblem> {
         let template = &self.template;
         let refuse = |text: String| Err(KeyReason::InvalidSpec.because(format!("spec.secretTemplate{text}")));
@@ -155,18 +173,12 @@ impl<'a> SecretLayout<'a> {
                 }
             }
         }
-        let is_word = |text: &str| {
-            text.len() <= 253
-                && text
-                    .bytes()
-                    .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
-        };
         if !non_empty(&template.credentials_file_profile).is_none_or(is_word) {
             return refuse(".credentialsFileProfile: use only letters, digits, '-', '_' and '.'".into());
         }
         let mut names = std::collections::BTreeSet::new();
         for (name, _) in self.list_entries(("", ""), &S3Location::default()) {
-            if !is_word(name) || matches!(name, "" | ".") || name.starts_with("..") {
+            if !is_entry_name(name) {
                 return refuse(format!(
                     ": {name:?} cannot name an entry; use letters, digits, '-', '_' and '.'"
                 ));
@@ -186,6 +198,7 @@ impl<'a> SecretLayout<'a> {
         let entries = self.list_entries((credentials.id.as_str(), credentials.secret.expose()), s3);
         let data: BTreeMap<_, _> = entries
             .into_iter()
+            .chain(s3.website.iter().map(|(name, url)| (name.as_str(), url.clone())))
             .map(|(name, value)| (name, ByteString(value.into())))
             .collect();
         let mut desired = Desired::new(SECRETS, self.key, json!({"type": "Opaque", "data": data}));
@@ -199,6 +212,20 @@ impl<'a> SecretLayout<'a> {
     pub(super) fn read(&self, live: &Child) -> Option<Credentials> {
         live.controller()
             .filter(|owner| Some(&owner.uid) == self.key.metadata.uid.as_ref())?;
+        self.read_entries(live)
+    }
+
+    /// Reads the credentials in a Secret that has no controller, or an earlier GarageKey of this name.
+    pub(super) fn read_restored(&self, live: &Child) -> Option<Credentials> {
+        let meta = &self.key.metadata;
+        let is_orphan = live.controller().is_none_or(|owner| {
+            owner.kind == "GarageKey" && owner.name == name_of(meta) && Some(&owner.uid) != meta.uid.as_ref()
+        });
+        self.read_entries(live)
+            .filter(|_| is_orphan && !live.terminating())
+    }
+
+    fn read_entries(&self, live: &Child) -> Option<Credentials> {
         let secret = Secret {
             data: serde_json::from_value(live.part("data")).ok()?,
             ..Secret::default()

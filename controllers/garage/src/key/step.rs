@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use routewright_crds::access::ServedRequest;
 
 use super::{problem::KeyProblem, record::KeyRecord};
-use crate::admin::{BucketId, Credentials, KeyId, KeyInfo, KeyRequest, ListedBucket, ListedKey};
+use crate::admin::{BucketId, Credentials, KeyId, KeyInfo, KeyRequest, ListedBucket, ListedKey, Permissions};
 
 /// The answers during one run. A missing entry of a map means "not asked yet", and `None` means "does not exist".
 #[derive(Debug, Default)]
@@ -16,6 +16,12 @@ pub(super) struct KeyObservations {
     pub listed: Option<Vec<ListedKey>>,
     /// All buckets, or the message of a failure that a retry does not mend.
     pub buckets: Option<Result<Vec<ListedBucket>, String>>,
+    /// Whether a bucket that identifies the Garage exists.
+    pub witnesses: BTreeMap<BucketId, bool>,
+    /// The keys whose deletion Garage confirmed.
+    pub deleted: BTreeSet<KeyId>,
+    /// The permissions whose revocation Garage answered.
+    pub denied: BTreeMap<(KeyId, BucketId), Permissions>,
     pub missing_buckets: BTreeSet<BucketId>,
     /// Local aliases that another client took since the lookup of the key.
     pub refused_aliases: BTreeSet<String>,
@@ -30,6 +36,8 @@ pub(super) struct KeyObservations {
     pub created: Option<KeyId>,
     /// Garage refused the import because it has or had the id.
     pub is_id_taken: bool,
+    /// Garage refused the import because of the form of id or secret.
+    pub is_import_malformed: bool,
 }
 
 impl KeyObservations {
@@ -37,6 +45,11 @@ impl KeyObservations {
     pub(super) fn find_key(&self, id: &KeyId) -> Decided<Option<&KeyInfo>> {
         let found = self.keys.get(id).map(Option::as_ref);
         found.ok_or_else(|| KeyStep::Send(KeyRequest::Get(id.clone())))
+    }
+
+    /// Returns all keys, or the step that lists them.
+    pub(super) fn list_keys(&self) -> Decided<&[ListedKey]> {
+        self.listed.as_deref().ok_or(KeyStep::Send(KeyRequest::List))
     }
 }
 
@@ -48,6 +61,9 @@ pub(super) type Decided<T = ()> = Result<T, KeyStep>;
 pub(super) enum KeyStep {
     Send(KeyRequest),
     FindBucket(String),
+    FindWitness(BucketId),
+    /// Delete a key that has the marker and no record, and say so.
+    DeleteStray(KeyId),
     Persist(Box<KeyRecord>, Option<KeyChange>),
     /// Record `sweep_after` before a creation.
     Announce(Timestamp),
@@ -78,6 +94,7 @@ reconcile_kit::named_enum! {
         Imported = "KeyImported",
         Rotated = "KeyRotated",
         Replaced = "KeyReplaced",
+        Restored = "KeyRestored",
     }
 }
 
@@ -101,6 +118,10 @@ pub(crate) struct ServedKey {
     /// The first part of the spec that Garage does not fulfil.
     pub problem: Option<KeyProblem>,
     pub requests: Vec<ServedRequest>,
+    /// The Secret came with a restore, and this object may take it.
+    pub may_adopt_secret: bool,
+    /// The key was taken over, so it may have clients that wait for its Secret to come back.
+    pub is_inherited: bool,
     /// The time until the next rotation, end of an overlap, sweep or expiry.
     pub due_in: Option<std::time::Duration>,
 }

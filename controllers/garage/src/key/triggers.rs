@@ -6,7 +6,7 @@ use reconcile_kit::{
     operator::ControllerBuilder,
     run::WorkQueue,
 };
-use routewright_crds::{GarageBucket, GarageKey, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageKey};
 
 use super::{
     buckets::resolve_reference, controller::KeyController, record::KeyRecord, requests::list_recorded,
@@ -14,6 +14,7 @@ use super::{
 use crate::{
     bucket::key_requests::{build_key_reference, find_invalid_entry, list_named_keys, qualify_name},
     facts::{
+        Grant,
         caches::Caches,
         reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
         triggers::{find_relabelled, is_same_cluster},
@@ -36,7 +37,7 @@ pub(crate) fn watch_inputs(
     });
     // A grant in the key's own namespace admits the requests of other namespaces.
     let on_grant = builder.enqueue_affected(
-        |old: &GarageReferenceGrant, new| old.spec == new.spec,
+        |old: &Grant, new| old.spec == new.spec,
         |grant, key| {
             let mut namespaces = list_foreign_namespaces(key).chain([namespace_of(&key.metadata)]);
             namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
@@ -141,7 +142,7 @@ fn is_same_bucket(old: &GarageBucket, new: &GarageBucket) -> bool {
         bucket
             .status
             .as_ref()
-            .map(|s| (s.bucket_id.clone(), s.global_alias.clone()))
+            .map(|s| (s.bucket_id.clone(), s.global_alias.clone(), s.website_url.clone()))
     };
     old.spec.cluster_ref == new.spec.cluster_ref && identity(old) == identity(new)
 }

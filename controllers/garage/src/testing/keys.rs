@@ -1,5 +1,8 @@
 //! The keys of the Garage in memory. `tests/garage_real` sends the same requests to a real Garage and compares the answers.
 
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
 use reconcile_kit::hex::hex;
 use sha2::{Digest, Sha256};
 
@@ -39,6 +42,18 @@ impl FakeState {
         }
     }
 
+    fn list_keys(&self) -> Vec<ListedKey> {
+        let seconds: BTreeMap<_, _> = self.key_order.iter().zip(0..).collect();
+        let list = |key: &KeyInfo| ListedKey {
+            id: key.access_key_id.to_string(),
+            name: key.name.clone(),
+            created: seconds
+                .get(&key.access_key_id)
+                .and_then(|second| Timestamp::from_second(*second).ok()),
+        };
+        self.keys.values().flatten().map(list).collect()
+    }
+
     fn generate_credentials(&mut self) -> Option<Credentials> {
         self.made += 1;
         let digest = |salt: &str| Sha256::digest(format!("{salt}{}", self.made));
@@ -59,13 +74,7 @@ impl FakeState {
             key.buckets.retain(|bucket| self.buckets.contains_key(&bucket.id));
         }
         match (request, key) {
-            (List, _) => {
-                let list = |key: &KeyInfo| ListedKey {
-                    id: key.access_key_id.to_string(),
-                    name: key.name.clone(),
-                };
-                return Ok(KeyAnswer::List(self.keys.values().flatten().map(list).collect()));
-            }
+            (List, _) => return Ok(KeyAnswer::List(self.list_keys())),
             (ListBuckets, _) => {
                 let list = |id: &BucketId| ListedBucket { id: id.clone() };
                 return Ok(KeyAnswer::Buckets(self.buckets.keys().map(list).collect()));
@@ -78,6 +87,7 @@ impl FakeState {
                     return refuse(Garbage, call, "no credentials");
                 };
                 let key = build_key(credentials, settings);
+                self.key_order.push(key.access_key_id.clone());
                 self.keys.insert(key.access_key_id.clone(), Some(key.clone()));
                 return Ok(KeyAnswer::Key(Box::new(key)));
             }

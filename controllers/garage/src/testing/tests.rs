@@ -91,10 +91,7 @@ async fn creating_writes_down_before_it_acts_and_costs_one_look_afterwards() {
     drive(&garage, &owner, &wanted(), &mut owner.known())
         .await
         .unwrap();
-    assert_eq!(
-        garage.log(),
-        [(Call::GetBucketInfo, status.bucket_id.to_string())]
-    );
+    assert_eq!(garage.log(), [(Call::GetBucketInfo, status.global_alias)]);
     assert_eq!(owner.writes().len(), 3);
 }
 
@@ -114,8 +111,15 @@ async fn a_fault_of_any_call_is_survived_by_the_next_run() {
             garage.fail(call, fault);
 
             let first = drive(&garage, &owner, &wanted(), &mut owner.known()).await;
-            assert!(
+            // After a server error, a lookup shows that the alias is gone, and the run goes on.
+            let is_seen_through = (call, fault)
+                == (
+                    Call::RemoveBucketAlias,
+                    Fault::AfterEffect(AdminErrorClass::Unavailable),
+                );
+            assert_eq!(
                 matches!(first, Err(DriveError::Admin(_))),
+                !is_seen_through,
                 "{call} {fault:?}: {first:?}"
             );
             let second = drive_until(&garage, &owner, &wanted(), 1).await;

@@ -258,6 +258,20 @@ impl Stand {
         })
     }
 
+    /// Like [`Self::is_settled`], and advances the clock while the operator waits to ask again about a key that is gone.
+    fn skip_doubt(&self) -> bool {
+        let is_waiting = |key: &Value| {
+            key["status"]["conditions"][0]["reason"] == "KeyLost"
+                || key["status"]["overlapEndsAt"].is_string()
+        };
+        if self.object().as_ref().is_some_and(is_waiting) {
+            let ahead = self.seconds_ahead.fetch_add(30, Ordering::SeqCst);
+            let change = json!({"spec": {"s3Api": {"bindPort": 1024 + ahead % 60_000}}});
+            self.server.edit("GarageCluster", "web", "garage", change);
+        }
+        self.is_settled()
+    }
+
     async fn until(&self, what: &str, holds: impl Fn() -> bool) {
         let deadline = Instant::now() + SOON;
         while !holds() {
@@ -458,7 +472,7 @@ async fn sweep(act: Act) -> usize {
         drop(process);
         stand.seconds_ahead.fetch_add(200, Ordering::SeqCst);
         process = stand.start_mortal();
-        stand.until(&what, || stand.is_settled()).await;
+        stand.until(&what, || stand.skip_doubt()).await;
         if act != Act::Delete {
             let mut keys = stand.list_keys().await;
             keys.retain(|key| !bystanders.contains(key));

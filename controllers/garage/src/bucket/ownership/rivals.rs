@@ -92,6 +92,15 @@ impl Rivals {
         rivals.iter().any(|other| self.is_same_garage(bucket, other))
     }
 
+    /// Whether any other object records or pins this id, in whichever Garage.
+    pub(crate) fn is_named_by_another(&self, bucket: &GarageBucket, id: &BucketId) -> bool {
+        let is_rival = |other: &GarageBucket| {
+            other.metadata.uid != bucket.metadata.uid
+                && [recorded_id(other), other.spec.bucket_id.as_deref()].contains(&Some(id.as_str()))
+        };
+        !self.buckets.store().filter(is_rival).is_empty()
+    }
+
     /// Releases the claim after the write that records the id was refused.
     pub(crate) fn release_id(&self, bucket: &GarageBucket) {
         self.claims.release_id(bucket);
@@ -156,7 +165,12 @@ impl Rivals {
         if verify_cluster(&cluster) < enough || verify_cluster(&followed.cluster) < enough {
             return None;
         }
-        let endpoint = admin_spec(&followed.cluster, &self.cluster_domain).endpoint?;
+        self.find_endpoint(&followed.cluster)
+    }
+
+    /// Returns the address of the Admin API in a cluster's spec.
+    pub(crate) fn find_endpoint(&self, cluster: &GarageCluster) -> Option<CanonicalEndpoint> {
+        let endpoint = admin_spec(cluster, &self.cluster_domain).endpoint?;
         let endpoint = Endpoint::parse(&endpoint).ok()?;
         Some(endpoint.canonicalize(&self.cluster_domain))
     }

@@ -15,7 +15,7 @@ use reconcile_kit::{
     stack::{Parts, Timeouts},
     status::{Reporter, writer::KubeStatusWriter},
 };
-use routewright_crds::{GarageBucket, GarageReferenceGrant};
+use routewright_crds::GarageBucket;
 use routewright_garage::{
     exposure::{
         ExposureKind,
@@ -23,7 +23,7 @@ use routewright_garage::{
         controllers::{Exposer, ExposureController, IngressExposer},
         lookup::ExposureFacts,
     },
-    facts::{Facts, FoundCluster, NotReady},
+    facts::{Facts, FoundCluster, Grant, NotReady},
 };
 use serde_json::{Value, json};
 use tower::ServiceExt;
@@ -548,7 +548,7 @@ impl Facts for Broken {
     fn cluster(&self, _: &str, _: &str) -> Result<FoundCluster, NotReady> {
         panic!("a bug")
     }
-    fn grants(&self, _: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+    fn grants(&self, _: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         Ok(Vec::new())
     }
     fn namespace_labels(&self, _: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {

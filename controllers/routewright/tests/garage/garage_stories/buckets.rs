@@ -10,7 +10,7 @@ use super::world::*;
 use crate::support::*;
 
 /// Annotations that this operator wrote come back as a change of the object.
-const LOOKED_AGAIN: &str = "GetBucketInfo";
+const LOOKED_AGAIN: &str = "GetBucketInfo blog";
 const DELETED: [&str; 1] = ["PATCH(merge) garagebuckets blog -> 200"];
 
 fn status(story: &Story, field: &str) -> Value {
@@ -42,6 +42,7 @@ async fn a_bucket_is_made_in_two_phases_and_then_costs_one_look_in_five_minutes(
             "GetBucketInfo garage-rsv-…",
             "CreateBucket garage-rsv-…",
             "AddBucketAlias blog",
+            "GetBucketInfo blog",
             "RemoveBucketAlias garage-rsv-…",
             "UpdateBucket",
             LOOKED_AGAIN,
@@ -74,10 +75,10 @@ async fn a_bucket_is_made_in_two_phases_and_then_costs_one_look_in_five_minutes(
     assert_eq!(after(&mut story, 3000).await, NOTHING);
     let polls = world.calls();
     assert!((9..=11).contains(&polls.len()), "{polls:?}");
-    assert!(polls.iter().all(|call| call == "GetBucketInfo"), "{polls:?}");
+    assert!(polls.iter().all(|call| call == LOOKED_AGAIN), "{polls:?}");
 
     assert_eq!(writes(story.restart(&flags()).await), NOTHING);
-    assert_eq!(world.calls(), ["GetBucketInfo"], "a restart compares once");
+    assert_eq!(world.calls(), [LOOKED_AGAIN], "a restart compares once");
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,8 +101,9 @@ async fn each_change_of_the_spec_reaches_garage_once() {
         [
             "GetBucketInfo",
             "AddBucketAlias weblog",
+            "GetBucketInfo weblog",
             "RemoveBucketAlias blog",
-            LOOKED_AGAIN
+            "GetBucketInfo weblog"
         ]
     );
     assert_eq!(status(&story, "globalAlias"), "weblog");
@@ -116,7 +118,7 @@ async fn each_change_of_the_spec_reaches_garage_once() {
     );
     assert_eq!(
         world.calls(),
-        ["GetBucketInfo", "UpdateBucket"],
+        ["GetBucketInfo weblog", "UpdateBucket"],
         "one call for both"
     );
     let bucket = world.only().await;
@@ -141,7 +143,7 @@ async fn each_change_of_the_spec_reaches_garage_once() {
         written(&mut story).await,
         ["APPLY garagebuckets/status blog -> 200"]
     );
-    assert_eq!(world.calls(), ["GetBucketInfo", "UpdateBucket"]);
+    assert_eq!(world.calls(), ["GetBucketInfo weblog", "UpdateBucket"]);
     assert!(!world.only().await.website_access);
     world.calls();
     assert_eq!(status(&story, "websiteEnabled"), false);
@@ -167,7 +169,7 @@ async fn what_is_changed_in_garage_is_set_back_at_the_next_look() {
         NOTHING,
         "status says already what is true again"
     );
-    assert_eq!(world.calls()[..2], ["GetBucketInfo", "UpdateBucket"]);
+    assert_eq!(world.calls()[..2], [LOOKED_AGAIN, "UpdateBucket"]);
 
     world.garage.lose(&id);
     after(&mut story, 340).await;
@@ -286,6 +288,7 @@ async fn with_its_cluster_gone_a_bucket_goes_too() {
         ready(&story),
         "False/ClusterNotReady: GarageCluster web/garage: not found; create it or correct spec.clusterRef"
     );
+    after(&mut story, 1000).await;
     delete(&story);
     gone(&story).await;
     assert_eq!(world.calls(), NOTHING);
@@ -697,7 +700,7 @@ async fn a_second_bucket_that_a_lost_creation_made_goes_at_the_next_look() {
     world.calls();
     story.pass(Duration::from_secs(1000)).await;
     let calls = world.calls();
-    assert!(calls.iter().all(|call| call == "GetBucketInfo"), "{calls:?}");
+    assert!(calls.iter().all(|call| call == LOOKED_AGAIN), "{calls:?}");
 }
 
 #[tokio::test(start_paused = true)]

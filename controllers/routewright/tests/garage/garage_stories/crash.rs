@@ -166,6 +166,10 @@ async fn killed_at_any_point_a_new_process_comes_to_the_same_end() {
             let case = format!("{}, {point:?}", tale.name);
             let (world, mut story) = killed(&tale, point).await;
             story.restart(&flags()).await;
+            // The new process cannot tell its predecessor's deletion from a node that is behind.
+            if ready(&story).starts_with("False/DeletionUnconfirmed") {
+                after(&mut story, 40).await;
+            }
             assert_eq!(end(&story, &world).await, undisturbed, "{case}");
             let again = writes(story.restart(&flags()).await);
             assert_eq!(again, NOTHING, "{case}: and then there is nothing left to do");

@@ -224,7 +224,7 @@ async fn a_failure_after_a_write_on_the_bucket_is_said_and_mended() {
     let mut story = world.story([token(TOKEN), tiers()]).await;
     story.settle().await;
     put(&story.server, blog());
-    let calls = after(&mut story, 30).await;
+    let calls = after(&mut story, 90).await;
     assert_eq!(
         calls,
         [
@@ -262,7 +262,7 @@ async fn a_token_that_was_changed_is_read_again_and_nobody_notices() {
     );
     assert_eq!(
         world.calls(),
-        ["GetBucketInfo", "UpdateBucket"],
+        ["GetBucketInfo blog", "UpdateBucket"],
         "the refused call never got in"
     );
 }
@@ -279,7 +279,7 @@ async fn a_token_is_kept_for_less_than_a_minute() {
     world.calls();
     let reads = about(&story.pass(Duration::from_secs(3000)).await, "secrets").len();
     let looks = world.calls();
-    assert!(looks.iter().all(|call| call == "GetBucketInfo"), "{looks:?}");
+    assert!(looks.iter().all(|call| call == "GetBucketInfo blog"), "{looks:?}");
     assert_eq!(reads, looks.len(), "one for each look");
 }
 

@@ -154,7 +154,7 @@ async fn a_cluster_with_tiers_and_a_handle_that_is_going_are_left_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_status_that_another_operator_writes_is_not_fought_over() {
+async fn a_phase_that_another_field_manager_wrote_is_corrected_once() {
     let world = World::new();
     let server = server(false);
     put(&server, token(TOKEN));
@@ -163,9 +163,8 @@ async fn a_status_that_another_operator_writes_is_not_fought_over() {
     put(&server, object);
     let mut story = Story::beside(server, &flags(), Some(world.access())).await;
     story.settle().await;
-    assert_eq!(says(&story).0, "Failed");
-    let calls = after(&mut story, 1800).await;
-    assert!(calls.len() <= 1, "said once: {calls:#?}");
+    assert_eq!(says(&story).0, "Running");
+    assert_eq!(after(&mut story, 1800).await, NOTHING);
 }
 
 #[tokio::test(start_paused = true)]

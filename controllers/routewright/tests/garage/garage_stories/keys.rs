@@ -16,6 +16,10 @@ use super::world::*;
 use crate::{key_objects::*, support::*};
 
 mod access;
+mod created;
+mod departure;
+mod doubt;
+mod restore;
 
 /// The operator with the cluster `web/garage`, the ready bucket `web/blog`, and a tenant's namespace `team`.
 struct Keys {
@@ -224,6 +228,39 @@ async fn the_template_shapes_the_secret_and_a_renamed_secret_goes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_secret_follows_the_url_of_the_website_and_the_condition_explains_its_absence() {
+    let mut keys = Keys::with([key(json!({"secretTemplate": {"includeWebsiteUrl": true}}))]).await;
+    let read = |keys: &Keys| {
+        let secret = keys.story.server.get("Secret", "web", "app").unwrap();
+        ["website-url", "SITE"].map(|name| read_entry(&secret, name).unwrap_or_default())
+    };
+    assert_eq!(read(&keys), ["http://blog.site.test", ""]);
+    assert_eq!(
+        keys.ready("web"),
+        "True/KeyReady: the key has its permissions, and the Secret holds it"
+    );
+    let rename = |name: &str| json!({"spec": {"secretTemplate": {"websiteUrlKey": name}}});
+    keys.edit("web", rename("region")).await;
+    assert!(read(&keys) == ["", ""] && keys.ready("web").contains("websiteUrlKey is taken"));
+    keys.edit("web", rename("SITE")).await;
+    let change = json!({"spec": {"globalAlias": "news"}});
+    keys.story.server.edit("GarageBucket", "web", "blog", change);
+    keys.story.settle().await;
+    assert_eq!(read(&keys), ["", "http://news.site.test"]);
+
+    let change = json!({"spec": {"website": {"enabled": false}}});
+    keys.story.server.edit("GarageBucket", "web", "blog", change);
+    let written = written(&mut keys.story).await;
+    assert!(
+        written.contains(&"EVENT Warning WebsiteUrlMissing".to_owned()),
+        "{written:?}"
+    );
+    assert!(read(&keys) == ["", ""] && keys.ready("web").contains("has no status.websiteUrl"));
+    keys.assert_reason("web", "KeyReady");
+    assert_eq!(after(&mut keys.story, 1000).await, NOTHING);
+}
+
+#[tokio::test(start_paused = true)]
 async fn drift_is_repaired_and_permissions_given_by_hand_stay() {
     let mut keys = Keys::with([key(json!({}))]).await;
     let (first, other) = (
@@ -278,7 +315,7 @@ async fn drift_is_repaired_and_permissions_given_by_hand_stay() {
 
     keys.send(KeyRequest::Delete(first.id.clone())).await;
     assert!(
-        after(&mut keys.story, 340)
+        after(&mut keys.story, 400)
             .await
             .contains(&"EVENT Warning KeyReplaced".to_owned())
     );
@@ -429,6 +466,21 @@ async fn the_deletion_policy_decides_about_generated_and_imported_keys() {
             "{is_imported} {policy:?}"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_that_garage_refuses_names_the_form_of_credentials() {
+    let mut keys = Keys::begin().await;
+    for _ in 0..10 {
+        keys.world
+            .garage
+            .fail(Call::ImportKey, Fault::Before(AdminErrorClass::Invalid));
+    }
+    keys.add([source_in("web", &credentials(2)), key(importing())])
+        .await;
+    keys.assert_reason("web", "ImportFailed");
+    assert!(keys.ready("web").contains("GK and 24 hexadecimal digits"));
+    assert_eq!(keys.object("web").unwrap()["status"]["phase"], "Failed");
 }
 
 #[tokio::test(start_paused = true)]
@@ -668,8 +720,7 @@ async fn a_key_that_the_status_forgot_goes_at_the_next_creation_or_with_the_obje
 
     keys.story.server.set_status("GarageKey", "web", "app", json!({}));
     after(&mut keys.story, 500).await;
-    assert!(keys.published("web") != first && keys.info(&first).is_some());
-    after(&mut keys.story, 200).await;
+    assert_eq!(keys.published("web"), first);
     assert_eq!((count(&keys), keys.access("web")), (1, READ_WRITE));
 
     keys.send(forgotten.clone()).await;
@@ -679,7 +730,7 @@ async fn a_key_that_the_status_forgot_goes_at_the_next_creation_or_with_the_obje
 
     keys.send(forgotten).await;
     keys.send(KeyRequest::Delete(keys.published("web").id)).await;
-    after(&mut keys.story, 340).await;
+    after(&mut keys.story, 400).await;
     assert_eq!((count(&keys), keys.access("web")), (1, READ_WRITE));
 
     keys.story.stop().await;
@@ -1077,7 +1128,7 @@ async fn a_paused_key_changes_neither_garage_nor_its_secret_and_its_deletion_wai
 fn every_reason_of_keys_is_explained_and_played() {
     let (page, stories) = (
         include_str!("../../../../../docs/src/how-to/keys.md"),
-        include_str!("keys.rs"),
+        concat!(include_str!("keys.rs"), include_str!("keys/doubt.rs")),
     );
     let table = page.split("<!-- key-reasons:").nth(1).unwrap();
     let explained: BTreeSet<_> = table

@@ -1,6 +1,7 @@
 //! Stories of buckets and handles: the whole operator on the in-process API server, with a Garage in memory, and the
 //! exact log of what it asked of either. The tests of `garage::bucket` cover the single steps in Garage.
 
+mod adoption;
 mod bad_input;
 mod buckets;
 mod coexistence;
@@ -9,10 +10,12 @@ mod faults;
 mod handles;
 mod http;
 mod keys;
+mod nodes;
 mod pause;
 mod rivals;
 mod rows;
 mod rules;
 mod sight;
 mod status_edits;
+mod unknown_fields;
 mod world;

@@ -6,7 +6,7 @@ use reconcile_kit::{
     Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
     status::condition::ConditionStatus,
 };
-use routewright_crds::{GarageBucket, GarageCluster, GarageReferenceGrant};
+use routewright_crds::{GarageBucket, GarageCluster};
 use routewright_garage::{
     admin::BucketId,
     admin_access::admin_spec,
@@ -18,7 +18,7 @@ use routewright_garage::{
         ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
         HandleVerdict, TokenRef,
     },
-    facts::{Facts, FoundCluster, NotReady, Unseen, guards::Guards},
+    facts::{Facts, FoundCluster, Grant, NotReady, Unseen, guards::Guards},
 };
 use serde_json::{Value, from_value, json};
 
@@ -66,7 +66,7 @@ impl Facts for World {
     fn guards(&self) -> &Guards {
         &self.guards
     }
-    fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+    fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         assert_eq!(namespace, "web");
         let grants = self.grants.iter();
         Ok(grants.map(|g| Arc::new(from_value(g.clone()).unwrap())).collect())

@@ -29,13 +29,6 @@ fn there(story: &Story) -> Option<Value> {
     story.server.get("GarageBucket", "storage", "blog")
 }
 
-fn events(story: &Story, namespace: &str, reason: &str) -> Vec<String> {
-    let events = story.server.list("Event", namespace);
-    let of = events.iter().filter(|event| event["reason"] == reason);
-    of.map(|event| event["note"].as_str().unwrap_or_default().to_owned())
-        .collect()
-}
-
 /// The bucket abroad is Ready.
 async fn ready_abroad(world: &World, spec: Value) -> Story {
     let mut story = world.story([token(TOKEN), handle(), grant(), abroad(spec)]).await;
@@ -179,7 +172,7 @@ async fn a_cluster_that_is_gone_lets_the_object_go_and_the_bucket_that_stays_is_
     let world = World::new();
     let mut story = world.ready(blog()).await;
     story.server.delete("GarageCluster", "web", "garage");
-    story.settle().await;
+    after(&mut story, 1000).await;
     delete(&story);
     story.settle().await;
     assert!(story.server.get("GarageBucket", "web", "blog").is_none());
@@ -202,7 +195,7 @@ async fn a_crd_that_is_gone_lets_the_object_go_and_one_without_our_version_does_
             crd["spec"]["versions"][0]["served"] = json!(false);
             story.server.update(crd);
         }
-        story.pass(std::time::Duration::from_secs(120)).await;
+        story.pass(std::time::Duration::from_secs(1000)).await;
         delete(&story);
         story.pass(std::time::Duration::from_secs(120)).await;
         let object = story.server.get("GarageBucket", "web", "blog");

@@ -54,3 +54,40 @@ async fn a_paused_object_restores_its_status_at_once_and_without_garage() {
     }
     assert_eq!(world.calls(), NOTHING);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_status_that_another_field_manager_restored_keeps_moving() {
+    let world = World::new();
+    let mut bucket = blog();
+    bucket["spec"]["websiteExposure"] = by_ingress();
+    let server = server(false);
+    for object in [token(TOKEN), handle(), bucket] {
+        put(&server, object);
+    }
+    let flags = routewright::app::Options {
+        enable_ingress: true,
+        ..flags()
+    };
+    let mut story = Story::beside(server, &flags, Some(world.access())).await;
+    story.settle().await;
+    // Another manager takes every field, and leaves the values as they were.
+    for (kind, name) in [BUCKET, HANDLE] {
+        let status = story.server.get(kind, "web", name).unwrap()["status"].take();
+        story.server.set_status(kind, "web", name, json!({}));
+        story.server.set_status(kind, "web", name, status);
+    }
+    story.settle().await;
+    story.edit(json!({"spec": {"websiteExposure": {"hostnames": ["blog.example.org"]}}}));
+    story.settle().await;
+    let bucket = story.bucket();
+    let conditions = bucket["status"]["conditions"].as_array().unwrap();
+    for type_ in ["Ready", "WebsiteExposed"] {
+        let condition = conditions.iter().find(|one| one["type"] == type_).unwrap();
+        assert_eq!(condition["observedGeneration"], 2, "{condition}");
+    }
+    world.shut(true);
+    after(&mut story, 400).await;
+    assert!(ready(&story).starts_with("False/"), "{}", ready(&story));
+    let handle = story.server.get(HANDLE.0, "web", HANDLE.1).unwrap();
+    assert_eq!(handle["status"]["phase"], "Pending");
+}

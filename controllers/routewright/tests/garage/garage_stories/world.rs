@@ -11,8 +11,8 @@ use fake_apiserver::{ApiServer, Crash, Matcher};
 use routewright::app::Options;
 use routewright_garage::{
     admin::{
-        AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, GarageAdmin,
-        KeyAnswer, KeyRequest,
+        AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
+        GarageAdmin, KeyAnswer, KeyRequest,
     },
     admin_access::{Access, HttpAccess},
     testing::{FAKE_ENDPOINT, FakeGarage, GarageWorld},
@@ -23,6 +23,9 @@ use crate::support::*;
 
 /// The admin token that the Garage accepts. The token must never appear outside the Secret.
 pub(crate) const TOKEN: &str = "tok3n-that-must-stay-secret";
+
+/// The address of another Garage.
+pub(crate) const ELSEWHERE: &str = "http://elsewhere.example.com:3903";
 
 /// Where a process dies among its calls to Garage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +53,8 @@ struct Door {
 #[derive(Clone)]
 pub(crate) struct World {
     pub(crate) garage: FakeGarage,
+    /// The Garage at [`ELSEWHERE`]. It accepts the same token.
+    pub(crate) elsewhere: FakeGarage,
     door: Arc<Mutex<Door>>,
 }
 
@@ -57,6 +62,7 @@ impl World {
     pub(crate) fn new() -> Self {
         Self {
             garage: FakeGarage::new(),
+            elsewhere: FakeGarage::counting_from(1 << 20),
             door: Arc::default(),
         }
     }
@@ -142,7 +148,11 @@ impl World {
         let world = self.clone();
         Arc::new(move |server| {
             let (world, api) = (world.clone(), server.clone());
-            let connect = move |_, _| {
+            let connect = move |endpoint: Endpoint, _| {
+                let mut world = world.clone();
+                if endpoint.to_string().starts_with(ELSEWHERE) {
+                    world.garage = world.elsewhere.clone();
+                }
                 let admin: Arc<dyn GarageAdmin> = Arc::new(Client {
                     world: world.clone(),
                     known: secret(&api).is_some_and(|token| token == TOKEN),
@@ -402,4 +412,12 @@ pub(crate) async fn gone(story: &Story) {
 /// The blog is deleted by a user.
 pub(crate) fn delete(story: &Story) {
     story.server.delete("GarageBucket", "web", "blog");
+}
+
+/// The texts of the events with this reason.
+pub(crate) fn events(story: &Story, namespace: &str, reason: &str) -> Vec<String> {
+    let events = story.server.list("Event", namespace);
+    let of = events.iter().filter(|event| event["reason"] == reason);
+    of.map(|event| event["note"].as_str().unwrap_or_default().to_owned())
+        .collect()
 }

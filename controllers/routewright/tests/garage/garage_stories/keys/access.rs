@@ -213,9 +213,13 @@ async fn a_tenant_gets_no_foreign_bucket_through_its_own_requests() {
     let grants = ["GarageKey", "GarageBucket"].map(|from| grant(from, "GarageCluster"));
     let mut keys = Keys::with(grants.into_iter().chain([bare_key("team")])).await;
     let id = keys.blog.to_string();
-    for (spec, status) in [
-        (json!(id), json!({})),
-        (Value::Null, json!({"bucketId": id, "globalAlias": "blog"})),
+    for (spec, status, says) in [
+        (json!(id), json!({}), "False/BucketScopeDenied"),
+        (
+            Value::Null,
+            json!({"bucketId": id, "globalAlias": "blog"}),
+            "False/BucketClaimed",
+        ),
     ] {
         let mut thief = blog_with(request(Permissions::ALL, &["loot"]));
         (thief["metadata"]["namespace"], thief["status"]) = (json!("team"), status);
@@ -225,7 +229,7 @@ async fn a_tenant_gets_no_foreign_bucket_through_its_own_requests() {
         }
         keys.add([thief]).await;
         after(&mut keys.story, 340).await;
-        keys.assert_bucket("team", "blog", "False/BucketClaimed");
+        keys.assert_bucket("team", "blog", says);
         keys.assert_reason("team", "KeyReady");
         assert_eq!(keys.current("team").buckets, []);
         keys.delete("GarageBucket", "team", "blog").await;
@@ -288,6 +292,8 @@ async fn a_bad_entry_names_its_field_and_leaves_the_key_ready() {
         keys.assert_idle().await;
         keys.edit_blog(request(NONE, &[])).await;
         keys.assert_bucket("web", "blog", "True/BucketReady");
+        // The record of a removed alias goes at the next look.
+        after(&mut keys.story, 60).await;
     }
 }
 
@@ -378,10 +384,14 @@ async fn a_bucket_is_not_ready_before_garage_has_the_permission() {
 async fn the_last_name_of_a_bucket_does_not_block_the_key() {
     let mut keys = Keys::with([bare_key("web")]).await;
     keys.edit_blog(request(NONE, &["data"])).await;
-    keys.world
-        .garage
-        .fail(Call::RemoveBucketAlias, Fault::Before(AdminErrorClass::Invalid));
+    // Garage refuses each attempt. A node that is behind refuses too, so there are several.
+    for _ in 0..10 {
+        keys.world
+            .garage
+            .fail(Call::RemoveBucketAlias, Fault::Before(AdminErrorClass::Invalid));
+    }
     keys.edit_blog(request(READ, &[])).await;
+    after(&mut keys.story, 60).await;
     assert_eq!(
         (keys.access("web"), keys.resolve("data")),
         (READ, Some(keys.blog.clone()))

@@ -1,0 +1,61 @@
+//! Finds the bucket of a restored object that has neither a status nor a pinned id. Garage keeps no mark of a bucket's
+//! owner, so the alias counts only with the consent of the cluster's owner.
+
+use reconcile_kit::{ErrorClass, ReconcileError};
+use routewright_crds::GarageBucket;
+
+use super::{
+    Recorder, Work,
+    ownership::Rivals,
+    values::{reservation_alias, wanted_alias},
+};
+use crate::{
+    admin::{AdminErrorClass, GarageAdmin},
+    facts::{alias::is_reservation, restore::may_restore_bucket},
+};
+
+/// Records the id of the unclaimed bucket that has the wanted alias.
+///
+/// # Errors
+/// A failed call or write, or `NotReady` after the write: the next run judges rival claims by the cache.
+pub(super) async fn restore_by_alias(
+    bucket: &GarageBucket,
+    Work {
+        target,
+        wanted,
+        known,
+        ..
+    }: &Work,
+    admin: &dyn GarageAdmin,
+    recorder: &dyn Recorder,
+    rivals: &Rivals,
+) -> Result<(), ReconcileError> {
+    let has_id = known.bucket_id.is_some() || wanted.bucket_id.as_deref().is_some_and(|id| !id.is_empty());
+    let is_creating =
+        known.reservation == Some(reservation_alias(&wanted.namespace, &wanted.name, &wanted.uid));
+    let Ok(alias) = wanted_alias(wanted) else {
+        return Ok(());
+    };
+    if has_id
+        || is_creating
+        || wanted.deletion.is_some()
+        || !may_restore_bucket(&target.cluster, &wanted.namespace, alias)
+    {
+        return Ok(());
+    }
+    let found = match admin.bucket_by_alias(alias).await {
+        Err(error) if error.class() == AdminErrorClass::NotFound => return Ok(()),
+        answer => answer.map_err(|error| ReconcileError::from(&error))?,
+    };
+    if found.global_aliases.iter().any(|alias| is_reservation(alias))
+        || rivals.is_named_by_another(bucket, &found.id)
+        || recorder.claim(&found.id).is_some()
+    {
+        return Ok(());
+    }
+    recorder.persist_status_bucket_id(&found.id).await?;
+    Err(ReconcileError::new(
+        ErrorClass::NotReady,
+        "the cache does not show the recorded bucket id yet",
+    ))
+}

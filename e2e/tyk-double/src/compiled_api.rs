@@ -1,4 +1,4 @@
-//! The handling of a request by a document: its operations, in the order in which Tyk looks at them.
+//! A document, read once into the settings by which it handles requests. No request is changed here.
 
 use std::{
     sync::{
@@ -12,68 +12,24 @@ use regex::Regex;
 use serde_json::Value;
 
 use crate::{
-    document::{Definition, METHODS, duration, flag, list, text},
+    cors::Cors,
+    document::{Definition, flag, list, text},
     headers::Changes,
+    openapi_router::OpenApiRouter,
+    operations::{Operation, changes, status, timeout},
     pattern::cached,
-    rewrite::Rewrite,
+    scopes::ScopeCheck,
     switches::Switches,
     url::Url,
     versions::Versions,
 };
 
-fn changes(value: Option<&Value>) -> Option<Changes> {
-    let value = value.filter(|value| flag(value, "/enabled"))?;
-    Some(Changes {
-        remove: list(value, "/remove")
-            .filter_map(Value::as_str)
-            .map(str::to_owned)
-            .collect(),
-        set: pairs(value.get("add")),
-    })
-}
-
-/// Reads `enforceTimeout`: a duration, else whole seconds. Zero means no limit.
-fn timeout(value: Option<&Value>) -> Option<Duration> {
-    let value = value.filter(|value| flag(value, "/enabled"))?;
-    let seconds = value
-        .get("value")
-        .and_then(Value::as_u64)
-        .map(Duration::from_secs);
-    let limits = duration(text(value, "/duration")).into_iter();
-    limits.chain(seconds).find(|limit| !limit.is_zero())
-}
-
-/// An answer without backend.
-#[derive(Clone, Debug)]
-pub(crate) struct Mock {
-    pub(crate) status: u16,
-    pub(crate) body: String,
-    pub(crate) headers: Vec<(String, String)>,
-}
-
-/// Checks a body.
-#[derive(Clone, Debug)]
-pub(crate) struct Validation {
-    pub(crate) status: u16,
-    pub(crate) required: bool,
-    pub(crate) schema: Option<Value>,
-}
-
-/// One operation.
+/// How an API asks for a token.
 #[derive(Debug)]
-pub(crate) struct Operation {
-    pub(crate) method: String,
-    pattern: Arc<Regex>,
-    pub(crate) allow: bool,
-    pub(crate) block: bool,
-    pub(crate) ignore: bool,
-    pub(crate) request: Option<Changes>,
-    pub(crate) response: Option<Changes>,
-    pub(crate) rewrite: Option<Rewrite>,
-    pub(crate) timeout: Option<Duration>,
-    pub(crate) to_method: Option<String>,
-    pub(crate) mock: Option<Mock>,
-    pub(crate) validation: Option<Validation>,
+pub(crate) struct Token {
+    pub(crate) header: String,
+    /// The key of a scheme for JSON Web Tokens. Without one the token is a key of the gateway.
+    pub(crate) jwt_source: Option<String>,
 }
 
 /// Turns an error of the gateway into another answer.
@@ -96,8 +52,16 @@ pub(crate) struct Program {
     pub(crate) request: Option<Changes>,
     pub(crate) response: Option<Changes>,
     pub(crate) overrides: Vec<Override>,
-    /// Name of the header that holds the token, if one is asked for.
-    pub(crate) token: Option<String>,
+    pub(crate) token: Option<Token>,
+    pub(crate) scope_check: Option<ScopeCheck>,
+    pub(crate) cors: Option<Cors>,
+    /// `cors.optionsPassthrough`, which counts even while CORS is off.
+    pub(crate) passes_options: bool,
+    /// The global header changes name `X-Forwarded-For` for removal, even if they are off.
+    pub(crate) hides_client: bool,
+    /// A script should run after the other middleware.
+    pub(crate) has_script: bool,
+    router: OnceLock<OpenApiRouter>,
     pub(crate) strip: bool,
     pub(crate) keep_host: bool,
     pub(crate) context_variables: bool,
@@ -115,111 +79,12 @@ pub(crate) struct Program {
     turn: AtomicUsize,
 }
 
-/// A key of `paths` as a regular expression.
-pub(crate) fn key_pattern(key: &str, switches: Switches) -> Option<Arc<Regex>> {
-    let mut pattern = String::new();
-    let mut rest = key;
-    // `{name}` is one segment.
-    while let Some((before, after)) = rest.split_once('{') {
-        let Some((_, behind)) = after.split_once('}') else {
-            break;
-        };
-        pattern.push_str(before);
-        pattern.push_str("([^/]+)");
-        rest = behind;
-    }
-    pattern.push_str(rest);
-    let pattern = pattern.replace("/*", "/.*");
-    let start = if switches.prefix_matching { "^" } else { "" };
-    let end = if switches.suffix_matching { "$" } else { "" };
-    cached(&format!("{start}{pattern}{end}"))
-}
-
-fn pairs(list: Option<&Value>) -> Vec<(String, String)> {
-    list.and_then(Value::as_array)
-        .into_iter()
-        .flatten()
-        .map(|one| (text(one, "/name").to_owned(), text(one, "/value").to_owned()))
-        .collect()
-}
-
-fn status(value: Option<&Value>, otherwise: u16) -> u16 {
-    value
-        .and_then(Value::as_u64)
-        .and_then(|n| u16::try_from(n).ok())
-        .unwrap_or(otherwise)
-}
-
-impl Operation {
-    fn of(method: &str, pattern: Arc<Regex>, operation: &Value, middleware: &Value) -> Self {
-        let on = |name: &str| flag(middleware, &format!("/{name}/enabled"));
-        let enabled = |name: &str| middleware.get(name).filter(|value| flag(value, "/enabled"));
-        Self {
-            method: method.to_uppercase(),
-            pattern,
-            allow: on("allow"),
-            block: on("block"),
-            ignore: on("ignoreAuthentication"),
-            request: changes(middleware.get("transformRequestHeaders")),
-            response: changes(middleware.get("transformResponseHeaders")),
-            rewrite: enabled("urlRewrite").and_then(Rewrite::of),
-            timeout: timeout(middleware.get("enforceTimeout")),
-            to_method: enabled("transformRequestMethod").map(|value| text(value, "/toMethod").to_owned()),
-            mock: enabled("mockResponse").map(|value| Mock {
-                status: status(value.get("code"), 200),
-                body: text(value, "/body").to_owned(),
-                headers: pairs(value.get("headers")),
-            }),
-            validation: enabled("validateRequest").map(|value| Validation {
-                status: status(value.get("errorResponseCode"), 422),
-                required: flag(operation, "/requestBody/required"),
-                schema: operation
-                    .pointer("/requestBody/content/application~1json/schema")
-                    .cloned(),
-            }),
-        }
-    }
-
-    /// Whether it is meant, by what is left of the path and by the whole path.
-    pub(crate) fn matches(&self, method: &str, path: &str, stripped: &str) -> bool {
-        self.method == method && (self.pattern.is_match(stripped) || self.pattern.is_match(path))
-    }
-}
-
 impl Program {
     pub(crate) fn of(document: &Value, definition: &Definition, switches: Switches) -> Self {
         let extension = &definition.extension;
-        let mut keys: Vec<(&String, &Value)> = document
-            .get("paths")
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten()
-            .collect();
-        // More slashes first, then longer ones, then by the alphabet.
-        let slashes = |key: &str| key.matches('/').count();
-        keys.sort_by(|(a, _), (b, _)| {
-            (slashes(b), b.len())
-                .cmp(&(slashes(a), a.len()))
-                .then_with(|| a.cmp(b))
-        });
-        let mut operations = Vec::new();
-        for (key, item) in keys {
-            let Some(pattern) = key_pattern(key, switches) else {
-                continue;
-            };
-            for method in METHODS {
-                let Some(operation) = item.get(method) else {
-                    continue;
-                };
-                let id = text(operation, "/operationId");
-                let middleware = extension
-                    .pointer("/middleware/operations")
-                    .and_then(|all| all.get(id));
-                if let Some(middleware) = middleware {
-                    operations.push(Operation::of(method, pattern.clone(), operation, middleware));
-                }
-            }
-        }
+        let operations = Operation::list(document, extension, switches);
+        let global = extension.pointer("/middleware/global").unwrap_or(&Value::Null);
+        let mut removed = list(global, "/transformRequestHeaders/remove").filter_map(Value::as_str);
         let upstream = Url::parse(text(extension, "/upstream/url"));
         // Tyk uses the URL whatever `proxy.enabled` says.
         let proxy = Url::parse(text(extension, "/upstream/proxy/url"));
@@ -232,7 +97,14 @@ impl Program {
             request: changes(extension.pointer("/middleware/global/transformRequestHeaders")),
             response: changes(extension.pointer("/middleware/global/transformResponseHeaders")),
             overrides: overrides(extension),
-            token: authenticated.then(|| token_header(document, extension)),
+            token: authenticated.then(|| token(document, extension)),
+            scope_check: ScopeCheck::of(extension),
+            cors: Cors::of(extension),
+            passes_options: flag(global, "/cors/optionsPassthrough"),
+            hides_client: removed.any(|name| name.eq_ignore_ascii_case("x-forwarded-for")),
+            has_script: text(global, "/pluginConfig/driver") == "otto"
+                && list(global, "/postPlugins").any(|plugin| flag(plugin, "/enabled")),
+            router: OnceLock::new(),
             strip: flag(extension, "/server/listenPath/strip"),
             keep_host: flag(extension, "/upstream/preserveHostHeader/enabled"),
             context_variables: flag(extension, "/middleware/global/contextVariables/enabled"),
@@ -251,6 +123,12 @@ impl Program {
         }
     }
 
+    /// Returns the OpenAPI router, which is compiled when the first request needs it.
+    pub(crate) fn router(&self, document: &Value, listen_path: &str) -> &OpenApiRouter {
+        self.router
+            .get_or_init(|| OpenApiRouter::of(document, listen_path))
+    }
+
     /// The next backend.
     pub(crate) fn target(&self) -> Option<&Url> {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
@@ -263,7 +141,8 @@ impl Program {
     }
 }
 
-/// Returns the targets in their running order, if load balancing is on. Tyk turns `h2c://` into `http://` here.
+/// Returns the targets in their running order, if load balancing is on. Tyk turns `h2c://` into `http://` here,
+/// but not `H2C://`.
 fn balanced_targets(extension: &Value) -> Option<Vec<Url>> {
     let balancing = extension
         .pointer("/upstream/loadBalancing")
@@ -306,60 +185,22 @@ fn overrides(extension: &Value) -> Vec<Override> {
         .collect()
 }
 
-/// Where the first scheme that is on looks for the token.
-fn token_header(document: &Value, extension: &Value) -> String {
+/// Reads the first scheme that is on and does more than check scopes.
+fn token(document: &Value, extension: &Value) -> Token {
     let schemes = extension
         .pointer("/server/authentication/securitySchemes")
         .and_then(Value::as_object);
-    let on = schemes
-        .into_iter()
-        .flatten()
-        .find(|(_, scheme)| flag(scheme, "/enabled"))
-        .and_then(|(name, _)| document.pointer("/components/securitySchemes")?.get(name));
-    match on.map(|scheme| text(scheme, "/name")) {
-        Some(name) if !name.is_empty() => name.to_owned(),
-        _ => "Authorization".to_owned(),
-    }
-}
-
-impl Validation {
-    /// Whether a body is as the schema wants it; types, required members, members and items are looked at.
-    pub(crate) fn accepts(&self, body: &[u8]) -> bool {
-        if body.is_empty() {
-            return !self.required;
-        }
-        match (serde_json::from_slice::<Value>(body), &self.schema) {
-            (Ok(value), Some(schema)) => fits(&value, schema),
-            (Err(_), Some(_)) => false,
-            (_, None) => true,
-        }
-    }
-}
-
-fn fits(value: &Value, schema: &Value) -> bool {
-    let kind = match schema.get("type").and_then(Value::as_str) {
-        Some("object") => value.is_object(),
-        Some("array") => value.is_array(),
-        Some("string") => value.is_string(),
-        Some("integer") => value.is_i64() || value.is_u64(),
-        Some("number") => value.is_number(),
-        Some("boolean") => value.is_boolean(),
-        _ => true,
+    let mut schemes = schemes.into_iter().flatten();
+    let on = schemes.find(|(_, scheme)| flag(scheme, "/enabled") && scheme.get("scopeCheck").is_none());
+    let declared = on.and_then(|(name, _)| document.pointer("/components/securitySchemes")?.get(name));
+    let declared = declared.unwrap_or(&Value::Null);
+    let header = match text(declared, "/name") {
+        "" => "Authorization",
+        name => name,
     };
-    let required = schema.get("required").and_then(Value::as_array);
-    let complete = required
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .all(|name| value.get(name).is_some());
-    let members = schema.get("properties").and_then(Value::as_object);
-    let members = members
-        .into_iter()
-        .flatten()
-        .all(|(name, schema)| value.get(name).is_none_or(|value| fits(value, schema)));
-    let items = match (value.as_array(), schema.get("items")) {
-        (Some(items), Some(schema)) => items.iter().all(|item| fits(item, schema)),
-        _ => true,
-    };
-    kind && complete && members && items
+    let jwt = on.filter(|_| text(declared, "/bearerFormat") == "JWT");
+    Token {
+        header: header.to_owned(),
+        jwt_source: jwt.map(|(_, scheme)| text(scheme, "/source").to_owned()),
+    }
 }

@@ -23,7 +23,11 @@ pub(crate) fn changes(request: &Request) -> bool {
 pub(crate) fn answer(shared: &Shared, request: &Request) -> Reply {
     let segments: Vec<&str> = request.segments.iter().map(String::as_str).collect();
     match (request.method.as_str(), segments.as_slice()) {
-        ("GET", ["apis"]) => list(shared, page(request)),
+        (_, ["apis", "oas", id] | ["apis", id, "access"]) if is_denied(shared, id) => denied(),
+        (_, ["certs", id]) if !id.starts_with(&shared.settings.org) => {
+            Reply::refusal(400, "Attempted access to non-owned certificate.")
+        }
+        ("GET", ["apis"]) => list(shared, request),
         ("POST", ["apis", "oas"]) => post(shared, &request.body),
         ("GET", ["apis", "oas", id]) => get(shared, id),
         ("PUT", ["apis", "oas", id]) => put(shared, id, &request.body),
@@ -33,11 +37,11 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Reply {
         ("POST", ["certs"]) => upload(shared, request),
         ("GET", ["certs", id]) => match shared.state().certificates.entries.get(*id) {
             Some(entry) => Reply::json(200, entry.stored.details()),
-            None => Reply::refusal(404, "Certificate not found"),
+            None => Reply::refusal(404, "Could not retrieve certificate details."),
         },
         ("DELETE", ["certs", id]) => {
             if shared.state().certificates.entries.remove(*id).is_none() {
-                return Reply::refusal(404, "Certificate not found");
+                return Reply::refusal(404, "Could not delete certificate.");
             }
             shared.log(|| format!("certificate {id} removed"));
             Reply::json(200, json!({"status": "ok", "message": "removed"}))
@@ -49,6 +53,27 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Reply {
 /// The answer to a wrong key.
 pub(crate) fn denied() -> Reply {
     Reply::refusal(401, "Not authorised")
+}
+
+/// Whether the user of the key may see an API: it has no owners, or the user is one of them.
+fn is_visible(shared: &Shared, state: &State, id: &str) -> bool {
+    let (Some(user), Some(owners)) = (&shared.settings.user, state.owners.get(id)) else {
+        return true;
+    };
+    let list = |key: &str| {
+        owners
+            .get(key)
+            .and_then(Value::as_array)
+            .map_or(&[][..], Vec::as_slice)
+    };
+    list("userIds").contains(&json!(user)) || (list("userIds").is_empty() && list("userGroupIds").is_empty())
+}
+
+fn is_denied(shared: &Shared, id: &str) -> bool {
+    let state = shared.state();
+    id_of(&state, id).map_or(shared.settings.denies_unknown_ids, |id| {
+        !is_visible(shared, &state, &id)
+    })
 }
 
 /// Number of the page, and everything for -2.
@@ -70,11 +95,14 @@ fn paged(list: Vec<Value>, page: Option<usize>) -> (Vec<Value>, usize) {
     }
 }
 
-fn list(shared: &Shared, page: Option<usize>) -> Reply {
+fn list(shared: &Shared, request: &Request) -> Reply {
+    let name = request.query.get("q").map_or("", String::as_str);
     let state = shared.state();
     let all = state
         .files
         .values()
+        .filter(|file| is_visible(shared, &state, &file.definition.id))
+        .filter(|file| document::text(&file.definition.extension, "/info/name").contains(name))
         .map(|file| {
             let definition = &file.definition;
             json!({"api_definition": {
@@ -85,7 +113,7 @@ fn list(shared: &Shared, page: Option<usize>) -> Reply {
             }})
         })
         .collect();
-    let (apis, pages) = paged(all, page);
+    let (apis, pages) = paged(all, page(request));
     Reply::json(200, json!({"apis": apis, "pages": pages}))
 }
 
@@ -145,7 +173,7 @@ fn store(shared: &Shared, state: &mut State, id: &str, mut document: Value, data
 
 fn post(shared: &Shared, body: &[u8]) -> Reply {
     let document = match document::check(body, &shared.listen) {
-        Ok(document) => document,
+        Ok(document) => shared.settings.drop_unknown(document),
         Err(why) => return Reply::refusal(400, why),
     };
     let mut state = shared.state();
@@ -173,12 +201,12 @@ fn post(shared: &Shared, body: &[u8]) -> Reply {
 
 fn put(shared: &Shared, id: &str, body: &[u8]) -> Reply {
     let document = match document::check(body, &shared.listen) {
-        Ok(document) => document,
+        Ok(document) => shared.settings.drop_unknown(document),
         Err(why) => return Reply::refusal(400, why),
     };
     let mut state = shared.state();
     let Some(id) = id_of(&state, id) else {
-        return Reply::refusal(404, "API not found.");
+        return Reply::refusal(404, "API definition does not exist");
     };
     let mut definition = Definition::of(&document);
     definition.id = id.clone();
@@ -218,7 +246,7 @@ fn access(shared: &Shared, id: &str, body: &[u8]) -> Reply {
 fn delete(shared: &Shared, id: &str) -> Reply {
     let mut state = shared.state();
     let Some(id) = id_of(&state, id) else {
-        return Reply::refusal(404, "API not found.");
+        return Reply::refusal(404, MISSING);
     };
     state.files.remove(&id);
     state.owners.remove(&id);
@@ -247,10 +275,10 @@ fn certificates(shared: &Shared, request: &Request) -> Reply {
 
 fn upload(shared: &Shared, request: &Request) -> Reply {
     let Some(pem) = multipart::part(&request.content_type, &request.body, &["cert", "file"]) else {
-        return Reply::refusal(400, "Could not read the uploaded file.");
+        return Reply::refusal(500, "Failed to read response body, body empty.");
     };
     match certificate::read(&pem, &shared.settings.org) {
-        Err(why) => Reply::refusal(400, format!("Could not create certificate.{why}")),
+        Err(why) => Reply::refusal(404, format!("Could not create certificate.{why}")),
         Ok(entry) => match shared.state().certificates.add(entry) {
             Err(id) => Reply::refusal(
                 404,

@@ -8,9 +8,11 @@ use std::{
 };
 
 use crate::{
+    document::text,
     pattern::{HostPattern, without_port},
     state::{Api, State},
     switches::Switches,
+    url::as_host,
 };
 
 /// A way to an API: its listen path, or `/<id>/`.
@@ -40,6 +42,8 @@ pub(crate) struct Plane {
     /// The protocol of each further port: that of its first API, which may be an internal one.
     pub(crate) ports: BTreeMap<u16, String>,
     by_id: HashMap<String, Arc<Api>>,
+    /// By the name as a host, in lower case.
+    by_name: HashMap<String, Arc<Api>>,
 }
 
 impl Plane {
@@ -54,6 +58,8 @@ impl Plane {
                 continue;
             }
             plane.by_id.insert(definition.id.clone(), Arc::clone(api));
+            let name = as_host(text(&definition.extension, "/info/name"));
+            plane.by_name.insert(name.to_lowercase(), Arc::clone(api));
             let port = definition.port.filter(|port| *port != own_port);
             let protocol = match port {
                 Some(port) => plane
@@ -88,8 +94,10 @@ impl Plane {
 
     /// Returns an API for `tyk://` or a version, whether it is internal or not and whichever its port is.
     pub(crate) fn by_id(&self, id: &str) -> Option<&Arc<Api>> {
-        // Tyk also finds an API by its name in any case. Only names that equal the id are modelled.
-        self.by_id.get(id).or_else(|| self.by_id.get(&id.to_lowercase()))
+        // Tyk also finds an API by its name in any case.
+        self.by_id
+            .get(id)
+            .or_else(|| self.by_name.get(&id.to_lowercase()))
     }
 
     /// Returns the API for a host (as sent) and a decoded path.

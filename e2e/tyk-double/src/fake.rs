@@ -8,7 +8,9 @@ use std::{
     time::Duration,
 };
 
-use crate::{handle::Handle, server, switches::Switches};
+use serde_json::Value;
+
+use crate::{document::EXTENSION, handle::Handle, server, switches::Switches};
 
 /// Which of the two REST APIs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,9 @@ pub struct Double {
     pub(crate) write_cost: Duration,
     pub(crate) latency: Duration,
     pub(crate) duplicate_slugs: bool,
+    pub(crate) user: Option<String>,
+    pub(crate) denies_unknown_ids: bool,
+    pub(crate) unknown_fields: Vec<String>,
     pub(crate) listen: SocketAddr,
     pub(crate) data: Option<SocketAddr>,
     pub(crate) tls: Option<SocketAddr>,
@@ -61,6 +66,9 @@ impl Double {
             write_cost: Duration::ZERO,
             latency: Duration::ZERO,
             duplicate_slugs: true,
+            user: None,
+            denies_unknown_ids: false,
+            unknown_fields: Vec::new(),
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             data: None,
             tls: None,
@@ -128,6 +136,38 @@ impl Double {
     pub fn duplicate_slugs(mut self, allowed: bool) -> Self {
         self.duplicate_slugs = allowed;
         self
+    }
+
+    /// Gives the Dashboard's key to a user who is no admin and in no group. APIs of other owners answer 401 and are not listed.
+    pub fn user(mut self, id: impl Into<String>) -> Self {
+        self.user = Some(id.into());
+        self
+    }
+
+    /// The Dashboard answers 401 for an unknown API id, as it does before 5.13.1 to a user who is no admin.
+    pub fn denies_unknown_ids(mut self, denies: bool) -> Self {
+        self.denies_unknown_ids = denies;
+        self
+    }
+
+    /// Drops a field from every written document, as an older Tyk does. `pointer` starts in Tyk's extension.
+    pub fn unknown_field(mut self, pointer: impl Into<String>) -> Self {
+        self.unknown_fields.push(pointer.into());
+        self
+    }
+
+    /// Removes the unknown fields from a written document.
+    pub(crate) fn drop_unknown(&self, mut document: Value) -> Value {
+        for (parent, key) in self
+            .unknown_fields
+            .iter()
+            .filter_map(|pointer| pointer.rsplit_once('/'))
+        {
+            if let Some(Value::Object(fields)) = document.pointer_mut(&format!("/{EXTENSION}{parent}")) {
+                fields.remove(key);
+            }
+        }
+        document
     }
 
     /// Where REST API and data plane listen. A free port of 127.0.0.1 if not said.

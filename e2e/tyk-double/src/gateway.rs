@@ -138,7 +138,7 @@ fn write(shared: &Shared, id: &str, document: Value, action: &str) -> Reply {
 
 fn post(shared: &Shared, body: &[u8]) -> Reply {
     let mut document = match document::check(body, &shared.listen) {
-        Ok(document) => document,
+        Ok(document) => shared.settings.drop_unknown(document),
         Err(why) => return Reply::error(400, why),
     };
     let mut id = Definition::of(&document).id;
@@ -159,7 +159,7 @@ fn post(shared: &Shared, body: &[u8]) -> Reply {
 
 fn put(shared: &Shared, id: &str, body: &[u8]) -> Reply {
     let document = match document::check(body, &shared.listen) {
-        Ok(document) => document,
+        Ok(document) => shared.settings.drop_unknown(document),
         Err(why) => return Reply::error(400, why),
     };
     if !document::usable_id(id) {

@@ -89,6 +89,20 @@ impl Lines {
         self.set_spelled(canonical(name), value);
     }
 
+    /// Adds a line behind those of the same name.
+    pub(crate) fn add(&mut self, name: &str, value: &str) {
+        let values = self.0.entry(canonical(name)).or_default();
+        values.extend(HeaderValue::from_bytes(value.as_bytes()));
+    }
+
+    /// Returns these lines, and behind them the other ones.
+    pub(crate) fn followed_by(mut self, other: Self) -> Self {
+        for (name, values) in other.0 {
+            self.0.entry(name).or_default().extend(values);
+        }
+        self
+    }
+
     fn set_spelled(&mut self, name: String, value: &str) {
         if let Ok(value) = HeaderValue::from_bytes(value.replace(['\r', '\n'], " ").trim().as_bytes()) {
             self.0.insert(name, vec![value]);

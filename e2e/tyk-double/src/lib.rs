@@ -13,20 +13,28 @@
 //! # }
 //! ```
 
+mod answer;
+mod call;
 mod certificate;
 mod chain;
 mod compiled_api;
+mod cors;
 mod dashboard;
 mod data_plane;
 mod document;
 mod fake;
 mod fault;
+mod form;
 mod gateway;
+mod guards;
 mod handle;
 mod headers;
+mod jwt;
 mod listener;
 mod multipart;
 mod normalise;
+mod openapi_router;
+mod operations;
 mod pattern;
 mod pauses;
 mod ports;
@@ -34,14 +42,17 @@ mod proxy;
 mod reply;
 mod rewrite;
 mod schema;
+mod scopes;
 mod server;
 mod state;
 mod switches;
 mod tls;
 mod upstream;
 mod url;
+mod validation;
 mod variables;
 mod versions;
+mod visit;
 
 pub use certificate::Stored;
 pub use fake::{Double, Mode, Running};

@@ -27,6 +27,7 @@ tyk-double: a stand-in for Tyk, for tests
   --load-cost US             microseconds that a load takes per API (0)
   --write-cost US            microseconds that writing a document takes, one after the other (0)
   --latency MS               time that each call takes (0)
+  --conf FILE                as for Tyk: take ports, secret and switches from the variables TYK_GW_…; the file is not read
 ";
 
 /// Value of a flag, or of its variable.
@@ -37,6 +38,32 @@ fn value(name: &str, words: &[String]) -> Option<String> {
         let variable = format!("TYK_DOUBLE_{}", name.to_uppercase().replace('-', "_"));
         std::env::var(variable).ok().filter(|value| !value.is_empty())
     })
+}
+
+/// Returns the flags that mean the same as Tyk's own variables.
+fn translate_variables() -> Vec<String> {
+    let read = |name: &str| std::env::var(format!("TYK_GW_{name}")).ok();
+    let socket = |name| read(name).map(|port| format!("0.0.0.0:{port}"));
+    let switch = |name| read(name).or_else(|| Some("off".to_owned()));
+    let whitelist =
+        read("PORTWHITELIST").and_then(|text| serde_json::from_str::<serde_json::Value>(&text).ok());
+    let ports = whitelist.and_then(|all| {
+        let range = all.pointer("/http/ranges/0")?;
+        Some(format!("{}-{}", range.get("from")?, range.get("to")?))
+    });
+    let flags = [
+        ("--listen", socket("CONTROLAPIPORT")),
+        ("--data", socket("LISTENPORT")),
+        ("--secret", read("SECRET")),
+        ("--switches", switch("ENABLECUSTOMDOMAINS")),
+        ("--websockets", switch("HTTPSERVEROPTIONS_ENABLEWEBSOCKETS")),
+        ("--raw-header-names", switch("IGNORECANONICALMIMEHEADERKEY")),
+        ("--ports", ports),
+    ];
+    let given = flags
+        .into_iter()
+        .filter_map(|(flag, value)| Some([flag.to_owned(), value?]));
+    given.flatten().collect()
 }
 
 fn address(name: &str, words: &[String]) -> Result<Option<SocketAddr>, String> {
@@ -132,7 +159,10 @@ fn say(line: &str) {
 }
 
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
+    let mut words: Vec<String> = std::env::args().skip(1).collect();
+    if words.iter().any(|word| word == "--conf") {
+        words.extend(translate_variables());
+    }
     if words.iter().any(|word| word == "--help" || word == "-h") {
         say(HELP);
         return ExitCode::SUCCESS;

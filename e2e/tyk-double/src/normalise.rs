@@ -208,8 +208,8 @@ fn sort_headers(value: &mut Value) {
 
 /// Whether a segment is more than text.
 fn pattern(segment: &str) -> bool {
-    segment.contains(['(', ')', '*', '[', ']', '?', '+', '^', '$', '|', '\\'])
-        && !(segment.starts_with('{') && segment.ends_with('}'))
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    !(segment.chars().all(is_plain) || (segment.starts_with('{') && segment.ends_with('}')))
 }
 
 /// Passes operations through Tyk's lists: in place under a plain key, as a second item under a regular expression.

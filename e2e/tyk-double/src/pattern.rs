@@ -48,7 +48,7 @@ pub(crate) fn variables(text: &str) -> Result<Vec<&str>, &'static str> {
 }
 
 /// Translates a template into an expression that is anchored at the start. A variable without a pattern matches `plain`.
-fn expression(template: &str, plain: &str) -> Option<String> {
+pub(crate) fn expression(template: &str, plain: &str) -> Option<String> {
     let mut pattern = String::from("^");
     let mut rest = template;
     for variable in variables(template).ok()? {

@@ -10,11 +10,15 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::watch;
 
 use crate::{
-    chain::{self, Call, Forward, Memory, Outcome, PROXY_FAILED, Surroundings},
+    answer,
+    call::{Call, Memory},
+    chain::{self, Forward, Outcome, PROXY_FAILED},
+    cors,
     headers::Lines,
     reply::{AnyBody, Reply, full, respond},
     upstream::{self, Failed},
     url::{self, Url},
+    visit::Surroundings,
 };
 
 /// Where a request comes from.
@@ -49,7 +53,7 @@ pub(crate) async fn answer(
             .unwrap_or_default();
         let mut headers = Lines::default();
         headers.set("Location", &format!("{}{query}", url::encoded(&clean)));
-        return chain::response(301, headers, "").map(full);
+        return answer::response(301, headers, "").map(full);
     }
     let Some(api) = around
         .plane
@@ -70,7 +74,7 @@ pub(crate) async fn answer(
                 Failed::Timeout => (504, "Upstream service reached hard timeout."),
                 Failed::Other => (500, PROXY_FAILED),
             };
-            return chain::error(&forward.program, status, message).map(full);
+            return answer::error(&forward.program, &forward.call.memory, status, message).map(full);
         }
     };
     if forward.upgrades && response.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -84,7 +88,7 @@ pub(crate) async fn answer(
         &forward.response_changes,
         &mut headers,
     );
-    *response.headers_mut() = headers.into_map();
+    *response.headers_mut() = cors::merge(&forward.call.memory.cors_headers, headers).into_map();
     *response.version_mut() = Version::HTTP_11;
     response.map(|body| {
         if is_head {

@@ -107,8 +107,12 @@ impl Trigger {
             let mut hits = 0;
             for (name, rule) in rules {
                 for (key, value) in candidates(source, name, url, headers, variables) {
-                    hits +=
-                        usize::from(rule.record_hit(&format!("trigger-{number}-{key}"), &value, variables));
+                    let key = match *source {
+                        // A segment is numbered by the hits before it, not by its place.
+                        "path" => format!("trigger-{number}-{key}-{hits}"),
+                        _ => format!("trigger-{number}-{key}"),
+                    };
+                    hits += usize::from(rule.record_hit(&key, &value, variables));
                 }
             }
             if self.any && hits > 0 {
@@ -140,7 +144,11 @@ fn candidates(
             let own = url.parameters().into_iter().filter(|(key, _)| key == name);
             numbered(name, own.map(|(_, value)| value).collect())
         }
-        "path" => numbered(name, url.path.split('/').map(str::to_owned).collect()),
+        "path" => url
+            .path
+            .split('/')
+            .map(|piece| (name.to_owned(), piece.to_owned()))
+            .collect(),
         "requestContext" => {
             let value = variables.0.get(name).into_iter();
             value.map(|value| (name.to_owned(), value.clone())).collect()

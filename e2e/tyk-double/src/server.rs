@@ -25,7 +25,6 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    chain::Surroundings,
     dashboard, document,
     fake::{Double, Mode, Running},
     fault::{self, Wrong},
@@ -38,6 +37,7 @@ use crate::{
     reply::{AnyBody, Reply, respond},
     tls,
     url::decoded,
+    visit::Surroundings,
 };
 
 /// The connection is to be cut.

@@ -28,6 +28,12 @@ async fn connect(authority: &str) -> Result<TokioIo<TcpStream>, Failed> {
     if name.ends_with(".invalid") {
         return Err(Failed::Lookup);
     }
+    // Reserved for loopback, although not every resolver knows that.
+    let name = if name.ends_with(".localhost") {
+        "127.0.0.1"
+    } else {
+        name
+    };
     let found = tokio::net::lookup_host(format!("{name}:{port}")).await;
     let addresses: Vec<SocketAddr> = found.map_err(|_| Failed::Lookup)?.collect();
     let stream = TcpStream::connect(addresses.as_slice())

@@ -59,17 +59,31 @@ impl Url {
             }
             _ => ("", "", text),
         };
-        if has_broken_escape(written) {
-            return None;
-        }
-        let path = decoded(written);
         Some(Self {
-            scheme: scheme.to_owned(),
+            scheme: scheme.to_lowercase(),
             authority: authority.to_owned(),
+            query,
+            ..Self::of_path(written)?
+        })
+    }
+
+    /// Reads a path in which `?` and `#` are text. Returns `None` if it has a broken escape.
+    pub(crate) fn of_path(written: &str) -> Option<Self> {
+        let path = decoded(written);
+        (!has_broken_escape(written)).then(|| Self {
             written: (encoded(&path) != written).then(|| written.to_owned()),
             path,
-            query,
+            ..Self::default()
         })
+    }
+
+    /// Returns the path as it was written, if Go can send it so, or else encoded anew.
+    pub(crate) fn escaped_path(&self) -> String {
+        let is_legal = |text: &str| utf8_percent_encode(text, ILLEGAL).to_string() == text;
+        match &self.written {
+            Some(written) if is_legal(written) && decoded(written) == self.path => written.clone(),
+            _ => encoded(&self.path),
+        }
     }
 
     /// Applies one edit to the decoded path and to the written one.
@@ -123,11 +137,7 @@ impl fmt::Display for Url {
         if !self.scheme.is_empty() {
             write!(f, "{}://{}", self.scheme, self.authority)?;
         }
-        let is_legal = |text: &str| utf8_percent_encode(text, ILLEGAL).to_string() == text;
-        match &self.written {
-            Some(written) if is_legal(written) && decoded(written) == self.path => f.write_str(written)?,
-            _ => f.write_str(&encoded(&self.path))?,
-        }
+        f.write_str(&self.escaped_path())?;
         self.query.iter().try_for_each(|query| write!(f, "?{query}"))
     }
 }
@@ -156,6 +166,16 @@ pub(crate) fn encoded(path: &str) -> String {
     utf8_percent_encode(path, ESCAPED).to_string()
 }
 
+/// Turns each run of other characters than letters and digits into a dash, as Tyk does to a name behind `tyk://`.
+pub(crate) fn as_host(name: &str) -> String {
+    let mut host: Vec<char> = name
+        .chars()
+        .map(|c| if c.is_ascii_alphanumeric() { c } else { '-' })
+        .collect();
+    host.dedup_by(|a, b| *a == '-' && *b == '-');
+    host.into_iter().collect()
+}
+
 /// Joins the path of a backend and that of a request by one slash.
 fn joined(backend: &str, request: &str) -> String {
     let base = backend.trim_end_matches('/');
@@ -178,6 +198,13 @@ pub(crate) fn shortest(path: &str) -> String {
         }
     }
     format!("/{}", kept.join("/"))
+}
+
+/// Returns the path that a hop to the API `id` records: `/<id>/<path>`, cleaned. Tyk passes the decoded path to a reader
+/// for encoded ones, so a percent sign that starts no escape gives `None`.
+pub(crate) fn redirect_target(id: &str, path: &str) -> Option<String> {
+    let joined = format!("/{id}{path}");
+    Some(Url::of_path(&cleaned(&joined).unwrap_or(joined))?.escaped_path())
 }
 
 /// The path without `//` and dots, if that is another one. A slash at the end stays.

@@ -80,6 +80,13 @@ impl Versions {
         }
     }
 
+    /// Returns a path without its first segment, if that could be a version to strip. Operations match this form too.
+    pub(crate) fn without_name(&self, path: &str) -> Option<String> {
+        let name = path.trim_matches('/').split('/').next()?;
+        let fits = self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(name));
+        (self.strip && fits).then(|| path.replacen(&format!("/{name}/"), "/", 1))
+    }
+
     /// Returns the API that `find` gives for the id of a version, or `None` if the versioned API serves the request
     /// itself. The error is status and message of Tyk's answer.
     pub(crate) fn choose<T>(

@@ -105,7 +105,15 @@ pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
     let document: Value = serde_saphyr::from_str(sample["data"]["oas.yaml"].as_str().unwrap()).unwrap();
     const BODY: &str = r#"{"access_rights": {"$id": {"api_id": "$id"}}}"#;
     let page = read("docs/src/tyk/authentication.md").replace("\\\"", "\"");
-    assert!(page.contains(BODY), "the page makes keys in another way");
+    // The page repeats the entry for each id, with `sed`.
+    let parts = [
+        r#"{"access_rights": {$rights}}"#,
+        r#""gwapi-&": {"api_id": "gwapi-&"}"#,
+    ];
+    assert!(
+        parts.iter().all(|part| page.contains(part)),
+        "the page makes keys in another way"
+    );
     let plans = ["/keys-one", "/keys-other"].map(|path| attach(at(path, backends), document.clone()));
     let ids = [identity(&plans[0]), identity(&plans[1])];
     Case::new(plans, move |gateway| {

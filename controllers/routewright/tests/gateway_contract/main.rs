@@ -166,8 +166,8 @@ fn rounds(filter: Option<&str>) -> Vec<Round> {
             ("extended", Switches::Extended),
         ] {
             let stories = match switches {
-                Switches::On => [everywhere(), switched_on()].concat(),
-                Switches::Off => everywhere(),
+                Switches::On => [everywhere(), switched_on(), raw::everywhere()].concat(),
+                Switches::Off => [everywhere(), raw::everywhere()].concat(),
                 Switches::Extended => extended(),
             };
             let given = match place {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::api::{Api, METHODS, context, get, on, setting, story, trigger, url};
+use super::api::{Api, METHODS, context, error, get, on, setting, story, trigger, url};
 use crate::{Backends, Case};
 
 pub(super) fn raw_redirects_from_variables(backends: &Backends) -> Case {
@@ -184,4 +184,27 @@ pub(super) fn raw_a_lower_case_name_adds_a_line(backends: &Backends) -> Case {
         // One spelling holds one value, so the later addition replaces the earlier one.
         assert_eq!(ask("lines-twice.test").echo()["headers"]["x-add"], "old|inner");
     })
+}
+
+pub(super) fn raw_a_script_fails_without_its_engine(backends: &Backends) -> Case {
+    let scripted = |id, enabled: bool| {
+        let plugins = json!([{"enabled": enabled, "functionName": "rw"}]);
+        Api::site(id, &url(&backends.a))
+            .listen("/", false)
+            .global(json!({"pluginConfig": {"driver": "otto"}, "postPlugins": plugins}))
+            .operation(
+                "/mock",
+                "get",
+                "mock",
+                json!({"mockResponse": {"enabled": true, "code": 202}}),
+            )
+    };
+    story(
+        [scripted("script", true), scripted("script-off", false)],
+        |gateway| {
+            assert_eq!(error(&get(gateway, "script.test", "/")), "500 Middleware error");
+            assert_eq!(get(gateway, "script.test", "/mock").status, 202);
+            assert_eq!(get(gateway, "script-off.test", "/").status, 200);
+        },
+    )
 }

@@ -13,6 +13,8 @@ pub(super) const WHOLE_URL: &str = "^(?:[a-z]+://[^/?#]*)?(.*)$";
 pub(super) const METHODS: [&str; 8] = [
     "get", "put", "post", "delete", "options", "head", "patch", "trace",
 ];
+/// A key that matches every path, and that Tyk takes for a template.
+pub(super) const ANY_PATH: &str = "/{rw}|";
 const NOWHERE: &str = "http://unresolved.backend.invalid";
 
 /// A Tyk OAS document.
@@ -125,6 +127,21 @@ impl Api {
         self.with(json!({"middleware": {"global": middleware}}))
     }
 
+    /// Asks for a key of the gateway in `Authorization`.
+    pub(super) fn keyed(mut self) -> Self {
+        self.0["components"] =
+            json!({"securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "Authorization"}}});
+        self.0["security"] = json!([{"key": []}]);
+        self.with(json!({"server": {"authentication": {"enabled": true, "securitySchemes": {"key": on()}}}}))
+    }
+
+    pub(super) fn balanced(self, urls: &[&str]) -> Self {
+        let targets = urls.iter().map(|url| json!({"url": url, "weight": 1}));
+        self.with(
+            json!({"upstream": {"loadBalancing": {"enabled": true, "targets": targets.collect::<Value>()}}}),
+        )
+    }
+
     pub(super) fn variables(self) -> Self {
         self.global(json!({"contextVariables": on()}))
     }
@@ -141,9 +158,22 @@ impl Api {
         methods.iter().fold(self, add)
     }
 
+    /// Adds operations under [`ANY_PATH`].
+    pub(super) fn any_path(self, methods: &[&str], middleware: Value) -> Self {
+        let add = |api: Self, method: &&str| api.operation(ANY_PATH, method, method, middleware.clone());
+        methods.iter().fold(self, add)
+    }
+
+    /// Adds an operation, and declares the parameters of its key.
     pub(super) fn operation(mut self, key: &str, method: &str, id: &str, middleware: Value) -> Self {
         self.0["paths"][key][method] =
             json!({"operationId": id, "responses": {"default": {"description": ""}}});
+        let names = key.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
+        let declare =
+            |(name, _)| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
+        if key.contains('{') {
+            self.0["paths"][key]["parameters"] = names.map(declare).collect();
+        }
         self.with(json!({"middleware": {"operations": {id: middleware}}}))
     }
 

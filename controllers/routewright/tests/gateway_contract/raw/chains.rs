@@ -63,12 +63,12 @@ fn key(gateway: &Gateway, id: &str) -> String {
 }
 
 pub(super) fn raw_an_internal_api_authenticates(backends: &Backends) -> Case {
-    let mut closed = child("auth-in", backends)
-        .with(json!({"server": {"authentication": {"enabled": true, "securitySchemes": {"key": on()}}}}))
-        .operation("/public", "get", "public", json!({"ignoreAuthentication": on()}));
-    closed.0["components"] =
-        json!({"securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "Authorization"}}});
-    closed.0["security"] = json!([{"key": []}]);
+    let closed = child("auth-in", backends).keyed().operation(
+        "/public",
+        "get",
+        "public",
+        json!({"ignoreAuthentication": on()}),
+    );
     let apis = [
         closed,
         Api::site("auth", "tyk://auth-in"),

@@ -4,14 +4,27 @@
 mod answers;
 mod api;
 mod chains;
+mod cors;
+mod forms;
+mod hops;
 mod listen_paths;
+mod operation_keys;
 mod ports;
+mod rewrites;
+mod scopes;
+mod shields;
 mod shown;
 mod upstreams;
+mod versions;
 
 use crate::Story;
 
-/// All stories of this folder. They need raw header names, WebSockets and allowed ports.
+/// The stories of this folder that hold with any settings.
+pub(crate) fn everywhere() -> Vec<(&'static str, Story)> {
+    stories![operation_keys::raw_keys_match_in_tyks_order]
+}
+
+/// The other stories of this folder. They need raw header names, WebSockets and allowed ports.
 pub(crate) fn stories() -> Vec<(&'static str, Story)> {
     stories![
         listen_paths::raw_templates_match_exactly_or_by_segment,
@@ -29,11 +42,27 @@ pub(crate) fn stories() -> Vec<(&'static str, Story)> {
         chains::raw_a_second_versioned_api_reuses_the_name,
         chains::raw_versions_by_header,
         chains::raw_absolute_targets,
+        versions::raw_a_default_version_forwards_every_request,
+        versions::raw_a_preflight_names_a_version,
+        rewrites::raw_a_failed_trigger_leaves_its_captures,
+        rewrites::raw_groups_are_replaced_in_order,
+        rewrites::raw_an_absolute_target_passes_the_load_balancer,
+        rewrites::raw_a_loop_reaches_internal_operations,
+        hops::raw_a_hop_parses_the_decoded_path,
+        hops::raw_a_method_outside_openapi_names_a_version,
+        cors::raw_cors_marks_answers,
+        cors::raw_cors_answers_preflights,
+        cors::raw_options_pass_every_middleware,
+        forms::raw_context_variables_damage_forms,
+        shields::raw_a_key_without_a_parameter_hides_validation_and_mocks,
+        scopes::raw_scopes_need_the_openapi_router,
+        answers::raw_a_script_fails_without_its_engine,
         answers::raw_redirects_from_variables,
         answers::raw_cors_by_mock_and_response_headers,
         answers::raw_a_lower_case_name_adds_a_line,
         upstreams::raw_timeouts,
         upstreams::raw_a_second_hop_changes_the_host,
+        upstreams::raw_targets_on_another_port_of_the_gateway,
         upstreams::raw_targets_run_in_list_order,
         upstreams::raw_h2c,
         upstreams::raw_websockets,
@@ -41,6 +70,7 @@ pub(crate) fn stories() -> Vec<(&'static str, Story)> {
         ports::raw_listen_paths_collide_across_ports,
         ports::raw_certificates_count_per_port,
         shown::raw_get_keeps_most_of_a_chain,
+        shown::raw_get_keeps_versions_cors_and_templates,
         shown::raw_get_changes_rules_under_a_plain_key,
         shown::raw_get_spells_durations_anew,
         shown::raw_refusals_of_the_new_fields,

@@ -2,7 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::api::{Api, context, rewrite, setting, story, trigger};
+use super::{
+    api::{ANY_PATH, Api, context, on, rewrite, setting, story, trigger},
+    hops::SALE,
+    rewrites::rule,
+    versions::versioned,
+};
 use crate::{Backends, Case, tyk_gateway::allowed_port};
 
 const BACKEND: &str = "http://127.0.0.1:9";
@@ -55,6 +60,57 @@ pub(super) fn raw_get_keeps_most_of_a_chain(_: &Backends) -> Case {
             json!([{"url": "http://shown-d.invalid/rw-base"}, {"url": "http://shown-d.invalid/"}])
         );
         assert_eq!(gateway.get("shown-a")["x-tyk-api-gateway"], child);
+    })
+}
+
+pub(super) fn raw_get_keeps_versions_cors_and_templates(_: &Backends) -> Case {
+    let triggers = [trigger(
+        "tyk://self/?method=TRACE",
+        &[rule("header", "x-a", "(?s)^.*$")],
+    )];
+    let servers = json!([{"url": "/sale"}, {"url": "/a-{hop}/sale", "variables": {"hop": {"default": "a"}}}]);
+    let mut api = versioned(Api::site("shown-new", "h2c://127.0.0.1:9"), "rw:none", "GET", &[("GET", "other")])
+        .listen(SALE, true)
+        .balanced(&["H2C://127.0.0.1:9/rw-a"])
+        .global(json!({
+            "cors": {"enabled": true, "allowedOrigins": ["https://*.test"], "optionsPassthrough": true, "maxAge": 5},
+            "transformRequestHeaders": {"enabled": false, "remove": ["X-Forwarded-For"]},
+        }))
+        .any_path(&["get"], json!({"internal": on(), "urlRewrite": rewrite("$1", &triggers)}))
+        .operation("/{rw}?/$", "get", "slash", json!({"allow": on()}))
+        .operation("/{id}", "get", "one", json!({"allow": on()}));
+    api.0["paths"]["/{id}"]["servers"] = servers;
+    story([api.clone()], move |gateway| {
+        let shown = gateway.get("shown-new");
+        let mut wanted = api.0.clone();
+        for (id, key, again, patterns) in [
+            ("get", ANY_PATH, "/{customRegex1}", &["{rw}|"][..]),
+            (
+                "slash",
+                "/{rw}?/$",
+                "/{customRegex1}/{customRegex2}",
+                &["{rw}?", "$"],
+            ),
+        ] {
+            let second = format!("{}GET", &key[1..]);
+            let operations = &mut wanted["x-tyk-api-gateway"]["middleware"]["operations"];
+            operations[&second] = operations[id].clone();
+            let parameters = patterns.iter().zip(1..).map(|(pattern, number)| {
+                let schema = json!({"pattern": pattern, "type": "string"});
+                json!({"in": "path", "name": format!("customRegex{number}"), "required": true, "schema": schema})
+            });
+            wanted["paths"][again] = json!({
+                "get": {"operationId": second, "responses": {"default": {"description": ""}}},
+                "parameters": parameters.collect::<Value>(),
+            });
+        }
+        assert_eq!(shown["paths"], wanted["paths"]);
+        assert_eq!(shown["x-tyk-api-gateway"], wanted["x-tyk-api-gateway"]);
+        let variables = json!({"name": {"default": "pathParam1"}});
+        assert_eq!(
+            shown["servers"],
+            json!([{"url": "http://shown-new.test/{name}", "variables": variables}])
+        );
     })
 }
 

@@ -10,9 +10,12 @@ use std::{
 use http::{Request, Response};
 use hyper::{body::Incoming, client, server, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::api::{Api, error, get, load, served_by, story, url};
+use super::{
+    api::{Api, error, get, load, rewrite, served_by, story, trigger, url},
+    rewrites::rule,
+};
 use crate::{Backends, Case, tyk_gateway::allowed_port};
 
 /// Starts a backend that gives each connection to `serve` on a thread of its own, and returns its address.
@@ -25,11 +28,6 @@ fn backend(serve: fn(TcpStream)) -> SocketAddr {
         }
     });
     address
-}
-
-fn balanced(api: Api, urls: &[&str]) -> Api {
-    let targets = urls.iter().map(|url| json!({"url": url, "weight": 1}));
-    api.with(json!({"upstream": {"loadBalancing": {"enabled": true, "targets": targets.collect::<Value>()}}}))
 }
 
 pub(super) fn raw_timeouts(_: &Backends) -> Case {
@@ -112,10 +110,47 @@ pub(super) fn raw_a_second_hop_changes_the_host(backends: &Backends) -> Case {
     })
 }
 
+pub(super) fn raw_targets_on_another_port_of_the_gateway(backends: &Backends) -> Case {
+    let port = allowed_port();
+    let second = |name: &str, client: Option<bool>| {
+        let path = format!("/rw-{name}");
+        let api = Api::new(&format!("share-{name}"), &path, &url(&backends.a));
+        let changes = client.map(|enabled| json!({"enabled": enabled, "remove": ["X-Forwarded-For"]}));
+        let api = api.listen(&path, true).port(port, "http");
+        changes.into_iter().fold(api, |api, changes| {
+            api.global(json!({"transformRequestHeaders": changes}))
+        })
+    };
+    let targets = ["added", "kept", "dropped"].map(|name| format!("http://127.0.0.1:{port}/rw-{name}"));
+    let apis = [
+        Api::site("share", &targets[0]).balanced(&targets.each_ref().map(String::as_str)),
+        second("added", None),
+        second("kept", Some(false)),
+        second("dropped", Some(true)),
+    ];
+    story(apis, |gateway| {
+        for target in ["/", "/one/", "/a%2Fb/50%25?b=2&a=%zz"] {
+            for hops in [
+                Some("192.0.2.1, 127.0.0.1, 127.0.0.1"),
+                Some("192.0.2.1, 127.0.0.1"),
+                None,
+            ] {
+                let sent = [("Host", "share.test"), ("X-Forwarded-For", "192.0.2.1")];
+                let echo = gateway.ask_with("GET", target, &sent).echo();
+                assert_eq!(
+                    [&echo["target"], &echo["headers"]["host"]],
+                    [target, "share.test"]
+                );
+                assert_eq!(echo["headers"]["x-forwarded-for"].as_str(), hops);
+            }
+        }
+    })
+}
+
 pub(super) fn raw_targets_run_in_list_order(backends: &Backends) -> Case {
     let (a, b) = (url(&backends.a), url(&backends.b));
     story(
-        [balanced(Api::site("turns", &a), &[&a, &b, &a, &a, &b])],
+        [Api::site("turns", &a).balanced(&[&a, &b, &a, &a, &b])],
         |gateway| {
             let turn = |_| {
                 get(gateway, "turns.test", "/").echo()["backend"]
@@ -165,15 +200,22 @@ pub(super) fn raw_h2c(backends: &Backends) -> Case {
         let _ = with_runtime(stream, async |io| builder.serve_connection(io, service).await);
     });
     let h2c = format!("h2c://{only_http2}");
+    let triggers = [trigger(&format!("{h2c}$1"), &[rule("query", "h2c", "^$")])];
+    let mixed = |id| {
+        Api::site(id, &url(&backends.a)).operations(&["get"], json!({"urlRewrite": rewrite("$1", &triggers)}))
+    };
     let apis = [
         Api::site("h2c", &h2c),
         Api::site("h2c-outer", "tyk://h2c"),
         Api::site("h2c-as-http", &format!("http://{only_http2}")),
-        balanced(Api::site("h2c-balanced", &h2c), &[&h2c]),
+        Api::site("h2c-balanced", &h2c).balanced(&[&h2c]),
+        Api::site("h2c-upper", &h2c).balanced(&[&h2c.to_uppercase()]),
+        mixed("h2c-first"),
+        mixed("h2c-second"),
         Api::site("h2c-client", &url(&backends.a)),
     ];
     story(apis, |gateway| {
-        for host in ["h2c.test", "h2c-outer.test:81"] {
+        for host in ["h2c.test", "h2c-outer.test:81", "h2c-upper.test"] {
             let answer = gateway.send("POST", "/a%2Fb?x=%zz", &[("Host", host)], "body");
             assert_eq!(
                 answer.header("x-seen"),
@@ -182,6 +224,17 @@ pub(super) fn raw_h2c(backends: &Backends) -> Case {
         }
         for host in ["h2c-as-http.test", "h2c-balanced.test"] {
             assert_eq!(get(gateway, host, "/").status, 500, "{host}");
+        }
+        // The first request of an API decides the protocol to all of its backends.
+        for (host, targets) in [
+            ("h2c-first.test", ["/?h2c", "/"]),
+            ("h2c-second.test", ["/", "/?h2c"]),
+        ] {
+            assert_eq!(
+                targets.map(|target| get(gateway, host, target).status),
+                [200, 500],
+                "{host}"
+            );
         }
         // The listener takes HTTP/2 with prior knowledge, whatever the backend speaks.
         with_runtime(TcpStream::connect(gateway.address()).unwrap(), async |io| {

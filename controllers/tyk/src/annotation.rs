@@ -214,6 +214,7 @@ mod tests {
             mode: Mode::OpenSource,
             context: Key::new("tyk", "main"),
             fingerprint: Fingerprint("f".into()),
+            fleet: Default::default(),
         }
     }
 

@@ -11,12 +11,14 @@ pub mod controllers;
 mod digest;
 pub mod extension;
 pub mod index;
+pub mod managed;
 pub mod markers;
 pub mod metrics;
 pub mod model;
 pub mod objects;
 pub mod ranked;
 pub mod sync;
+mod target;
 pub mod translate;
 pub mod verdict;
 
@@ -29,6 +31,8 @@ pub struct Settings {
     pub cluster_domain: String,
     /// `--tyk-extensions`: none by default.
     pub extensions: extension::Extensions,
+    /// `--enable-tyk-managed`: `spec.managed` of a class's context counts.
+    pub manages_data_planes: bool,
 }
 
 /// Default of `--tyk-controller-name`.
@@ -40,6 +44,7 @@ impl Default for Settings {
             controller_name: CONTROLLER_NAME.to_owned(),
             cluster_domain: "cluster.local".to_owned(),
             extensions: extension::Extensions::default(),
+            manages_data_planes: false,
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Metrics of Gateway API on Tyk: requests, reloads, batches, changes, drift and states. The connection is not a label: their
 //! number is unbounded, and their URLs do not belong in a dashboard.
 
+use std::collections::BTreeSet;
+
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{
@@ -34,6 +36,9 @@ struct RequestLabel {
 /// The label `mode` and one more, as (name, value).
 type ModeLabels = [(&'static str, &'static str); 2];
 
+/// The labels `tyk_namespace`, `tyk_pod` and `state`. A scrape adds its own `namespace` and `pod`.
+type ReplicaLabels = [(&'static str, String); 3];
+
 fn label(mode: Mode) -> &'static str {
     match mode {
         Mode::OpenSource => "ce",
@@ -50,6 +55,7 @@ pub struct TykMeter {
     orphans: Family<ModeLabels, Counter>,
     apis: Family<ModeLabels, Gauge>,
     connections: Family<ModeLabels, Gauge>,
+    replicas: Family<ReplicaLabels, Gauge>,
     last_sync: Family<[(&'static str, &'static str); 1], FloatGauge>,
     reloads: Histogram,
     batches: Histogram,
@@ -65,6 +71,7 @@ impl Default for TykMeter {
             orphans: Family::default(),
             apis: Family::default(),
             connections: Family::default(),
+            replicas: Family::default(),
             last_sync: Family::default(),
             // 10 ms to 41 s
             reloads: Histogram::new(exponential_buckets(0.01, 2.0, 13)),
@@ -104,6 +111,11 @@ impl TykMeter {
                 "tyk_connections",
                 "Connections to Tyk by whether they work",
                 this.connections.clone(),
+            );
+            r.register(
+                "tyk_replicas",
+                "Pods of open-source gateways by whether they have all routes",
+                this.replicas.clone(),
             );
             r.register(
                 "tyk_last_sync_timestamp_seconds",
@@ -161,6 +173,14 @@ impl TykMeter {
             .observe(u32::try_from(writes).map_or(f64::MAX, f64::from));
     }
 
+    /// Creates the gauges of one fleet.
+    pub(crate) fn replicas(&self) -> ReplicaGauges {
+        ReplicaGauges {
+            family: self.replicas.clone(),
+            last: BTreeSet::new(),
+        }
+    }
+
     /// Creates one connection's share of the gauges.
     pub(crate) fn share(&self, mode: Mode) -> Share {
         Share {
@@ -168,6 +188,37 @@ impl TykMeter {
             mode: label(mode),
             last: StateCounts::default(),
         }
+    }
+}
+
+/// One series for each Pod of a fleet; removed when dropped.
+#[derive(Debug)]
+pub(crate) struct ReplicaGauges {
+    family: Family<ReplicaLabels, Gauge>,
+    last: BTreeSet<ReplicaLabels>,
+}
+
+impl ReplicaGauges {
+    /// Replaces the series. `pods` has the name and the state of each Pod.
+    pub(crate) fn set<'a>(&mut self, namespace: &str, pods: impl IntoIterator<Item = (&'a str, &'a str)>) {
+        let label = |(pod, state)| {
+            [("tyk_namespace", namespace), ("tyk_pod", pod), ("state", state)]
+                .map(|(name, value)| (name, value.to_owned()))
+        };
+        let now: BTreeSet<ReplicaLabels> = pods.into_iter().map(label).collect();
+        for labels in self.last.difference(&now) {
+            self.family.remove(labels);
+        }
+        for labels in &now {
+            self.family.get_or_create(labels).set(1);
+        }
+        self.last = now;
+    }
+}
+
+impl Drop for ReplicaGauges {
+    fn drop(&mut self) {
+        self.set("", []);
     }
 }
 

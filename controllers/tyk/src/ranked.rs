@@ -1,19 +1,25 @@
 //! The part of an API's plan that exists only with extensions. Plain data: `model` decides it, `translate` writes it.
 //!
-//! A match without conditions is one public *leaf*. A match with conditions is an internal leaf, which a public *selector*
-//! reaches through a *dispatcher*. "Ranked APIs" in docs/src/design.md has the reasons.
+//! The matches of a route on one host and path share a *leaf*, which chooses among their backends by itself. Where requests
+//! can end in several leaves, a public *selector* reaches them through a *dispatcher*. "Ranked APIs" in docs/src/design.md has
+//! the reasons.
 
 use std::sync::Arc;
 
-use crate::objects::{
-    pattern::MAX_GROWTH,
-    route::{Method, PathRewrite, ValueMatch},
+use crate::{
+    objects::{
+        pattern::MAX_GROWTH,
+        route::{Cors, Method, PathRewrite, ValueMatch},
+    },
+    target::Target,
 };
 
 /// The longest path of a match in bytes. Every public listen path is padded beyond this length.
 pub(crate) const MAX_PATH: usize = 256;
 /// The most segments in the path of a match.
 pub(crate) const MAX_SEGMENTS: usize = 32;
+/// The longest regular expression that fits into the listen path of a selector.
+pub(crate) const MAX_LISTEN_PATTERN: usize = 200;
 /// The number of equal slices that weighted branches share.
 pub(crate) const SLICES: u32 = 4_096;
 
@@ -84,14 +90,18 @@ pub struct TykPort {
 pub enum Role {
     /// Applies the filters of a rule, and proxies or answers.
     Leaf(Arc<Leaf>),
-    /// Passes every request to the internal API with this id.
-    Forwarder(String),
-    /// Like a forwarder, but moves the query into the path: a redirect can read only the path of a request.
-    QueryCarrier(String),
-    /// Picks the first branch that fits, and passes the request to the dispatcher with this id.
-    Selector(String, Vec<Branch>),
-    /// Passes a request to the leaf that the selector picked, one of these ids. Answers 404 without one.
-    Dispatcher(Vec<String>),
+    /// Passes every request to a leaf that cannot carry a rank.
+    Forwarder(Arc<Forwarder>),
+    /// Passes every request to the leaf with this id, with the query in its path: a redirect can read only the path.
+    /// Preflights go to their own API.
+    QueryCarrier(String, Option<Preflights>),
+    /// Picks the first branch that fits, and passes the request to its dispatcher.
+    Selector(Arc<Selector>),
+    /// Passes a request to the leaf that the selector picked. Answers 404 without one.
+    Dispatcher(Arc<Selector>),
+    /// Answers the preflights of a CORS filter. A request that only has a preflight's header goes to the leaf with this id, or
+    /// gets 404.
+    Preflight(Arc<Cors>, Option<String>),
     /// Answers 404, so that no route of a less specific listener serves the host.
     Guard,
 }
@@ -101,8 +111,9 @@ impl Role {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Leaf(_) => "leaf",
-            Self::Forwarder(_) | Self::QueryCarrier(_) => "forwarder",
-            Self::Selector(..) => "selector",
+            Self::Forwarder(_) | Self::QueryCarrier(..) => "forwarder",
+            Self::Selector(_) => "selector",
+            Self::Preflight(..) => "preflight",
             Self::Dispatcher(_) => "dispatcher",
             Self::Guard => "guard",
         }
@@ -116,7 +127,7 @@ pub struct Leaf {
     pub keeps_path: bool,
     /// The limit for a request to the backend, in milliseconds.
     pub timeout: Option<u32>,
-    /// The only target speaks HTTP/2 without TLS.
+    /// The targets speak HTTP/2 without TLS.
     pub is_h2c: bool,
     /// The targets take turns.
     pub interleaves: bool,
@@ -124,8 +135,101 @@ pub struct Leaf {
     pub hop_port: Option<u16>,
     /// Replaces the location of the plan's redirect.
     pub location: Option<Location>,
-    /// Response headers that repeat a request header: (response header, request header).
-    pub echoes: Vec<(&'static str, &'static str)>,
+    /// The value of `X-Forwarded-Proto`; `None` on Tyk's main port, which serves any listener.
+    pub protocol: Option<&'static str>,
+    /// The filter whose headers Tyk adds to every answer.
+    pub cors: Option<Arc<Cors>>,
+    /// The API that gets the preflights which reach this leaf directly.
+    pub preflight: Option<Preflights>,
+    /// The matches that share the leaf, by precedence. Empty if every request goes to the plan's targets.
+    pub ways: Vec<Way>,
+    /// A request that fits no way gets 404. Otherwise a selector keeps such requests away.
+    pub rejects_misses: bool,
+}
+
+/// One match of a leaf.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Way {
+    /// `None` for every method.
+    pub method: Option<Method>,
+    /// The request must pass all of them.
+    pub checks: Vec<RequestCheck>,
+    /// `None` for the targets of the plan.
+    pub target: Option<Target>,
+}
+
+impl Leaf {
+    /// Whether the leaf tests conditions that need Tyk's context variables.
+    pub fn needs_variables(&self) -> bool {
+        let is_rewritten = self.rejects_misses || self.ways.iter().any(|way| way.target.is_some());
+        is_rewritten
+            && self
+                .ways
+                .iter()
+                .flat_map(|way| &way.checks)
+                .any(RequestCheck::needs_variables)
+    }
+
+    /// Lists the ways that a request with this method can take, and whether one of them takes every such request.
+    pub fn list_ways(&self, method: Method) -> (Vec<&Way>, bool) {
+        let mut found = Vec::new();
+        for way in self
+            .ways
+            .iter()
+            .filter(|way| way.method.is_none_or(|only| only == method))
+        {
+            found.push(way);
+            if way.checks.is_empty() {
+                return (found, true);
+            }
+        }
+        (found, self.ways.is_empty())
+    }
+}
+
+/// The API that answers the preflights for a leaf.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Preflights {
+    /// The API's id.
+    pub id: String,
+    /// The methods that a preflight may ask for. Empty for any.
+    pub methods: Vec<Method>,
+}
+
+/// The settings of a forwarder.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Forwarder {
+    /// The id of the leaf.
+    pub leaf: String,
+    /// The API that gets the preflights instead.
+    pub preflight: Option<Preflights>,
+    /// `info.versioning` of the attached definition, as JSON. Tyk reads the version of a request once, so the forwarder must
+    /// read it as the leaf would.
+    pub versioning: Option<Arc<str>>,
+}
+
+/// The decision list that a selector and its dispatcher share.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Selector {
+    /// The id of the dispatcher.
+    pub dispatcher: String,
+    /// The first branch that fits applies.
+    pub branches: Vec<Branch>,
+    /// A pattern for the path without its first slash. Other requests never reach the selector.
+    pub paths: Option<String>,
+}
+
+impl Selector {
+    /// Returns the branch for methods outside OpenAPI, for which Tyk tests no condition. They must not step around a rule
+    /// for some paths, which may have stronger authentication. A client can leave out a header or a parameter anyway.
+    pub fn find_default(&self) -> Option<&Branch> {
+        let is_about_path =
+            |check: &RequestCheck| matches!(check, RequestCheck::Path(..) | RequestCheck::PathRegex(_));
+        let mut branches = self.branches.iter().filter(|branch| branch.method.is_none());
+        branches
+            .find(|branch| branch.checks.is_empty() || branch.checks.iter().any(is_about_path))
+            .filter(|branch| branch.checks.is_empty())
+    }
 }
 
 /// The target of a redirect that depends on the request.
@@ -139,6 +243,8 @@ pub struct Location {
     pub port: Option<u16>,
     /// `None` keeps the request's path.
     pub path: Option<PathRewrite>,
+    /// A script builds the location, so that path and query stay as they were sent.
+    pub is_scripted: bool,
 }
 
 /// One entry of a selector's decision list.
@@ -150,6 +256,21 @@ pub struct Branch {
     pub checks: Vec<RequestCheck>,
     /// The id of the API that serves the request.
     pub target: Arc<str>,
+    /// Whether that API checks the scopes of operations.
+    pub scopes: Scopes,
+}
+
+/// Whether a definition checks the scopes of operations. Behind a selector, Tyk looks for the operation under the decoded
+/// path with two segments in front, and lets a request pass if it finds none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scopes {
+    /// No operation has scopes.
+    #[default]
+    None,
+    /// A selector must refuse the paths that decoding changes: those with `%2F` or `%25`.
+    Checked,
+    /// A selector must refuse every request, because parameters of the definition's paths would take the two segments.
+    Ambiguous,
 }
 
 impl Branch {
@@ -172,13 +293,22 @@ pub enum RequestCheck {
     Query(ValueMatch),
     /// The header `Origin` is one of these origins.
     Origin(Vec<String>),
-    /// The header `Access-Control-Request-Method` is present.
-    Preflight,
+    /// The header `Access-Control-Request-Method` names this method, or any method.
+    Preflight(Option<Method>),
     /// A random one of 4 096 slices is below this number.
     SliceBelow(u32),
 }
 
 impl RequestCheck {
+    /// Whether the check needs Tyk's context variables. Tyk parses a form body for them, and does not always restore it.
+    pub fn needs_variables(&self) -> bool {
+        match self {
+            Self::Path(..) | Self::PathRegex(_) | Self::SliceBelow(_) => true,
+            Self::Header(one) => one.name == "Host",
+            Self::Query(_) | Self::Origin(_) | Self::Preflight(_) => false,
+        }
+    }
+
     /// Estimates the bytes of the check for one method of a selector. A regular expression also counts what it may expand to.
     pub(crate) fn estimate_bytes(&self) -> usize {
         const FRAME: usize = 80;
@@ -193,7 +323,7 @@ impl RequestCheck {
             Self::Header(one) => value(one),
             Self::Query(one) => 2 * value(one),
             Self::Origin(origins) => FRAME + origins.iter().map(|origin| escaped(origin)).sum::<usize>(),
-            Self::Preflight | Self::SliceBelow(_) => FRAME,
+            Self::Preflight(_) | Self::SliceBelow(_) => FRAME,
         }
     }
 }

@@ -16,8 +16,10 @@ use crate::objects::{
     core::Certificate,
     document::Document,
     hex,
+    managed::{Infrastructure, ManagedSettings},
     route::{HeaderEdit, Method, ParentRef},
 };
+pub use crate::target::Target;
 
 /// The objects whose verdict changed: one set for each controller's work queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -138,6 +140,17 @@ pub struct Connection {
     pub context: Key,
     /// Changes with the credential or any other field.
     pub fingerprint: crate::objects::Fingerprint,
+    /// How the replicas of an open-source gateway are treated.
+    pub fleet: FleetSettings,
+}
+
+/// The fields of `spec.gateway` that concern the replicas of an open-source gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct FleetSettings {
+    /// Each replica gets the readiness marker.
+    pub has_marker: bool,
+    /// The Service of the replicas, if the URL does not name it.
+    pub service: Option<Key>,
 }
 
 impl Connection {
@@ -191,6 +204,30 @@ pub struct GatewayVerdict {
     pub notices: Vec<Notice>,
     /// The ListenerSets that name the Gateway, in order of precedence; empty unless `listener-sets` is enabled.
     pub listener_sets: Vec<ListenerSetVerdict>,
+    /// The managed data plane that the Gateway needs.
+    pub demand: PlaneDemand,
+}
+
+/// What the controller `tyk-managed` does for a Gateway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PlaneDemand {
+    /// The Gateway has no managed data plane; an earlier one is removed.
+    None,
+    /// The class or the Gateway is invalid, so an existing data plane stays as it is.
+    Keep,
+    /// The Gateway gets this data plane.
+    Deploy(Arc<ManagedPlane>),
+}
+
+/// The Tyk that Routewright runs for one Gateway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ManagedPlane {
+    pub(crate) settings: Arc<ManagedSettings>,
+    pub(crate) infrastructure: Infrastructure,
+    /// The port of Tyk and whether it is HTTPS, by listener port. Never empty.
+    pub(crate) ports: BTreeMap<u16, (u16, bool)>,
+    /// The address to ask the load balancer for.
+    pub(crate) address: Option<std::net::IpAddr>,
 }
 
 impl GatewayVerdict {
@@ -392,15 +429,6 @@ pub struct StaticRedirect {
     pub location: String,
     /// Status code.
     pub status: u16,
-}
-
-/// One backend with its share.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Target {
-    /// `host:port` without scheme; `None` for one that could not be resolved.
-    pub authority: Option<String>,
-    /// Share, at least 1; reduced by the common divisor.
-    pub weight: u32,
 }
 
 /// A definition's document, checked: it has an `x-tyk-api-gateway` object and sets nothing that the route sets.

@@ -142,6 +142,11 @@ pub struct TykGateway {
 impl TykGateway {
     /// `secret`: of one that is started.
     pub fn start(given: &Given, switches: Switches, secret: &str) -> Self {
+        Self::start_with(given, switches, secret, &|_| ())
+    }
+
+    /// Like [`Self::start`]. `adjust` edits the configuration of a gateway that is started.
+    pub fn start_with(given: &Given, switches: Switches, secret: &str, adjust: &dyn Fn(&mut Value)) -> Self {
         match given {
             Given::Url { address, secret } => Self {
                 address: *address,
@@ -149,11 +154,17 @@ impl TykGateway {
                 children: Vec::new(),
                 folder: None,
             },
-            Given::Program { program, templates } => Self::run(program, templates, switches, secret),
+            Given::Program { program, templates } => Self::run(program, templates, switches, secret, adjust),
         }
     }
 
-    fn run(program: &Path, templates: &Path, switches: Switches, secret: &str) -> Self {
+    fn run(
+        program: &Path,
+        templates: &Path,
+        switches: Switches,
+        secret: &str,
+        adjust: &dyn Fn(&mut Value),
+    ) -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let unique = format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = std::env::temp_dir().join(format!("routewright-tyk-{unique}"));
@@ -203,6 +214,7 @@ impl TykGateway {
             let allowed = json!({"ranges": [{"from": PORTS.start(), "to": PORTS.end()}]});
             config["ports_whitelist"] = json!({"http": allowed, "https": allowed});
         }
+        adjust(&mut config);
         fs::create_dir_all(folder.join("policies")).unwrap();
         let file = folder.join("tyk.json");
         fs::write(&file, config.to_string()).unwrap();

@@ -2,12 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    io::{BufRead as _, BufReader, Read, Write as _},
+    io::{BufRead, BufReader, Write as _},
     net::{SocketAddr, TcpListener, TcpStream},
     time::Duration,
 };
 
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -21,7 +22,10 @@ pub struct Message {
 
 /// Reads a message; without a length the body of an answer goes on to the end, that of a request is empty.
 fn read(stream: &TcpStream, answer: bool, bodyless: bool) -> Option<Message> {
-    let mut reader = BufReader::new(stream);
+    read_from(&mut BufReader::new(stream), answer, bodyless)
+}
+
+fn read_from(reader: &mut impl BufRead, answer: bool, bodyless: bool) -> Option<Message> {
     let mut line = || {
         let mut text = Vec::new();
         let read = reader.read_until(b'\n', &mut text).ok()?;
@@ -46,7 +50,7 @@ fn read(stream: &TcpStream, answer: bool, bodyless: bool) -> Option<Message> {
         .headers
         .get("content-length")
         .and_then(|length| length.parse().ok());
-    if bodyless {
+    if bodyless || (answer && message.start.split(' ').nth(1) == Some("204")) {
         return Some(message);
     }
     let chunked = message
@@ -138,6 +142,16 @@ pub fn send(to: SocketAddr, method: &str, target: &str, headers: &[(&str, &str)]
     }
 }
 
+/// Reads an answer, or only its head. Returns `None` if the connection ends or stalls before that.
+pub fn read_answer(reader: &mut impl BufRead, bodyless: bool) -> Option<Answer> {
+    let message = read_from(reader, true, bodyless)?;
+    Some(Answer {
+        status: message.start.split(' ').nth(1)?.parse().ok()?,
+        headers: message.headers,
+        body: String::from_utf8_lossy(&message.body).into_owned(),
+    })
+}
+
 /// A backend on loopback. Lives until the process ends.
 pub struct Echo {
     /// `127.0.0.1:port`, as a plan's authority.
@@ -146,6 +160,17 @@ pub struct Echo {
 
 impl Echo {
     pub fn start(name: &'static str) -> Self {
+        Self::listen(name, answer)
+    }
+
+    /// Starts a backend that also serves binary and large bodies, HEAD, upgrades and event streams.
+    ///
+    /// The header `X-Report` and the body of its answer hold the request as JSON, with a digest in place of the body.
+    pub fn start_reporting(name: &'static str) -> Self {
+        Self::listen(name, report)
+    }
+
+    fn listen(name: &'static str, answer: fn(&str, TcpStream) -> Option<()>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let authority = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {
@@ -180,4 +205,52 @@ fn answer(name: &str, mut stream: TcpStream) -> Option<()> {
          X-Echo: 1\r\nX-Powered-By: echo\r\nX-Old: 1\r\n\r\n{body}"
     )
     .ok()
+}
+
+/// The first and only event of a stream from [`Echo::start_reporting`]. The stream stays open until the client leaves.
+pub const EVENT: &str = "data: first";
+
+/// Describes a body by its length and the start of its SHA-256.
+pub fn digest(body: &[u8]) -> String {
+    format!(
+        "{} bytes, {}",
+        body.len(),
+        hex::encode(&Sha256::digest(body)[..8])
+    )
+}
+
+fn report(name: &str, mut stream: TcpStream) -> Option<()> {
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
+    let request = read(&stream, false, false)?;
+    let mut words = request.start.split(' ');
+    let (method, target) = (words.next()?, words.next()?);
+    let report = json!({
+        "backend": name,
+        "method": method,
+        "target": target,
+        "headers": request.headers,
+        "body": digest(&request.body),
+    })
+    .to_string();
+    let has = |name: &str, value: &str| request.headers.get(name).is_some_and(|found| found == value);
+    let (upgrades, streams) = (has("upgrade", "websocket"), has("accept", "text/event-stream"));
+    let common = format!("X-Report: {report}\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2");
+    let answer = if upgrades {
+        format!("HTTP/1.1 101 X\r\n{common}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+    } else if streams {
+        format!(
+            "HTTP/1.1 200 X\r\n{common}\r\nConnection: close\r\nContent-Type: text/event-stream\r\n\r\n{EVENT}\n\n"
+        )
+    } else {
+        let (length, body) = (report.len(), if method == "HEAD" { "" } else { &report });
+        format!(
+            "HTTP/1.1 200 X\r\n{common}\r\nConnection: close\r\nContent-Type: application/json\r\n\
+             Content-Length: {length}\r\n\r\n{body}"
+        )
+    };
+    stream.write_all(answer.as_bytes()).ok()?;
+    if upgrades || streams {
+        std::io::copy(&mut &stream, &mut &stream).ok()?;
+    }
+    Some(())
 }

@@ -24,6 +24,7 @@ mod tyk_gateway;
 #[path = "../support/tyk_objects.rs"]
 mod tyk_objects;
 
+mod transparency;
 mod tyk_extensions;
 mod tyk_route;
 mod tyk_sync;

@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::Value;
 
 use super::{
-    StoredCertificate, TykError,
+    ORG_REMEDY, StoredCertificate, TykError,
     TykErrorClass::{Failing, Refused},
     call::{Call, HttpReply},
     http::{Deadline, Http},
@@ -15,8 +15,6 @@ pub(super) struct CertificateStore<'a> {
     pub path: &'static str,
     /// The query parameter of each write.
     pub query: Option<(&'a str, &'a str)>,
-    /// Whether a delete found no certificate.
-    pub is_absent: fn(&HttpReply) -> bool,
     /// Whether an upload found the id taken.
     pub is_duplicate: fn(&HttpReply) -> bool,
 }
@@ -33,20 +31,37 @@ impl CertificateStore<'_> {
             let has_private = self.http.json(&call, &answer)?.get("has_private") == Some(&Value::Bool(true));
             return Ok(Some(StoredCertificate { has_private }));
         }
-        if answer.is_unknown_id() {
+        if answer.is_not_found() {
             return Ok(None);
         }
-        Err(self.http.classify(&call, &answer))
+        Err(self.classify(&call, &answer))
     }
 
     pub(super) async fn delete(&self, id: &str, until: Deadline) -> Result<(), TykError> {
         let path = format!("{}/{id}", self.path);
         let call = Call::new("delete_certificate", Method::DELETE, path).query(self.query.as_slice());
         let answer = self.http.call(&call, until).await?;
-        if answer.is_success() || (self.is_absent)(&answer) {
+        if answer.is_success() {
             return Ok(());
         }
-        Err(self.http.classify(&call, &answer))
+        if !answer.is_not_found() {
+            return Err(self.classify(&call, &answer));
+        }
+        // The Dashboard also answers 404 when the deletion fails.
+        match self.read(id, until).await? {
+            None => Ok(()),
+            Some(_) => Err(self
+                .http
+                .quote(Failing, &call, &answer, "; the certificate is still there")),
+        }
+    }
+
+    /// Classifies an unexpected answer about one id, which begins with the organisation.
+    fn classify(&self, call: &Call<'_>, answer: &HttpReply) -> TykError {
+        match answer.contains("non-owned") {
+            true => self.http.quote(Refused, call, answer, &format!("; {ORG_REMEDY}")),
+            false => self.http.classify(call, answer),
+        }
     }
 
     /// Returns the id that Tyk gave the certificate.
@@ -93,6 +108,8 @@ pub(super) fn explain_refusal(http: &Http, call: &Call<'_>, answer: &HttpReply) 
         "; tls.crt and tls.key must be PEM"
     } else if answer.contains("x509:") || answer.contains("tls:") || answer.contains("asn1:") {
         "; it is about what tls.crt and tls.key hold"
+    } else if answer.is_not_found() && answer.contains("could not create certificate") {
+        "; check tls.crt and tls.key, and the log of the Dashboard"
     } else {
         return http.classify(call, answer);
     };

@@ -14,9 +14,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    super::{translate::EXTENSION, translate::stamp::HASH, verdict::Mode},
+    super::{
+        translate::{EXTENSION, ID, stamp::HASH},
+        verdict::Mode,
+    },
     Bundle, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Refused},
+    UNKNOWN_ID,
     call::{Call, HttpReply},
     certificates::CertificateStore,
     http::{Access, Deadline, Http, MayWrite, Pools},
@@ -26,6 +30,14 @@ use crate::metrics::TykMeter;
 const APIS: &str = "/api/apis/oas";
 const ALL: &str = "/api/apis";
 const CERTIFICATES: &str = "/api/certs";
+
+/// Root key of a document whose owners come from its context. Owners that a user has set in the Dashboard have no such key.
+pub(crate) const HAS_OWNERS: &str = "x-routewright-has-owners";
+
+const OTHER_OWNERS: &str = "the API is owned by other Dashboard users: add the user of the key to its owners in the Dashboard, and to \
+                            user_owners or user_group_owners of the OperatorContext";
+
+const DELETED: &str = "; the API was deleted a moment ago and is created again";
 
 /// A client of a Dashboard, for the organisation of its user.
 pub struct Dashboard {
@@ -66,18 +78,31 @@ impl Dashboard {
             http: &self.http,
             path: CERTIFICATES,
             query: None,
-            is_absent: HttpReply::is_unknown_id,
             // The Dashboard answers a duplicate with 404.
             is_duplicate: |answer| answer.contains("already exists"),
         }
     }
 
-    /// Gives an API to the users and groups of the context. A document has no place for them.
+    fn has_owners(&self) -> bool {
+        !(self.owners.0.is_empty() && self.owners.1.is_empty())
+    }
+
+    /// Sets [`HAS_OWNERS`] as the context says, whatever an attached definition holds.
+    fn mark_owners(&self, document: &Value) -> Value {
+        let mut document = document.clone();
+        if let Some(root) = document.as_object_mut() {
+            root.remove(HAS_OWNERS);
+            root.extend(
+                self.has_owners()
+                    .then(|| (HAS_OWNERS.to_owned(), Value::Bool(true))),
+            );
+        }
+        document
+    }
+
+    /// Replaces the owners of an API by the users and groups of the context. A document has no place for them.
     async fn set_owners(&self, id: &str, until: Deadline) -> Result<(), TykError> {
         let (users, groups) = &self.owners;
-        if users.is_empty() && groups.is_empty() {
-            return Ok(());
-        }
         let body = json!({"userIds": users, "userGroupIds": groups}).to_string();
         let call = Call::new("access", Method::PUT, format!("{ALL}/{id}/access"))
             .body("application/json", body.as_bytes());
@@ -85,15 +110,57 @@ impl Dashboard {
         if answer.is_success() {
             return Ok(());
         }
+        if answer.is_not_found() && answer.contains("API not found") {
+            return Err(self.http.quote(Failing, &call, &answer, DELETED));
+        }
         let hint = "; user_owners and user_group_owners of the OperatorContext could not be set: they are ids, and ownership has to be enabled in the Dashboard";
         Err(self.http.quote(Refused, &call, &answer, hint))
     }
 
     async fn fetch(&self, id: &str, until: Deadline) -> Result<Option<Value>, TykError> {
-        let path = format!("{APIS}/{id}");
-        self.http
-            .fetch_document(path, HttpReply::is_unknown_id, until)
-            .await
+        let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
+        let answer = self.http.call(&call, until).await?;
+        if answer.status == 401 {
+            return match self.is_owned_by_others(id, until).await? {
+                true => Err(self
+                    .http
+                    .quote(Refused, &call, &answer, &format!("; {OTHER_OWNERS}"))),
+                false => Ok(None),
+            };
+        }
+        match answer.is_unknown_id() {
+            true => Ok(None),
+            false => self.http.read_document(&call, &answer).map(Some),
+        }
+    }
+
+    /// Finds the cause of a 401 for an id. Fails if the key is wrong. Before 5.13.1 and 5.8.15, a user who is no admin also gets
+    /// 401 for an unknown id; there an API of other users looks absent, and its creation meets a 409.
+    async fn is_owned_by_others(&self, id: &str, until: Deadline) -> Result<bool, TykError> {
+        if self.is_listed(id, until).await? {
+            return Ok(true);
+        }
+        if id == UNKNOWN_ID {
+            return Ok(false);
+        }
+        let call = Call::new("get", Method::GET, format!("{APIS}/{UNKNOWN_ID}"));
+        let answer = self.http.call(&call, until).await?;
+        match answer.status == 401 || answer.is_unknown_id() {
+            true => Ok(answer.status != 401),
+            false => Err(self.http.classify(&call, &answer)),
+        }
+    }
+
+    /// Searches the list by name, which equals the id.
+    async fn is_listed(&self, id: &str, until: Deadline) -> Result<bool, TykError> {
+        let listed = self.fetch_list(&[("q", id), ("p", "-2")], until).await?;
+        Ok(listed.iter().any(|listed| listed.id == id))
+    }
+
+    /// Page -2 is everything. A list shows the definitions behind the documents, which have no owner key.
+    async fn fetch_list(&self, query: &[(&str, &str)], until: Deadline) -> Result<Vec<Listed>, TykError> {
+        let call = Call::new("list", Method::GET, ALL).query(query);
+        self.http.fetch_list(call, read_list, "APIs", until).await
     }
 
     /// Creates an API. After an ambiguous failure, reads the id before the next attempt.
@@ -109,7 +176,12 @@ impl Dashboard {
                 Ok(answer) if answer.status == 409 => {
                     return match self.fetch(id, until).await? {
                         Some(found) if has_same_hash(&found, wanted) => Ok(()),
-                        _ => Err(self.http.quote(
+                        None => {
+                            let hint =
+                                format!("; the id is taken and cannot be read, so probably {OTHER_OWNERS}");
+                            Err(self.http.quote(Failing, &call, &answer, &hint))
+                        }
+                        Some(_) => Err(self.http.quote(
                             Failing,
                             &call,
                             &answer,
@@ -117,7 +189,7 @@ impl Dashboard {
                         )),
                     };
                 }
-                Ok(answer) => return Err(self.explain_refusal(&call, &answer)),
+                Ok(answer) => return Err(self.explain_refusal(&call, &answer, wanted)),
                 Err(error) if !error.is_transient() || tries >= CREATE_ATTEMPTS => return Err(error),
                 Err(error) => match self.fetch(id, until).await {
                     Ok(None) => {}
@@ -150,21 +222,34 @@ impl Dashboard {
         Err(self.http.quote(Refused, call, answer, &hint))
     }
 
-    async fn update(&self, id: &str, wanted: &Value, until: Deadline) -> Result<(), TykError> {
-        let Some(found) = self.fetch(id, until).await? else {
-            return self.create(id, wanted, until).await;
-        };
-        let body = carry_over(wanted, &found).to_string();
+    async fn update(&self, id: &str, wanted: &Value, found: &Value, until: Deadline) -> Result<(), TykError> {
+        // Set the owners first: an interrupted update is retried.
+        if self.has_owners() || found.get(HAS_OWNERS).is_some() {
+            self.set_owners(id, until).await?;
+        }
+        let body = carry_over(wanted, found).to_string();
         let call = Call::new("update", Method::PUT, format!("{APIS}/{id}"))
             .body("application/json", body.as_bytes());
         let answer = self.http.call(&call, until).await?;
         if answer.is_success() {
             return Ok(());
         }
-        Err(self.explain_refusal(&call, &answer))
+        if answer.is_not_found() {
+            return Err(self.http.quote(Failing, &call, &answer, DELETED));
+        }
+        if answer.status == 401 {
+            // The new owners may exclude the user of the key, and a read says so.
+            self.fetch(id, until).await?;
+        }
+        Err(self.explain_refusal(&call, &answer, wanted))
     }
 
-    fn explain_refusal(&self, call: &Call<'_>, answer: &HttpReply) -> TykError {
+    fn explain_refusal(&self, call: &Call<'_>, answer: &HttpReply, wanted: &Value) -> TykError {
+        if refuses_versions(answer, wanted) {
+            let hint = "; the Dashboard refuses the APIs that info.versioning names. Extensions name internal APIs that way, by ids in \
+                        upper case, and were never run with a Dashboard: disable the extensions, or use an open-source gateway";
+            return self.http.quote(Refused, call, answer, hint);
+        }
         if answer.status == 403 && answer.contains("same url") {
             let hint = "; set enable_duplicate_slugs to true in the Dashboard's configuration: routes of several \
                         hosts share a path";
@@ -172,6 +257,20 @@ impl Dashboard {
         }
         self.http.classify(call, answer)
     }
+}
+
+/// Whether a refusal is about versions that name Routewright's APIs. The Dashboard's words for that are not published.
+fn refuses_versions(answer: &HttpReply, wanted: &Value) -> bool {
+    let versions = wanted
+        .get(EXTENSION)
+        .and_then(|part| part.pointer("/info/versioning/versions")?.as_array());
+    let ids = versions
+        .into_iter()
+        .flatten()
+        .filter_map(|version| version.get("id")?.as_str());
+    let mut ids = ids.filter(|id| id.starts_with(&ID.to_ascii_uppercase()));
+    let is_about_versions = answer.contains("version") || answer.contains("could not retrieve");
+    answer.status != 401 && ids.any(|id| is_about_versions || answer.contains(id))
 }
 
 fn is_path_safe(id: &str) -> bool {
@@ -247,20 +346,28 @@ impl TykClient for Dashboard {
         self.fetch(id, self.http.deadline()).await
     }
 
+    async fn confirm_absent(&self, id: &str) -> Result<(), TykError> {
+        if !self.is_listed(id, self.http.deadline()).await? {
+            return Ok(());
+        }
+        let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
+        let detail = "the Dashboard lists the API and does not find it; its log says why";
+        Err(self.http.error(Failing, &call, detail))
+    }
+
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
-        // Page -2 is everything. It shows the definitions behind the documents, which have no owner key.
-        let call = Call::new("list", Method::GET, ALL).query(&[("p", "-2")]);
-        self.http.fetch_list(call, read_list, "APIs").await
+        self.fetch_list(&[("p", "-2")], self.http.deadline()).await
     }
 
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
-        let until = self.http.deadline();
-        if exists {
-            // Set the owners first: an interrupted update is retried.
-            self.set_owners(id, until).await?;
-            return self.update(id, document, until).await;
+        let (wanted, until) = (self.mark_owners(document), self.http.deadline());
+        if exists && let Some(found) = self.fetch(id, until).await? {
+            return self.update(id, &wanted, &found, until).await;
         }
-        self.create(id, document, until).await?;
+        self.create(id, &wanted, until).await?;
+        if !self.has_owners() {
+            return Ok(());
+        }
         let handed = self.set_owners(id, until).await;
         if handed.is_err() {
             // No later sync checks the owners of an up-to-date API, so the API must not exist without them.
@@ -273,10 +380,17 @@ impl TykClient for Dashboard {
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
         let call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
         let answer = self.http.call(&call, self.http.deadline()).await?;
-        if answer.is_success() || answer.is_unknown_id() {
-            return Ok(true);
+        if answer.is_unknown_id() {
+            return self.confirm_absent(id).await.map(|()| true);
         }
-        Err(self.http.classify(&call, &answer))
+        match answer.status {
+            _ if answer.is_success() => Ok(true),
+            // The Dashboard's answer to any deletion that fails.
+            400 => Err(self.http.quote(Failing, &call, &answer, "")),
+            // A read tells the causes of a 401 apart.
+            401 if self.get(id).await?.is_none() => Ok(true),
+            _ => Err(self.http.classify(&call, &answer)),
+        }
     }
 
     async fn reload(&self) -> Result<(), TykError> {

@@ -15,9 +15,9 @@ use super::{
     },
     Bundle, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Unreachable},
-    call::{Call, HttpReply},
+    call::Call,
     certificates::CertificateStore,
-    http::{Access, Http, MayWrite, Pools},
+    http::{Access, Dial, Http, MayWrite, Pools},
 };
 use crate::metrics::TykMeter;
 
@@ -48,12 +48,20 @@ impl GatewayClient {
         })
     }
 
+    /// Sends all requests to one replica behind the URL.
+    ///
+    /// # Errors
+    /// `NoConnection`: no HTTP client can be built.
+    pub fn dial(mut self, pools: &Pools, access: &Access, dial: &Dial) -> Result<Self, TykError> {
+        self.http.dial(pools, access.insecure, dial)?;
+        Ok(self)
+    }
+
     fn store(&self) -> CertificateStore<'_> {
         CertificateStore {
             http: &self.http,
             path: CERTIFICATES,
             query: Some(("org_id", &self.org)),
-            is_absent: HttpReply::is_not_found,
             is_duplicate: |answer| answer.status == 403 && answer.contains("already exists"),
         }
     }
@@ -105,15 +113,19 @@ impl TykClient for GatewayClient {
     }
 
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
-        let (path, until) = (format!("{APIS}/{id}"), self.http.deadline());
-        self.http
-            .fetch_document(path, HttpReply::is_not_found, until)
-            .await
+        let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
+        let answer = self.http.call(&call, self.http.deadline()).await?;
+        match answer.is_not_found() {
+            true => Ok(None),
+            false => self.http.read_document(&call, &answer).map(Some),
+        }
     }
 
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
         let call = Call::new("list", Method::GET, APIS);
-        self.http.fetch_list(call, read_list, "Tyk OAS documents").await
+        self.http
+            .fetch_list(call, read_list, "Tyk OAS documents", self.http.deadline())
+            .await
     }
 
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
@@ -141,20 +153,23 @@ impl TykClient for GatewayClient {
         Err(self.http.classify(&call, &answer))
     }
 
-    /// A starting gateway answers 503. Other answers prove nothing: a separate control port has no such page.
+    /// A starting gateway answers 503. So does a gateway without Redis, which serves its APIs and may lose them all the same.
     async fn ready(&self) -> bool {
         let mut call = Call::new("ready", Method::GET, "/ready");
         (call.repeat, call.tolerated) = (false, Some(""));
         let answer = self.http.call(&call, self.http.deadline()).await;
-        !answer.is_ok_and(|answer| answer.status == 503)
+        !answer.is_ok_and(|answer| answer.status == 503 && !answer.contains("redis"))
     }
 
     /// Notifies the other nodes through Redis, which answers at once, then asks this node to reload and waits for it. The
-    /// node merges the requests within its one-second tick, so it reloads once.
+    /// node merges the requests within its one-second tick, so it reloads once. Replicas that get their own writes are not
+    /// notified: they would load half of a batch.
     async fn reload(&self) -> Result<(), TykError> {
-        let mut group = Call::new("reload_group", Method::GET, "/tyk/reload/group");
-        group.writes = true;
-        self.http.require_success(&group, self.http.deadline()).await?;
+        if !self.http.has_siblings() {
+            let mut group = Call::new("reload_group", Method::GET, "/tyk/reload/group");
+            group.writes = true;
+            self.http.require_success(&group, self.http.deadline()).await?;
+        }
         let mut call = Call::new("reload", Method::GET, "/tyk/reload/").query(&[("block", "true")]);
         call.writes = true;
         call.long = true;
@@ -168,6 +183,12 @@ impl TykClient for GatewayClient {
             Err(_) => {}
         }
         result.map(drop)
+    }
+
+    async fn read_configuration(&self) -> Result<Value, TykError> {
+        let call = Call::new("configuration", Method::GET, "/config");
+        let answer = self.http.require_success(&call, self.http.deadline()).await?;
+        self.http.json(&call, &answer)
     }
 
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError> {
@@ -187,7 +208,7 @@ impl TykClient for GatewayClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{TykErrorClass::Refused, certificates::explain_refusal};
+    use crate::client::{TykErrorClass::Refused, call::HttpReply, certificates::explain_refusal};
     use serde_json::json;
 
     fn answer(status: u16, body: impl Into<Vec<u8>>) -> HttpReply {

@@ -1,7 +1,14 @@
 //! Sends calls to one Tyk: bounded retries, the write fence, and messages without secrets. The paths belong to `gateway`
 //! and `dashboard`.
 
-use std::time::Duration;
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use reconcile_kit::backoff::{Jitter, doubled};
 pub use reconcile_kit::http::MayWrite;
@@ -9,8 +16,8 @@ use reconcile_kit::http::{
     BodyError, Credential, LimitedBody, describe_error, join_url, one_line, redirect_target, retry_after,
 };
 use reqwest::{
-    Client, Method, Url,
-    header::{ACCEPT, CONTENT_TYPE, HeaderName},
+    Client, Url,
+    header::{ACCEPT, CONTENT_TYPE, HOST, HeaderName},
 };
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
@@ -41,11 +48,24 @@ pub struct Access {
     pub insecure: bool,
 }
 
+/// One replica behind a URL. Requests go to its address, and keep the URL's host for `Host` and for TLS.
+#[derive(Clone, Debug)]
+pub struct Dial {
+    /// Its name in messages.
+    pub name: String,
+    /// Where its control API listens.
+    pub address: SocketAddr,
+    /// No other replica is kept in sync now.
+    pub is_alone: Arc<AtomicBool>,
+}
+
 /// The HTTP side of one connection.
 pub(super) struct Http {
     client: Client,
     wire: Option<Wire>,
     base: Url,
+    /// With the URL that leads to the replica.
+    dial: Option<(Dial, Url)>,
     header: HeaderName,
     credential: Credential,
     limits: Limits,
@@ -82,6 +102,7 @@ impl Http {
             client: pools.client(&access.url, access.insecure)?,
             wire: pools.wire.clone(),
             base,
+            dial: None,
             header,
             credential,
             limits: pools.limits,
@@ -91,6 +112,26 @@ impl Http {
             mode,
             jitter: Jitter::random(),
         })
+    }
+
+    /// Sends all requests to one replica.
+    pub(super) fn dial(&mut self, pools: &Pools, insecure: bool, dial: &Dial) -> Result<(), TykError> {
+        let mut url = self.base.clone();
+        let name = self.base.domain().filter(|_| url.scheme() == "https");
+        // Neither call fails for a URL with a host.
+        if name.is_none() {
+            let _ = url.set_ip_host(dial.address.ip());
+        }
+        let _ = url.set_port(Some(dial.address.port()));
+        self.client = pools.build_direct(name, dial.address, insecure)?;
+        self.dial = Some((dial.clone(), url));
+        Ok(())
+    }
+
+    /// Whether other replicas get their own writes and reloads.
+    pub(super) fn has_siblings(&self) -> bool {
+        let dial = self.dial.as_ref();
+        dial.is_some_and(|(dial, _)| !dial.is_alone.load(Ordering::Relaxed))
     }
 
     pub(super) fn deadline(&self) -> Deadline {
@@ -138,30 +179,29 @@ impl Http {
         mut call: Call<'_>,
         parse: Parse,
         items: &str,
+        until: Deadline,
     ) -> Result<Vec<Listed>, TykError> {
         (call.long, call.parse) = (true, Some(parse));
-        let listed = self.require_success(&call, self.deadline()).await?.listed;
-        listed.ok_or_else(|| self.error(Failing, &call, &format!("the answer is no list of {items}")))
-    }
-
-    /// Reads a Tyk OAS document, or `None` if the reply `is_absent`.
-    pub(super) async fn fetch_document(
-        &self,
-        path: String,
-        is_absent: fn(&HttpReply) -> bool,
-        until: Deadline,
-    ) -> Result<Option<Value>, TykError> {
-        let call = Call::new("get", Method::GET, path);
         let answer = self.call(&call, until).await?;
-        if is_absent(&answer) {
-            return Ok(None);
+        // The Dashboard's answer when its database fails.
+        if answer.status == 400 && answer.contains("could not retrieve") {
+            return Err(self.quote(Failing, &call, &answer, ""));
         }
         if !answer.is_success() {
             return Err(self.classify(&call, &answer));
         }
-        match self.json(&call, &answer)? {
-            document @ Value::Object(_) => Ok(Some(document)),
-            _ => Err(self.quote(Failing, &call, &answer, "; this is no Tyk OAS document")),
+        let listed = answer.listed;
+        listed.ok_or_else(|| self.error(Failing, &call, &format!("the answer is no list of {items}")))
+    }
+
+    /// Returns the Tyk OAS document in a reply, or the error of any other reply.
+    pub(super) fn read_document(&self, call: &Call<'_>, answer: &HttpReply) -> Result<Value, TykError> {
+        if !answer.is_success() {
+            return Err(self.classify(call, answer));
+        }
+        match self.json(call, answer)? {
+            document @ Value::Object(_) => Ok(document),
+            _ => Err(self.quote(Failing, call, answer, "; this is no Tyk OAS document")),
         }
     }
 
@@ -217,11 +257,15 @@ impl Http {
     }
 
     async fn send(&self, call: &Call<'_>) -> reqwest::Result<reqwest::Response> {
+        let base = self.dial.as_ref().map_or(&self.base, |(_, url)| url);
         let mut request = self
             .client
-            .request(call.method.clone(), join_url(&self.base, &call.path, call.query))
+            .request(call.method.clone(), join_url(base, &call.path, call.query))
             .header(self.header.clone(), self.credential.header())
             .header(ACCEPT, "application/json");
+        if self.dial.is_some() {
+            request = request.header(HOST, self.base.authority());
+        }
         if let Some((content_type, bytes)) = call.body {
             request = request.header(CONTENT_TYPE, content_type).body(bytes.to_vec());
         }
@@ -328,7 +372,10 @@ impl Http {
 
     pub(super) fn error(&self, class: TykErrorClass, call: &Call<'_>, detail: &str) -> TykError {
         let url = self.base.as_str().trim_end_matches('/');
-        let detail = self.credential.scrub(detail);
+        let mut detail = self.credential.scrub(detail).to_string();
+        if let Some((dial, _)) = &self.dial {
+            detail = format!("{detail} (Pod {})", dial.name);
+        }
         TykError::new(class, format!("{} {url}{}: {detail}", call.method, call.path))
     }
 }

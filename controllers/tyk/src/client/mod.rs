@@ -19,6 +19,13 @@ pub mod http;
 mod list;
 mod pools;
 
+/// No API has this id: real ids are digests.
+pub(crate) const UNKNOWN_ID: &str = "gwapi-00000000000000000000";
+
+/// The remedy for a certificate id that begins with another organisation than Tyk expects.
+pub(crate) const ORG_REMEDY: &str =
+    "set org (TYK_ORG) of the OperatorContext to the id of the credential's organisation";
+
 /// An entry of Tyk's certificate store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoredCertificate {
@@ -129,6 +136,12 @@ pub trait TykClient: Send + Sync + 'static {
     /// so that a write shows after the next [`TykClient::reload`] only.
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError>;
 
+    /// Fails unless an id that [`TykClient::get`] did not find is surely absent. The Dashboard answers a failed read like an
+    /// unknown id.
+    async fn confirm_absent(&self, _id: &str) -> Result<(), TykError> {
+        Ok(())
+    }
+
     /// Lists all documents in one request. The open-source gateway lists the loaded ones, with owners; the
     /// Dashboard lists ids alone.
     async fn list(&self) -> Result<Vec<Listed>, TykError>;
@@ -148,6 +161,12 @@ pub trait TykClient: Send + Sync + 'static {
     /// that is starting answers before it has loaded its files.
     async fn ready(&self) -> bool {
         true
+    }
+
+    /// Reads the configuration of an open-source gateway; null for any other Tyk. Call this only if the gateway is known to have
+    /// `enable_config_inspection`: otherwise a route may serve the path, and its backend would get the credential.
+    async fn read_configuration(&self) -> Result<Value, TykError> {
+        Ok(Value::Null)
     }
 
     /// Reads a certificate from the store; `None` if the id is not found.

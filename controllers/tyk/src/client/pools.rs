@@ -1,11 +1,11 @@
 //! The state that outlives single clients: connection pools, limits and reload times. Holds no credential.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reconcile_kit::http::{build_client, describe_error, parse_ca_bundle};
-use reqwest::{Certificate, Client};
+use reqwest::{Certificate, Client, ClientBuilder};
 
 use super::{TykError, TykErrorClass::NoConnection};
 
@@ -104,21 +104,44 @@ impl Pools {
         self
     }
 
+    fn build(
+        &self,
+        insecure: bool,
+        adjust: impl Fn(ClientBuilder) -> ClientBuilder,
+    ) -> Result<Client, TykError> {
+        build_client(&self.extra_ca, |builder| {
+            adjust(builder)
+                .connect_timeout(self.limits.connect)
+                .pool_max_idle_per_host(IDLE_CONNECTIONS)
+                .tls_danger_accept_invalid_certs(insecure)
+        })
+        .map_err(|error| TykError::new(NoConnection, format!("HTTP client: {}", describe_error(&error))))
+    }
+
+    /// Builds the client of one replica, which ends with that replica. `name` is the host name for TLS.
+    pub(super) fn build_direct(
+        &self,
+        name: Option<&str>,
+        address: SocketAddr,
+        insecure: bool,
+    ) -> Result<Client, TykError> {
+        self.build(insecure, |builder| match name {
+            Some(name) => builder.no_proxy().resolve(name, address),
+            None => builder.no_proxy(),
+        })
+    }
+
     pub(super) fn client(&self, url: &str, insecure: bool) -> Result<Client, TykError> {
         let key = (url.to_owned(), insecure);
         let mut known = self.clients.lock();
         if let Some(client) = known.get(&key) {
             return Ok(client.clone());
         }
-        let client = build_client(&self.extra_ca, |builder| {
-            // Without verification, a proxy could pose as Tyk and read the credential.
-            let builder = if insecure { builder.no_proxy() } else { builder };
-            builder
-                .connect_timeout(self.limits.connect)
-                .pool_max_idle_per_host(IDLE_CONNECTIONS)
-                .tls_danger_accept_invalid_certs(insecure)
-        })
-        .map_err(|error| TykError::new(NoConnection, format!("HTTP client: {}", describe_error(&error))))?;
+        // Without verification, a proxy could pose as Tyk and read the credential.
+        let client = self.build(
+            insecure,
+            |builder| if insecure { builder.no_proxy() } else { builder },
+        )?;
         if known.len() >= MAX_TYKS {
             known.clear();
         }

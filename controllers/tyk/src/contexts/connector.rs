@@ -12,7 +12,7 @@ use crate::{
         Bundle, TykClient, TykError, TykErrorClass,
         dashboard::Dashboard,
         gateway::GatewayClient,
-        http::{Access, MayWrite, Pools},
+        http::{Access, Dial, MayWrite, Pools},
     },
     metrics::TykMeter,
     model::connection_of,
@@ -50,9 +50,12 @@ fn read_text(data: Option<&SecretData>, key: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-#[async_trait]
-impl Connector for KubeConnector {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+impl KubeConnector {
+    async fn build_client(
+        &self,
+        connection: &Connection,
+        dial: Option<&Dial>,
+    ) -> Result<Arc<dyn TykClient>, TykError> {
         let key = &connection.context;
         let (context, raw, secret) = self.reader.read_context(key, Secrets::Anywhere).await?;
         let (decoded, data) = secret.unzip();
@@ -89,12 +92,29 @@ impl Connector for KubeConnector {
         };
         let (may_write, meter) = (Arc::clone(&self.may_write), self.meter.clone());
         Ok(match connection.mode {
-            Mode::OpenSource => Arc::new(GatewayClient::new(&self.pools, &access, may_write, meter)?),
+            Mode::OpenSource => {
+                let gateway = GatewayClient::new(&self.pools, &access, may_write, meter)?;
+                Arc::new(match dial {
+                    Some(dial) => gateway.dial(&self.pools, &access, dial)?,
+                    None => gateway,
+                })
+            }
             Mode::Dashboard => {
                 let dashboard = Dashboard::new(&self.pools, &access, may_write, meter)?;
                 Arc::new(dashboard.owned_by(users, groups))
             }
         })
+    }
+}
+
+#[async_trait]
+impl Connector for KubeConnector {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        self.build_client(connection, None).await
+    }
+
+    async fn connect_to(&self, connection: &Connection, dial: &Dial) -> Result<Arc<dyn TykClient>, TykError> {
+        self.build_client(connection, Some(dial)).await
     }
 
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {

@@ -1,10 +1,14 @@
 //! Reads OperatorContexts from the API server, for clients and for annotations. The model resolves them from its cache.
 
 mod connector;
+mod endpoints;
+mod generated;
 mod reader;
 mod record;
 
 pub use connector::KubeConnector;
+pub use endpoints::KubeDiscovery;
+pub use generated::with_managed_planes;
 pub use reader::KubeContexts;
 pub use record::{
     FollowError, InMemory, KubeRecord, Record, follow_context, hash_tyk, open_record, record_name,

@@ -351,6 +351,7 @@ mod tests {
             mode,
             context: Key::new("tyk", "main"),
             fingerprint: Fingerprint("f".into()),
+            fleet: Default::default(),
         }
     }
 

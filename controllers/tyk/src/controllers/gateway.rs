@@ -2,15 +2,21 @@
 //! attached routes. The model decides the status. The controller never touches a Gateway of another class. A Gateway that
 //! leaves our classes keeps its last status, as Gateway API allows: the next controller writes its own.
 
+use std::sync::Arc;
+
 use reconcile_kit::{
     Controller, End, Entries, Entry, Limits, Outcome, Plan, ReconcileError, Report, Request, StatusField,
     status::{StatusContract, StatusMode},
 };
 use serde_json::{Map, Value, json};
 
-use super::report::{report_without_status, to_note};
+use super::{
+    replicas::report_replicas,
+    report::{report_without_status, to_note},
+};
 use crate::{
     index::{Answer, Index, WatchedGateway},
+    sync::{REPLICAS_IN_SYNC, Syncing},
     verdict::{GatewayVerdict, ListenerVerdict},
 };
 
@@ -24,6 +30,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "ResolvedRefs",
         "Conflicted",
         "OverlappingTLSConfig",
+        REPLICAS_IN_SYNC,
     ],
     fields: &["addresses", "listeners", "attachedListenerSets"],
     mode: StatusMode::Force,
@@ -35,7 +42,7 @@ const LISTENER_LIMITS: Limits = Limits {
     conditions: 8,
 };
 
-pub(super) struct GatewayController(pub Index);
+pub(super) struct GatewayController(pub Index, pub Arc<dyn Syncing>);
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;
@@ -47,7 +54,7 @@ impl Controller for GatewayController {
         Ok(Plan::new(self.0.gateway(&request.object.key())))
     }
 
-    fn report(&self, _: &WatchedGateway, end: End<'_, Self>) -> Report {
+    fn report(&self, object: &WatchedGateway, end: End<'_, Self>) -> Report {
         let End::Settled {
             plan: Answer::Known(gateway),
             ..
@@ -70,6 +77,8 @@ impl Controller for GatewayController {
             .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(to_note).collect();
+        let connection = self.0.gateway_connection(&object.key());
+        report_replicas(&mut report, object, &*self.1, connection.as_slice());
         report
     }
 }

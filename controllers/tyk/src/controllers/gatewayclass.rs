@@ -2,6 +2,8 @@
 //! while Gateways use it. The model decides the status, except Connected, which comes from `connectivity`. The controller
 //! never touches another controller's class.
 
+use std::sync::Arc;
+
 use kube::Resource;
 use reconcile_kit::{
     Controller, Effects, End, Outcome, Plan, ReconcileError, Report, Request, StatusField, Undone,
@@ -12,10 +14,12 @@ use serde_json::{Value, json};
 
 use super::{
     connectivity::{CONNECTED, ConnectionHealth},
+    replicas::report_replicas,
     report::report_without_status,
 };
 use crate::{
     index::{Answer, Index, WatchedClass},
+    sync::{REPLICAS_IN_SYNC, Syncing},
     verdict::ClassVerdict,
 };
 
@@ -23,7 +27,7 @@ use crate::{
 /// manager no longer manages the class.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-gatewayclass",
-    conditions: &["Accepted", "SupportedVersion", CONNECTED],
+    conditions: &["Accepted", "SupportedVersion", CONNECTED, REPLICAS_IN_SYNC],
     fields: &["supportedFeatures"],
     mode: StatusMode::Force,
 };
@@ -34,6 +38,7 @@ pub const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io"
 pub(super) struct ClassController {
     pub index: Index,
     pub health: ConnectionHealth,
+    pub sync: Arc<dyn Syncing>,
 }
 
 impl Controller for ClassController {
@@ -53,7 +58,7 @@ impl Controller for ClassController {
         Ok(Plan::new(answer))
     }
 
-    fn report(&self, _: &WatchedClass, end: End<'_, Self>) -> Report {
+    fn report(&self, object: &WatchedClass, end: End<'_, Self>) -> Report {
         let End::Settled {
             plan: Answer::Known(class),
             ..
@@ -68,6 +73,8 @@ impl Controller for ClassController {
         let find = |type_| class.conditions.iter().find(|c| c.type_ == type_);
         report.keep_conditions =
             find(CONNECTED).is_none() && find("Accepted").is_some_and(|c| c.status == true.into());
+        let connections = self.index.class_connections(&object.key().name);
+        report_replicas(&mut report, object, &*self.sync, &connections);
         report
     }
 }

@@ -6,6 +6,8 @@ pub mod gateway;
 pub mod gatewayclass;
 pub mod httproute;
 mod listenerset;
+pub mod managed;
+mod replicas;
 mod report;
 pub mod status_gauges;
 mod tyk_access;

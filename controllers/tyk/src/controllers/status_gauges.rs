@@ -20,12 +20,13 @@ use crate::{
 };
 
 /// The conditions that are counted.
-const CONDITIONS: [&str; 5] = [
+const CONDITIONS: [&str; 6] = [
     "Accepted",
     "Connected",
     "PartiallyInvalid",
     "Programmed",
     "ResolvedRefs",
+    crate::model::LIMITED,
 ];
 
 /// The reasons of those conditions. Any other reason counts as `Other`, because another client can write a status too.
@@ -54,6 +55,7 @@ pub const REASONS: &[&str] = &[
     "RefNotPermitted",
     "ResolvedRefs",
     "TranslationFailed",
+    "TykLimit",
     "Unauthorized",
     "UnexpectedResponse",
     "Unreachable",

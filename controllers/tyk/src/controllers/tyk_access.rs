@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use reconcile_kit::Context;
+use reconcile_kit::{Context, cache::WatchHub};
 
 use crate::{
     client::{
         TykError,
         http::{Limits, MayWrite, Pools},
     },
-    contexts::{KubeConnector, KubeContexts},
+    contexts::{KubeConnector, KubeContexts, KubeDiscovery},
     metrics::TykMeter,
-    sync::{self, ActorPool, Contexts, Drifted, Syncing},
+    sync::{self, ActorPool, Contexts, Drifted, Fleets, Syncing},
 };
 
 /// The access of routes to Tyk.
@@ -29,19 +29,25 @@ pub type NewReach = Arc<dyn Fn(&Context, Drifted) -> Reach + Send + Sync>;
 ///
 /// # Errors
 /// The certificates cannot be used.
-pub fn connect_by_http(extra_ca: Option<&[u8]>, meter: TykMeter) -> Result<NewReach, TykError> {
+pub fn connect_by_http(
+    extra_ca: Option<&[u8]>,
+    cluster_domain: &str,
+    meter: TykMeter,
+) -> Result<NewReach, TykError> {
     // All clients share the connection pools.
     let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
+    let cluster_domain = cluster_domain.to_owned();
     Ok(Arc::new(move |context: &Context, drifted: Drifted| {
         let lease = context.leadership.clone();
         let may_write = Arc::new(move || lease.may_act());
-        build_reach(&context.client, pools.clone(), may_write, drifted, meter.clone())
+        let cluster = (&context.client, &context.hub, cluster_domain.as_str());
+        build_reach(cluster, pools.clone(), may_write, drifted, meter.clone())
     }))
 }
 
 /// Builds the access to Tyk for a process that writes only while `may_write` holds.
 pub fn build_reach(
-    client: &kube::Client,
+    (client, hub, cluster_domain): (&kube::Client, &WatchHub, &str),
     pools: Arc<Pools>,
     may_write: MayWrite,
     drifted: Drifted,
@@ -52,8 +58,14 @@ pub fn build_reach(
         meter,
         ..sync::SyncSettings::default()
     };
+    let pool = ActorPool::new(Arc::new(connector), drifted, may_write, settings);
+    let discovery = KubeDiscovery {
+        hub: hub.clone(),
+        namespace: client.default_namespace().to_owned(),
+        cluster_domain: cluster_domain.to_owned(),
+    };
     Reach {
-        sync: Arc::new(ActorPool::new(Arc::new(connector), drifted, may_write, settings)),
+        sync: Arc::new(Fleets::new(pool, Arc::new(discovery))),
         contexts: Arc::new(KubeContexts(client.clone())),
     }
 }

@@ -1,6 +1,6 @@
 //! Registers the controllers of Gateway API on Tyk, and connects the index to their queues. No decision lives here.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -8,7 +8,7 @@ use reconcile_kit::{
     Context, Controller, Operator,
     cache::{ApiState, Cached, Change, Handle, Listener, Origin, Scope, Selector},
     operator::ControllerBuilder,
-    run::{Unit, WorkQueue},
+    run::{Unit, WorkQueue, workqueue},
 };
 
 use super::{
@@ -18,12 +18,13 @@ use super::{
     gatewayclass::{self, ClassController, InUseFinalizer},
     httproute::{self, RouteController, RouteEffects},
     listenerset::{self, ListenerSetController},
+    managed::{self, ManagedController},
     status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
 };
 use crate::{
     Settings,
-    contexts::open_record,
+    contexts::{open_record, with_managed_planes},
     extension::Extension,
     index::{
         Caches, Feeding, Index,
@@ -59,7 +60,8 @@ pub struct Options {
     pub settings: Settings,
     /// `--tyk-cluster-id`
     pub cluster: Option<String>,
-    /// The ConfigMap that records where OperatorContexts led. `None` keeps the record in memory.
+    /// The ConfigMap that records where OperatorContexts led. `None` keeps the record in memory. Its namespace is
+    /// the operator's, to which managed data planes open their API.
     pub record: Option<Key>,
 }
 
@@ -84,12 +86,15 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         caches,
     };
     wiring.connect_queues();
-    operator = wiring.register_classes(operator);
-    operator = wiring.register_gateways(operator);
+    let (effects, sync) = wiring.build_route_effects(&reach);
+    operator = wiring.register_classes(operator, &sync);
+    operator = wiring.register_gateways(operator, &sync);
     if options.enabled && options.settings.extensions.has(Extension::ListenerSets) {
         operator = wiring.register_listener_sets(operator);
     }
-    let (effects, sync) = wiring.build_route_effects(&reach);
+    if options.enabled && options.settings.manages_data_planes {
+        operator = wiring.register_data_planes(operator);
+    }
     if let Some(prober) = sync.prober() {
         operator = wiring.register_contexts(operator, prober);
     }
@@ -156,10 +161,11 @@ impl Wiring<'_> {
             .waits_for(move || index.ready().boxed())
     }
 
-    fn register_classes(&self, operator: Operator) -> Operator {
+    fn register_classes(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
         let builder = operator.controller(ClassController {
             index: self.index.clone(),
             health: self.health.clone(),
+            sync: Arc::clone(sync),
         });
         self.attach_to_index(builder, &self.caches.classes)
             .effects(InUseFinalizer)
@@ -202,8 +208,8 @@ impl Wiring<'_> {
         }
     }
 
-    fn register_gateways(&self, operator: Operator) -> Operator {
-        let builder = operator.controller(GatewayController(self.index.clone()));
+    fn register_gateways(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
+        let builder = operator.controller(GatewayController(self.index.clone(), Arc::clone(sync)));
         self.attach_to_index(builder, &self.caches.gateways)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(gateway::CONTRACT)
@@ -224,6 +230,20 @@ impl Wiring<'_> {
         self.attach_to_index(builder, &self.caches.listener_sets)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(listenerset::CONTRACT)
+    }
+
+    fn register_data_planes(&self, operator: Operator) -> Operator {
+        let queue = self.context.queue::<ManagedController>();
+        let pods = managed::watch_pods(&self.context);
+        let on_pod = workqueue::map(&queue, managed::find_gateway);
+        self.index
+            .listen(Box::new(move |changes| enqueue(&queue, &changes.gateways)));
+        let namespace = self.options.record.as_ref().map(|key| key.namespace.clone());
+        let controller = ManagedController::new(&self.context, self.index.clone(), namespace);
+        let builder = self.attach_to_index(operator.controller(controller), &self.caches.gateways);
+        let kinds = managed::OWNED.into_iter();
+        let owning = kinds.fold(builder, |all, kind| all.owns_kind(kind, |_, _| true));
+        owning.watches_cache(&pods, on_pod).status(managed::CONTRACT)
     }
 
     fn register_routes(&self, operator: Operator, (effects, sync): RouteParts) -> Operator {
@@ -262,7 +282,17 @@ impl Wiring<'_> {
             index: self.index.clone(),
             controller: name.clone(),
         }));
+        let (classes, gateways) = (
+            context.queue::<ClassController>(),
+            context.queue::<GatewayController>(),
+        );
+        let caches = self.caches.clone();
+        sync.listen_to_reports(Box::new(move || {
+            classes.push_all(&caches.classes.store());
+            gateways.push_all(&caches.gateways.store());
+        }));
         let record = open_record(&context.client, self.options.record.clone());
+        let record = with_managed_planes(record, self.options.settings.manages_data_planes);
         let events = Arc::new(context.events::<RouteController>());
         let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
         let effects = Arc::new(effects);
@@ -273,14 +303,16 @@ impl Wiring<'_> {
     }
 
     /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
+    /// A Tyk without routes needs its marker, so every new connection is announced.
     fn follow_classes(&self, effects: Arc<RouteEffects>, sync: Arc<dyn Syncing>) {
         let (index, queue) = (self.index.clone(), self.context.queue::<RouteController>());
         let swept = Mutex::new(Vec::new());
         self.index.listen(Box::new(move |changes| {
-            if changes.classes.is_empty() {
+            if !changes.classes.is_empty() {
+                enqueue(&queue, &effects.unblock_routes(|_| true));
+            } else if changes.contexts.is_empty() && changes.gateways.is_empty() {
                 return;
             }
-            enqueue(&queue, &effects.unblock_routes(|_| true));
             let (current, mut swept) = (index.connections(), swept.lock());
             for connection in current.iter().filter(|one| !swept.contains(*one)) {
                 sync.sweep(connection);
@@ -366,5 +398,8 @@ impl Routes for IndexedRoutes {
     fn leads_to(&self, connection: &Connection) -> bool {
         let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
         self.index.is_context_in_use(&connection.context) || self.index.connections().iter().any(same)
+    }
+    fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
+        self.index.list_served(connection)
     }
 }

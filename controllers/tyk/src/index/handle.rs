@@ -163,9 +163,41 @@ impl Index {
         state.model().connections().cloned().collect()
     }
 
+    /// Returns the connection through which the routes of a Gateway are served.
+    pub(crate) fn gateway_connection(&self, key: &Key) -> Option<Arc<Connection>> {
+        self.0.state.lock().model().gateway_connection(key).cloned()
+    }
+
+    /// Lists the routes that want or keep APIs in a Tyk, and those whose verdict waits for an unread object; `None` until the routes
+    /// are known.
+    pub(crate) fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
+        if !*self.0.ready.borrow() {
+            return None;
+        }
+        let state = self.0.state.lock();
+        let model = state.model();
+        let is_there = |other: &Arc<Connection>| other.tyk() == connection.tyk();
+        let routes = model.routes().filter(|(key, verdict)| {
+            let mut keeping = verdict
+                .keep
+                .keys()
+                .filter_map(|gateway| model.gateway_connection(gateway));
+            verdict.apis.iter().any(|api| is_there(&api.connection))
+                || keeping.any(is_there)
+                || state.is_blocked(Kind::HttpRoute, key)
+        });
+        Some(routes.map(|(key, _)| key.clone()).collect())
+    }
+
     /// Whether a GatewayClass of this installation names an OperatorContext now, readable or not.
     pub(crate) fn is_context_in_use(&self, context: &Key) -> bool {
         self.0.state.lock().model().is_context_in_use(context)
+    }
+
+    /// Whether this Tyk was the managed data plane of a Gateway that has none now. False while that is not known.
+    pub(crate) fn is_plane_gone(&self, context: &Key, tyk: &str) -> bool {
+        let is_ready = *self.0.ready.borrow();
+        is_ready && self.0.state.lock().model().is_plane_gone(context, tyk)
     }
 
     /// The Secret that a context names.

@@ -2,11 +2,11 @@
 //! answer until every cache is synced and every object that answers name has been requested.
 //!
 //! After a watch is stopped and restarted, objects that it no longer lists count as deleted. The model gives no answer until
-//! that watch is synced.
+//! that watch is synced. After a panic, the model starts empty and gives no answer until every object has arrived again.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
-use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use indexmap::IndexMap;
 use kube::Client;
 use reconcile_kit::{
@@ -19,6 +19,7 @@ use reconcile_kit::{
 use serde_json::Value;
 use tokio::{
     sync::{Semaphore, oneshot},
+    task::JoinError,
     time::{Instant, sleep_until, timeout},
 };
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,7 @@ use super::{
 use crate::{
     Settings,
     extension::Extension,
+    model::Model,
     objects::{self, Event, Key, Kind, Object},
     verdict::Changes,
 };
@@ -55,13 +57,13 @@ impl Index {
     ) -> (Self, Feeding, Caches) {
         let caches = Caches::new(hub);
         let has_sets = settings.extensions.has(Extension::ListenerSets);
-        let index = Self::new(settings, cluster, Some(caches.clone()));
+        let index = Self::new(settings.clone(), cluster, Some(caches.clone()));
         let mut watches = Watches::new(hub, &caches, &index.0.inbox, &index.0.cluster);
         if has_sets {
             watches.add_optional(caches.listener_sets.clone());
         }
         let watches = Arc::new(watches);
-        let feed = Feed::new(index.clone(), client, watches.clone());
+        let feed = Feed::new(index.clone(), settings, client, watches.clone());
         let feeding = Feeding {
             feed: Arc::new(tokio::sync::Mutex::new(feed)),
             watches,
@@ -88,7 +90,8 @@ impl Feeding {
         self.watches.start()
     }
 
-    /// Feeds the index until `stop`, and calls `running` once it is ready. After `stop`, every answer is pending.
+    /// Feeds the index until `stop`, and calls `running` once it is ready. After `stop`, every answer is pending. Also
+    /// returns after a panic; the next call builds the model anew.
     pub async fn run(&self, stop: CancellationToken, running: impl FnOnce()) {
         let mut feed = self.feed.lock().await;
         let ready = feed.index.ready();
@@ -97,12 +100,16 @@ impl Feeding {
             running();
             std::future::pending::<()>().await;
         };
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = feed.run() => {}
-            () = report_running => {}
-        }
+        let has_panicked = tokio::select! {
+            () = stop.cancelled() => false,
+            ended = AssertUnwindSafe(feed.run()).catch_unwind() => ended.is_err(),
+            () = report_running => false,
+        };
         feed.close();
+        if has_panicked {
+            tracing::error!("the index of Gateway API objects panicked; it lists them again");
+            feed.start_over();
+        }
     }
 }
 
@@ -116,6 +123,8 @@ struct Source {
     /// Keys from before a stop that the restarted watch has not listed yet. The hub reports deletions across a relist, but not
     /// across a stop, which drops its store.
     stale: BTreeSet<Key>,
+    /// Keys whose objects the model lost in a panic, and that have not arrived again.
+    lost: BTreeSet<Key>,
 }
 
 /// The state of one of Gateway API's CRDs.
@@ -128,6 +137,7 @@ struct Crd {
 /// Applies queued watch events to the model in batches.
 struct Feed {
     index: Index,
+    settings: Settings,
     client: Client,
     watches: Arc<Watches>,
     sources: Vec<(Kind, Source)>,
@@ -153,7 +163,7 @@ fn names_contents(kind: Kind) -> bool {
 }
 
 impl Feed {
-    fn new(index: Index, client: Client, watches: Arc<Watches>) -> Self {
+    fn new(index: Index, settings: Settings, client: Client, watches: Arc<Watches>) -> Self {
         let sources = watches.kinds.iter().map(|kind| (*kind, Source::default()));
         Self {
             sources: sources.collect(),
@@ -168,6 +178,7 @@ impl Feed {
             reads: FuturesUnordered::new(),
             permits: Arc::new(Semaphore::new(CONCURRENT_READS)),
             index,
+            settings,
             client,
             watches,
         }
@@ -211,7 +222,7 @@ impl Feed {
     fn is_synced(&self) -> bool {
         self.sources
             .iter()
-            .all(|(_, source)| source.is_synced || source.is_absent)
+            .all(|(_, source)| (source.is_synced && source.lost.is_empty()) || source.is_absent)
     }
 
     /// Marks the index as not ready: without the feed, it must give no answers.
@@ -220,6 +231,27 @@ impl Feed {
         self.held = None;
         self.index.0.state.lock().close();
         self.index.0.ready.send_replace(false);
+    }
+
+    /// Empties the model, which a panic may have left half updated. The caches hold no specs, so the watches list again.
+    fn start_over(&mut self) {
+        let model = Model::new(self.settings.clone());
+        self.index.0.state.lock().start_over(model);
+        self.pending.clear();
+        self.reads.clear();
+        self.contents = Contents::new(Jitter::random());
+        for (at, (kind, source)) in self.sources.iter_mut().enumerate() {
+            source.lost.clone_from(&source.keys);
+            // An object may have lost its verdict with the events of the panic.
+            source
+                .keys
+                .iter()
+                .for_each(|key| self.reconciles.insert(*kind, key));
+            if !source.lost.is_empty() {
+                self.watches.refresh(at);
+            }
+        }
+        self.update_crd(0, |_| ());
     }
 
     fn handle_message(&mut self, message: Message) {
@@ -290,6 +322,7 @@ impl Feed {
         };
         source.keys.insert(key.clone());
         source.stale.remove(&key);
+        source.lost.remove(&key);
         if reconcile {
             self.reconciles.insert(kind, &key);
         }
@@ -316,6 +349,7 @@ impl Feed {
         };
         source.keys.remove(key);
         source.stale.remove(key);
+        source.lost.remove(key);
         // An EndpointSlice moves between its two watches when its labels change.
         let has_object = |(of, source): &(Kind, Source)| *of == kind && source.keys.contains(key);
         if self.sources.iter().any(has_object) {
@@ -433,9 +467,8 @@ impl Feed {
                         index.0.state.lock().apply(events.by_ref().take(LARGE_BATCH));
                     }
                 });
-                if let Err(error) = apply.await {
-                    // A bug, which the panic message locates. Later events are still applied.
-                    tracing::error!("applying events to the model failed: {error}");
+                if let Err(Ok(panic)) = apply.await.map_err(JoinError::try_into_panic) {
+                    std::panic::resume_unwind(panic);
                 }
             }
             if named {

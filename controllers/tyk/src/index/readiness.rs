@@ -32,6 +32,12 @@ impl GatedModel {
         }
     }
 
+    /// Replaces the model and makes every answer pending. The changes that are not published yet stay.
+    pub(super) fn start_over(&mut self, model: Model) {
+        (self.model, self.open) = (model, false);
+        self.unknown.clear();
+    }
+
     pub(super) fn model(&self) -> &Model {
         &self.model
     }
@@ -110,6 +116,12 @@ impl GatedModel {
 
     pub(super) fn context(&self, key: &Key) -> Option<&ContextVerdict> {
         self.contexts.get(key)
+    }
+
+    /// Whether an answer depends on an object that exists but is unread.
+    pub(super) fn is_blocked(&self, kind: Kind, key: &Key) -> bool {
+        let id = (kind, key.clone());
+        self.blocked.values().any(|blocked| blocked.contains(&id))
     }
 
     /// Returns the object that an answer waits for, if any.

@@ -52,6 +52,8 @@ pub(super) struct Watches {
     config_maps: Handle<WatchedConfigMap>,
     inbox: Inbox,
     starters: Vec<Box<dyn Fn() -> WatchGuard + Send + Sync>>,
+    /// One for each of `kinds`.
+    refreshers: Vec<Box<dyn Fn() + Send + Sync>>,
     listeners: Vec<WatchGuard>,
 }
 
@@ -98,6 +100,7 @@ impl Watches {
             config_maps: hub.metadata_as(&scope, &all),
             inbox: inbox.clone(),
             starters: Vec::new(),
+            refreshers: Vec::new(),
             listeners: Vec::new(),
         };
         watches.watch(own.classes.clone());
@@ -129,6 +132,20 @@ impl Watches {
         self.starters.iter().map(|start| start()).collect()
     }
 
+    /// Has a watch list its objects again, and send each one anew.
+    pub(super) fn refresh(&self, source: usize) {
+        if let Some(refresh) = self.refreshers.get(source) {
+            refresh();
+        }
+    }
+
+    /// Adds a watch of objects, and returns its position.
+    fn add_source<K: Cached>(&mut self, kind: Kind, handle: Handle<K>) -> usize {
+        self.kinds.push(kind);
+        self.refreshers.push(Box::new(move || handle.refresh()));
+        self.kinds.len() - 1
+    }
+
     /// Returns the resourceVersion in the watched metadata of a Secret or ConfigMap.
     pub(super) fn content_version(&self, kind: Kind, key: &Key) -> Option<String> {
         let (namespace, name) = (&key.namespace, &key.name);
@@ -155,8 +172,7 @@ impl Watches {
     }
 
     fn watch<M: Marker>(&mut self, handle: Handle<Watched<M>>) {
-        let source = self.kinds.len();
-        self.kinds.push(M::KIND);
+        let source = self.add_source(M::KIND, handle.clone());
         let contents = cached::is_read_on_demand(M::KIND);
         self.listen(handle, move |change| match change {
             Change::Applied { new, .. } if contents => Some(Message::Announced(M::KIND, new.key())),
@@ -178,8 +194,7 @@ impl Watches {
         handle: Handle<PartialObjectMeta<Namespace>>,
         cluster: Arc<OnceLock<String>>,
     ) {
-        let source = self.kinds.len();
-        self.kinds.push(Kind::Namespace);
+        let source = self.add_source(Kind::Namespace, handle.clone());
         self.listen(handle, move |change| match change {
             Change::Applied { new, .. } => {
                 let name = new.name_any();

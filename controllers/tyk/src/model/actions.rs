@@ -16,7 +16,7 @@ use crate::{
     extension::Extension,
     objects::{
         HttpRoute,
-        route::{BackendRef, Cors, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
+        route::{BackendRef, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
     },
     ranked::{Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, TykPort, count_segments},
     verdict::{OperationPlan, StaticRedirect, Target},
@@ -28,11 +28,60 @@ pub(super) struct Action {
     /// Tells the actions of a rule apart in ids. Empty for the last one, which has no checks.
     pub(super) label: String,
     pub(super) checks: Vec<RequestCheck>,
-    /// Answers a CORS preflight, which carries no credentials: the attached definition does not apply.
-    pub(super) is_preflight: bool,
+    pub(super) operation: OperationPlan,
+    /// Empty if there are hops.
+    pub(super) targets: Vec<Target>,
+    pub(super) hops: Vec<Hop>,
+    pub(super) leaf: Leaf,
+    /// The labels that the rule's actions gain when every backend has a weight.
+    pub(super) spare_labels: Vec<String>,
+}
+
+/// An API on the hop port that does a part of an action, behind the leaf's authentication.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Hop {
+    /// The index of its backend reference; `None` if it serves all of them.
+    pub(super) backend: Option<usize>,
+    pub(super) weight: u32,
     pub(super) operation: OperationPlan,
     pub(super) targets: Vec<Target>,
     pub(super) leaf: Leaf,
+}
+
+impl Action {
+    /// Moves the targets to a hop, unless the action has hops.
+    fn ensure_hop(&mut self) {
+        if self.hops.is_empty() {
+            self.hops.push(Hop {
+                weight: 1,
+                targets: std::mem::take(&mut self.targets),
+                leaf: plan_hop_leaf(&self.leaf, self.leaf.is_h2c),
+                ..Hop::default()
+            });
+        }
+    }
+
+    /// Moves the header changes, the time limit and the targets to hops, so that the leaf can serve other rules too.
+    pub(super) fn move_to_hops(&mut self) {
+        self.ensure_hop();
+        let request = std::mem::take(&mut self.operation.request_headers);
+        let response = std::mem::take(&mut self.operation.response_headers);
+        let timeout = self.leaf.timeout.take();
+        for Hop { operation, leaf, .. } in &mut self.hops {
+            operation.request_headers = chain_edits(&request, &operation.request_headers);
+            operation.response_headers = chain_edits(&response, &operation.response_headers);
+            leaf.timeout = timeout;
+        }
+    }
+}
+
+fn plan_hop_leaf(front: &Leaf, is_h2c: bool) -> Leaf {
+    Leaf {
+        keeps_path: true,
+        is_h2c,
+        interleaves: front.interleaves,
+        ..Leaf::default()
+    }
 }
 
 /// Plans the actions of a route's rules on one port of a Gateway's Tyk.
@@ -51,11 +100,12 @@ impl ActionPlanner<'_> {
         let filters = &rule.filters;
         let mut action = Action::default();
         action.operation.response_headers = filters.response_headers.clone().into();
-        let actions = if let Some(redirect) = &filters.redirect {
+        action.leaf.cors = filters.cors.clone().filter(|cors| !cors.origins.is_empty());
+        if let Some(redirect) = &filters.redirect {
             let (origin, status) = (self.find_origin(rule, redirect)?, redirect.status);
-            let mut location = String::new();
+            let (mut location, is_scripted) = (String::new(), self.gateway.abilities.runs_scripts);
             match (origin, &redirect.hostname, &redirect.path) {
-                (Some(origin), Some(host), Some(PathRewrite::Full(path))) => {
+                (Some(origin), Some(host), Some(PathRewrite::Full(path))) if !is_scripted => {
                     location = origin.format_url(host, path)
                 }
                 _ => {
@@ -64,26 +114,26 @@ impl ActionPlanner<'_> {
                         host: redirect.hostname.clone(),
                         port: origin.and_then(Origin::explicit_port),
                         path: redirect.path.clone(),
+                        is_scripted,
                     });
                 }
             }
             action.operation.redirect = Some(StaticRedirect { location, status });
-            vec![action]
-        } else {
-            action.operation.request_headers = filters.request_headers.clone().into();
-            if let Some(PathRewrite::Full(path)) = &filters.rewrite {
-                action.operation.full_path = Some(path.clone());
-            }
-            action.leaf.timeout = rule.timeout;
-            action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
-            self.split_by_backend(action, rule, resolved)
-        };
-        Ok(
-            match filters.cors.as_deref().filter(|cors| !cors.origins.is_empty()) {
-                Some(cors) => add_cors(actions, cors, self.gateway.abilities.raw_header_names),
-                None => actions,
-            },
-        )
+            return Ok(vec![action]);
+        }
+        action.operation.request_headers = filters.request_headers.clone().into();
+        if let Some(PathRewrite::Full(path)) = &filters.rewrite {
+            action.operation.full_path = Some(path.clone());
+        }
+        action.leaf.timeout = rule.timeout;
+        action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
+        let mut actions = self.plan_backends(action, rule, resolved);
+        // Tyk sends a changed Host only to a forward proxy, so the gateway acts as its own proxy, in HTTP/1.1.
+        for action in actions.iter_mut().filter(|_| filters.host.is_some()) {
+            action.ensure_hop();
+            (action.leaf.hop_port, action.leaf.is_h2c) = (self.gateway.abilities.hop_port, false);
+        }
+        Ok(actions)
     }
 
     /// Refuses a rule that exceeds a limit or needs a setting that the gateways lack.
@@ -169,67 +219,122 @@ impl ActionPlanner<'_> {
             })
     }
 
-    /// Gives each backend its own action if Tyk's load balancer cannot serve them: it has neither filters per target nor h2c.
-    fn split_by_backend(&self, action: Action, rule: &Rule, resolved: &[Resolved]) -> Vec<Action> {
+    /// Tyk's load balancer has neither filters per target nor two protocols. Where backends differ in these, it balances over a
+    /// hop for each; without a hop port, each gets an action and a random share.
+    fn plan_backends(&self, mut action: Action, rule: &Rule, resolved: &[Resolved]) -> Vec<Action> {
         let namespace = &self.route.meta.key.namespace;
-        let backends = rule
-            .backends
-            .iter()
-            .zip(resolved)
-            .filter(|(backend, _)| backend.weight > 0);
-        let backends: Vec<(&BackendRef, &Resolved, bool)> = backends
-            .map(|(backend, found)| {
-                (
-                    backend,
-                    found,
-                    found.is_ok() && backend::is_h2c(self.view, namespace, backend),
-                )
+        let all = rule.backends.iter().zip(resolved).enumerate();
+        let all: Vec<Backend<'_>> = all
+            .map(|(index, (reference, found))| Backend {
+                index,
+                reference,
+                found,
+                is_h2c: found
+                    .is_ok()
+                    .then(|| backend::is_h2c(self.view, namespace, reference)),
             })
             .collect();
-        if !backends
-            .iter()
-            .any(|(backend, _, is_h2c)| backend.filters.is_some() || *is_h2c)
-        {
-            let targets = weights::targets_of(rule.backends.iter().zip(resolved));
-            return vec![Action { targets, ..action }];
+        let weighted: Vec<&Backend<'_>> = all.iter().filter(|one| one.reference.weight > 0).collect();
+        let has_hop_port = self.gateway.abilities.hop_port.is_some();
+        if !has_hop_port && differ(all.iter()) {
+            action.spare_labels = (weighted.len().max(1)..all.len())
+                .map(|count| label_slice(count - 1))
+                .collect();
         }
-        let total: u64 = backends
-            .iter()
-            .map(|(backend, ..)| u64::from(backend.weight))
-            .sum();
-        let (mut sum, mut bound, mut actions) = (0, 0, Vec::new());
-        for (index, (backend, found, is_h2c)) in backends.iter().enumerate() {
-            let mut action = action.clone();
-            action.targets = weights::targets_of([(*backend, *found)]);
-            action.leaf.is_h2c = *is_h2c;
-            if let Some(filters) = &backend.filters {
-                let operation = &mut action.operation;
-                chain_edits(
-                    Arc::make_mut(&mut operation.request_headers),
-                    &filters.request_headers,
-                );
-                chain_edits(
-                    Arc::make_mut(&mut operation.response_headers),
-                    &filters.response_headers,
-                );
-            }
-            let later = u32::try_from(backends.len() - index - 1).unwrap_or_default();
-            if later > 0 {
-                // Every backend gets at least one slice.
-                sum += u64::from(backend.weight);
-                let exact = u32::try_from(sum * u64::from(SLICES) / total).unwrap_or(SLICES);
-                bound = exact.max(bound + 1).min(SLICES - later);
-                action.checks.push(RequestCheck::SliceBelow(bound));
-                action.label = format!("backend-{index}");
-            }
-            actions.push(action);
+        let speaks = |is_h2c: bool| weighted.iter().any(|one| one.is_h2c == Some(is_h2c));
+        action.leaf.is_h2c = speaks(true) && !speaks(false);
+        if !differ(weighted.iter().copied()) {
+            action.targets = weights::targets_of(rule.backends.iter().zip(resolved));
+            return vec![action];
         }
-        actions
+        if has_hop_port && weighted.len() > 1 {
+            let hop = |one: &&Backend<'_>| Hop {
+                backend: Some(one.index),
+                weight: one.reference.weight,
+                operation: one.apply_filters(&OperationPlan::default()),
+                targets: weights::targets_of([(one.reference, one.found)]),
+                leaf: plan_hop_leaf(&action.leaf, one.is_h2c == Some(true)),
+            };
+            action.hops = weighted.iter().map(hop).collect();
+            return vec![action];
+        }
+        let spare_labels = std::mem::take(&mut action.spare_labels);
+        let slices = weighted
+            .iter()
+            .zip(list_slices(rule))
+            .map(|(one, (label, checks))| Action {
+                spare_labels: if label.is_empty() {
+                    spare_labels.clone()
+                } else {
+                    Vec::new()
+                },
+                label,
+                checks,
+                operation: one.apply_filters(&action.operation),
+                targets: weights::targets_of([(one.reference, one.found)]),
+                hops: Vec::new(),
+                leaf: Leaf {
+                    is_h2c: one.is_h2c == Some(true),
+                    ..action.leaf.clone()
+                },
+            });
+        slices.collect()
     }
 }
 
-/// Makes `edit` also do what `later` does afterwards.
-fn chain_edits(edit: &mut HeaderEdit, later: &HeaderEdit) {
+/// A backend reference with what is known about its Service.
+struct Backend<'a> {
+    index: usize,
+    reference: &'a BackendRef,
+    found: &'a Resolved,
+    /// `None` if the reference is not resolved.
+    is_h2c: Option<bool>,
+}
+
+impl Backend<'_> {
+    fn apply_filters(&self, operation: &OperationPlan) -> OperationPlan {
+        let Some(filters) = &self.reference.filters else {
+            return operation.clone();
+        };
+        OperationPlan {
+            request_headers: chain_edits(&operation.request_headers, &filters.request_headers),
+            response_headers: chain_edits(&operation.response_headers, &filters.response_headers),
+            ..operation.clone()
+        }
+    }
+}
+
+/// Whether one load balancer cannot serve these backends.
+fn differ<'a>(backends: impl Iterator<Item = &'a Backend<'a>> + Clone) -> bool {
+    let speaks = |is_h2c: bool| backends.clone().any(|one| one.is_h2c == Some(is_h2c));
+    backends.clone().any(|one| one.reference.filters.is_some()) || (speaks(true) && speaks(false))
+}
+
+pub(super) fn label_slice(index: usize) -> String {
+    format!("backend-{index}")
+}
+
+/// Lists the label and the checks of each backend that has a weight, for an action each.
+pub(super) fn list_slices(rule: &Rule) -> Vec<(String, Vec<RequestCheck>)> {
+    let weights = rule.backends.iter().map(|backend| u64::from(backend.weight));
+    let weights: Vec<u64> = weights.filter(|weight| *weight > 0).collect();
+    let total: u64 = weights.iter().sum();
+    let (mut sum, mut bound, mut slices) = (0, 0, Vec::new());
+    for (index, weight) in weights.iter().enumerate().take(weights.len().saturating_sub(1)) {
+        // Every backend gets at least one slice.
+        let later = u32::try_from(weights.len() - index - 1).unwrap_or_default();
+        sum += weight;
+        let exact = u32::try_from(sum * u64::from(SLICES) / total).unwrap_or(SLICES);
+        bound = exact.max(bound + 1).min(SLICES - later);
+        slices.push((label_slice(index), vec![RequestCheck::SliceBelow(bound)]));
+    }
+    slices.push(Default::default());
+    slices
+}
+
+/// Returns the edit that does what `first` does, and then what `later` does.
+fn chain_edits(first: &HeaderEdit, later: &HeaderEdit) -> Arc<HeaderEdit> {
+    let mut edit = first.clone();
     let is_replaced = |name: &String| later.remove.contains(name) || later.set.contains_key(name);
     edit.set.retain(|name, _| !is_replaced(name));
     edit.add.retain(|name, _| !is_replaced(name));
@@ -242,73 +347,5 @@ fn chain_edits(edit: &mut HeaderEdit, later: &HeaderEdit) {
             .and_modify(|first| *first = format!("{first},{value}"))
             .or_insert_with(|| value.clone());
     }
-}
-
-/// Puts the preflights and the actions for an allowed origin in front of the plain actions. Tyk's own CORS answers every
-/// OPTIONS request, and words its headers differently from Gateway API.
-fn add_cors(plain: Vec<Action>, cors: &Cors, can_add: bool) -> Vec<Action> {
-    let allow = |mut action: Action| {
-        action.label = format!("cors{}", action.label);
-        action.checks.push(RequestCheck::Origin(cors.origins.clone()));
-        action.leaf.echoes.push(("Access-Control-Allow-Origin", "Origin"));
-        let edit = Arc::make_mut(&mut action.operation.response_headers);
-        // With credentials, a browser reads `*` as the name of a header.
-        let exposed = cors
-            .exposed
-            .iter()
-            .filter(|name| !(cors.allows_credentials && *name == "*"));
-        set_list(edit, "Access-Control-Expose-Headers", exposed);
-        if cors.allows_credentials {
-            set_list(edit, "Access-Control-Allow-Credentials", ["true"]);
-        }
-        // Setting `Vary` would drop the backend's own, which may keep private answers out of caches.
-        if can_add {
-            edit.add
-                .entry("Vary".to_owned())
-                .or_insert_with(|| "Origin".to_owned());
-        }
-        action
-    };
-    // A preflight of another origin gets the same answer without the headers.
-    let mut refused = Action {
-        label: "preflight".to_owned(),
-        checks: vec![RequestCheck::Preflight],
-        is_preflight: true,
-        ..Action::default()
-    };
-    let (location, status) = (String::new(), 204);
-    refused.operation.redirect = Some(StaticRedirect { location, status });
-    let mut preflight = allow(refused.clone());
-    let edit = Arc::make_mut(&mut preflight.operation.response_headers);
-    set_list(edit, "Access-Control-Max-Age", [cors.max_age.to_string()]);
-    for (list, name, asked) in [
-        (
-            &cors.methods,
-            "Access-Control-Allow-Methods",
-            "Access-Control-Request-Method",
-        ),
-        (
-            &cors.headers,
-            "Access-Control-Allow-Headers",
-            "Access-Control-Request-Headers",
-        ),
-    ] {
-        match list.iter().any(|entry| entry == "*") {
-            true => preflight.leaf.echoes.push((name, asked)),
-            false => set_list(edit, name, list),
-        }
-    }
-    let allowed: Vec<Action> = plain.iter().cloned().map(allow).collect();
-    [vec![preflight, refused], allowed, plain].concat()
-}
-
-fn set_list(edit: &mut HeaderEdit, name: &str, values: impl IntoIterator<Item = impl AsRef<str>>) {
-    let values: Vec<String> = values
-        .into_iter()
-        .map(|value| value.as_ref().to_owned())
-        .collect();
-    if !values.is_empty() {
-        edit.remove.remove(name);
-        edit.set.insert(name.to_owned(), values.join(", "));
-    }
+    edit.into()
 }

@@ -120,7 +120,7 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
     };
     let is_headless = service.cluster_ip.as_deref() == Some("None");
     let protocol = found.app_protocol.as_deref().unwrap_or_default();
-    if let Err(why) = check_protocol(view, protocol, is_headless) {
+    if let Err(why) = check_protocol(view, protocol) {
         let message = format!("port {port} of Service {key} has appProtocol {protocol}; {why}");
         return Err(("UnsupportedProtocol", message));
     }
@@ -132,14 +132,13 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
     Ok(vec![Some(format!("{name}.{namespace}.svc.{domain}:{port}"))])
 }
 
-fn check_protocol(view: &View<'_>, protocol: &str, is_headless: bool) -> Result<(), &'static str> {
+fn check_protocol(view: &View<'_>, protocol: &str) -> Result<(), &'static str> {
+    // Names of services ignore case.
     match (
-        protocol,
+        protocol.to_ascii_lowercase().as_str(),
         view.settings.extensions.has(Extension::BackendProtocols),
     ) {
-        ("" | "http", _) | (WEBSOCKET, true) => Ok(()),
-        (H2C, true) if is_headless => Err("Tyk cannot balance h2c, so use a Service with a cluster IP"),
-        (H2C, true) => Ok(()),
+        ("" | "http", _) | (H2C | WEBSOCKET, true) => Ok(()),
         (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),
         (_, true) => Err("only http, kubernetes.io/h2c and kubernetes.io/ws are supported"),
         (_, false) => Err("only http is supported"),
@@ -150,7 +149,13 @@ fn check_protocol(view: &View<'_>, protocol: &str, is_headless: bool) -> Result<
 pub(super) fn is_h2c(view: &View<'_>, namespace: &str, backend: &BackendRef) -> bool {
     let key = Key::new(backend.namespace.as_deref().unwrap_or(namespace), &backend.name);
     let mut ports = view.service(&key).into_iter().flat_map(|service| &service.ports);
-    ports.any(|port| Some(port.port) == backend.port && port.app_protocol.as_deref() == Some(H2C))
+    ports.any(|port| {
+        Some(port.port) == backend.port
+            && port
+                .app_protocol
+                .as_ref()
+                .is_some_and(|name| name.eq_ignore_ascii_case(H2C))
+    })
 }
 
 /// Ready addresses of a headless Service, each once.

@@ -26,10 +26,12 @@ pub(super) struct ApiAddress {
     pub(super) path: Box<str>,
 }
 
-/// A route that claims an address through a Gateway. Ordered by precedence: oldest route, then its namespace and name, then
-/// the position of the Gateway in its parentRefs.
+/// A route that claims an address through a Gateway. Ordered by precedence: the most specific hostname, the oldest route, its
+/// namespace and name, the position of the Gateway in its parentRefs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Claimant {
+    /// Above 0 if the route names the host by a wildcard that its listener narrows.
+    pub(super) breadth: usize,
     pub(super) created: i64,
     pub(super) route: Key,
     pub(super) index: usize,
@@ -150,6 +152,7 @@ mod tests {
             0..4_usize,
         )
             .prop_map(|(open_source, tags, index)| Claimant {
+                breadth: 0,
                 created: 0,
                 route: Key::new("shop", "r"),
                 index,

@@ -8,7 +8,7 @@ use super::{
     connection,
     data_planes::{self, PortPlan},
     facts::{Abilities, ClassAnswer, ClassFacts, Plane, PlaneEntry, Unusable},
-    features,
+    features, managed,
     store::is_context_ref,
     text,
     view::View,
@@ -71,24 +71,31 @@ pub(super) fn evaluate(
         } else {
             facts.ignores_entries = !context.entries.is_empty() || !context.entry_problems.is_empty();
         }
+        managed::adopt_class(view, context, &mut facts);
     }
-    let accepted = match &facts.connection {
-        Ok(_) => {
+    let is_managed = facts.managed.is_some();
+    let accepted = match facts.connection.as_ref().err().filter(|_| !is_managed) {
+        None => {
             // A fault of one data plane must not stop the Gateways of the others.
             let managed = format!("managed by {}", view.settings.controller_name);
             let message = text::list(std::iter::once(managed).chain(faults));
             Condition::new("Accepted", true, "Accepted", message)
         }
-        Err(Unusable::Unreadable(why) | Unusable::Environment(why)) => {
+        Some(Unusable::Unreadable(why) | Unusable::Environment(why)) => {
             Condition::new("Accepted", false, "InvalidParameters", why.clone())
         }
     };
-    let websockets = context.is_ok_and(|context| context.gateway.websockets);
+    let websockets = is_managed || context.is_ok_and(|context| context.gateway.websockets);
     let verdict = ClassVerdict {
         conditions: std::iter::once(accepted)
             .chain(bundles.map(supported_version))
             .collect(),
-        supported_features: features::list_supported(view.settings.extensions, facts.abilities, websockets),
+        supported_features: features::list_supported(
+            view.settings.extensions,
+            facts.abilities,
+            websockets,
+            is_managed,
+        ),
         in_use,
     };
     ClassAnswer { verdict, facts }
@@ -119,6 +126,7 @@ fn resolve_context(
         entries: Vec::new(),
         context: None,
         ignores_entries: false,
+        managed: None,
     }
 }
 

@@ -4,7 +4,7 @@ use super::text;
 use crate::{
     digest::hash_fields,
     objects::{Fingerprint, Key, OperatorContext, Secret, context::ConnectionFields},
-    verdict::{Connection, Mode},
+    verdict::{Connection, FleetSettings, Mode},
 };
 
 /// Resolves the connection of a context; a Secret's value overrides `env`. `find_secret` returns a Secret or why it is absent.
@@ -67,10 +67,13 @@ pub(super) fn resolve<'a>(
         if insecure { "insecure" } else { "" },
     ];
     let lists = [users, groups].map(|list| [&[list.len().to_string()], list].concat());
+    let fleet = read_fleet_settings(context, mode);
+    let fleet_text = (fleet != FleetSettings::default()).then(|| format!("{fleet:?}"));
     let fingerprint = hash_fields(
         fields
             .into_iter()
-            .chain(lists.iter().flatten().map(String::as_str)),
+            .chain(lists.iter().flatten().map(String::as_str))
+            .chain(fleet_text.as_deref()),
         16,
     );
     Ok(Connection {
@@ -79,7 +82,17 @@ pub(super) fn resolve<'a>(
         mode,
         context: context.key.clone(),
         fingerprint: Fingerprint(fingerprint),
+        fleet,
     })
+}
+
+fn read_fleet_settings(context: &OperatorContext, mode: Mode) -> FleetSettings {
+    let service = context.gateway.control_service.as_ref();
+    FleetSettings {
+        has_marker: context.gateway.readiness_marker && mode == Mode::OpenSource,
+        service: service
+            .map(|(name, namespace)| Key::new(namespace.as_ref().unwrap_or(&context.key.namespace), name)),
+    }
 }
 
 /// Resolves the connection of a context, whether or not a class names the context. `secret` is the Secret that its secretRef

@@ -9,8 +9,9 @@ use super::{
 };
 use crate::{
     extension::Extension,
+    managed,
     objects::{GatewayClass, Key},
-    verdict::{Connection, ContextState, ContextVerdict},
+    verdict::{Connection, ContextState, ContextVerdict, PlaneDemand},
 };
 
 impl Model {
@@ -34,6 +35,8 @@ impl Model {
                 let state = match facts {
                     None => ContextState::Foreign,
                     Some(_) if is_pending(name) => ContextState::Unread,
+                    // The context holds no connection to probe.
+                    Some(facts) if facts.managed.is_some() => ContextState::Foreign,
                     Some(facts) => find_state(facts, &name.name, &key, position == 0),
                 };
                 let verdict = verdicts.entry(key).or_default();
@@ -42,6 +45,26 @@ impl Model {
             }
         }
         verdicts
+    }
+
+    /// Returns the connections to the managed data planes.
+    pub(super) fn managed_connections(&self) -> impl Iterator<Item = &Arc<Connection>> {
+        let gateways = self.answers.gateways.values();
+        let planes = gateways.filter(|answer| answer.verdict.demand != PlaneDemand::None);
+        planes.filter_map(|answer| answer.facts.connection.as_ref().ok())
+    }
+
+    /// Whether `tyk` ([`Connection::digest`]) is the managed data plane of this context, and no Gateway has it now. Its Pods
+    /// are then gone or going, and their APIs with them.
+    pub(crate) fn is_plane_gone(&self, context: &Key, tyk: &str) -> bool {
+        if !self.settings.manages_data_planes || managed::locate_tyk(context).digest() != tyk {
+            return false;
+        }
+        let later = self.answers.gateways.range(Key::new(&context.namespace, "")..);
+        let mut neighbours = later.take_while(|(key, _)| key.namespace == context.namespace);
+        !neighbours.any(|(key, answer)| {
+            answer.verdict.demand != PlaneDemand::None && managed::name_objects(key) == *context
+        })
     }
 
     /// Returns the context of a class, then those of `spec.dataPlanes`. Another installation may have that extension.

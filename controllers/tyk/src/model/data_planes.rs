@@ -11,6 +11,7 @@ use super::{
 use crate::{
     Settings,
     extension::Extension,
+    managed,
     objects::{
         Gateway, Key, OperatorContext,
         data_planes::{GatewaySettings, PortMapping},
@@ -63,6 +64,7 @@ pub(super) fn read_abilities(
     Abilities {
         raw_header_names: declared.raw_header_names,
         hop_port,
+        runs_scripts: declared.javascript,
     }
 }
 
@@ -134,6 +136,9 @@ pub(super) fn select<'a>(
 /// Returns the port that Tyk opens for a listener (`None` for the main port), or why the listener has none. An entry with
 /// ports never falls back to the main port, which other Gateways share.
 pub(super) fn find_tyk_port(entry: Option<&PlaneEntry>, listener: &Listener) -> Result<Option<u16>, String> {
+    if entry.is_some_and(|entry| entry.class.managed.is_some()) {
+        return managed::map_port(listener.port).map(Some);
+    }
     let Some(PlaneEntry { origin, ports, .. }) = entry.filter(|entry| !entry.ports.is_empty()) else {
         return Ok(None);
     };

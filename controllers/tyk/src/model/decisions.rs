@@ -5,13 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
     sync::Arc,
 };
 
-use super::{claims::Claimant, host};
+use super::{claims::Claimant, place::Place};
 use crate::{
-    objects::Key,
+    objects::{Key, pattern::PathPattern},
     ranked::{Branch, PathKind, RequestCheck, count_segments},
 };
 
@@ -51,110 +50,6 @@ impl Load {
     }
 }
 
-/// A host and path on one port of one Tyk.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
-    site: Arc<str>,
-    /// Reversed, so that the hosts under a wildcard are neighbours. Empty for any host.
-    host: Box<str>,
-    path: Box<str>,
-    kind: PathKind,
-}
-
-fn reverse(text: &str) -> String {
-    text.chars().rev().collect()
-}
-
-impl Place {
-    pub(super) fn new(site: &Arc<str>, host: Option<&str>, path: &str, kind: PathKind) -> Self {
-        Self {
-            site: Arc::clone(site),
-            host: reverse(host.unwrap_or_default()).into(),
-            path: path.into(),
-            kind,
-        }
-    }
-
-    fn with_path(&self, path: &str, kind: PathKind) -> Self {
-        Self {
-            path: path.into(),
-            kind,
-            ..self.clone()
-        }
-    }
-
-    /// Lists the same path on each host that covers this host, the most specific first.
-    fn list_wider_hosts(&self) -> Vec<Self> {
-        if self.host.is_empty() {
-            return Vec::new();
-        }
-        let wildcards = host::covering_wildcards(&reverse(&self.host));
-        let hosts = wildcards
-            .iter()
-            .map(|wildcard| Some(wildcard.as_str()))
-            .chain([None]);
-        hosts
-            .map(|host| Self::new(&self.site, host, &self.path, self.kind))
-            .collect()
-    }
-
-    /// Lists this place and those of its host that take all its requests, by precedence.
-    fn list_enclosing(&self) -> Vec<Self> {
-        let mut places = Vec::new();
-        if self.kind == PathKind::Exact {
-            places.push(self.clone());
-        }
-        let mut path = self.path.trim_end_matches('/');
-        while let Some((parent, _)) = path.rsplit_once('/') {
-            places.push(self.with_path(path, PathKind::Prefix));
-            path = parent;
-        }
-        places.extend([PathKind::Prefix, PathKind::Rest].map(|kind| self.with_path("/", kind)));
-        places
-    }
-
-    /// Whether this place takes all paths of `other`. Ignores hosts.
-    fn encloses(&self, other: &Self) -> bool {
-        match self.kind {
-            PathKind::Exact => other.kind == PathKind::Exact && other.path == self.path,
-            _ => {
-                let rest = other.path.strip_prefix(self.path.trim_end_matches('/'));
-                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-            }
-        }
-    }
-
-    /// Finds the other places of this host whose paths lie inside of this place.
-    fn find_enclosed<'a, T>(&self, places: &'a BTreeMap<Self, T>) -> impl Iterator<Item = &'a Self> {
-        let later = places.range((Bound::Excluded(self), Bound::Unbounded));
-        let near = later.map(|(place, _)| place).take_while(move |place| {
-            (&place.site, &place.host) == (&self.site, &self.host)
-                && self.kind != PathKind::Exact
-                && place.path.starts_with(&*self.path)
-        });
-        near.filter(move |place| self.encloses(place))
-    }
-
-    /// Finds the places of more specific hosts that share requests with this place.
-    fn find_on_narrower_hosts<'a, T>(&self, places: &'a BTreeMap<Self, T>) -> impl Iterator<Item = &'a Self> {
-        let suffix = self.host.strip_suffix('*').or(self.host.is_empty().then_some(""));
-        // No host character sorts before `+` but `*`, so the range starts behind this host's own places.
-        let start = suffix.map(|suffix| {
-            Self::new(
-                &self.site,
-                Some(&reverse(&format!("{suffix}+"))),
-                "",
-                PathKind::Rest,
-            )
-        });
-        let later = start.into_iter().flat_map(|start| places.range(start..));
-        let under = later.map(|(place, _)| place).take_while(move |place| {
-            place.site == self.site && suffix.is_some_and(|suffix| place.host.starts_with(suffix))
-        });
-        under.filter(move |place| self.encloses(place) || place.encloses(self))
-    }
-}
-
 /// One match of a route on one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Contribution {
@@ -166,12 +61,21 @@ pub(super) struct Contribution {
     pub(super) specificity: (bool, bool, usize, usize),
     /// Empty for a guard.
     pub(super) branches: Vec<Branch>,
+    /// The match takes only some requests of its place, or spreads them over several leaves.
+    pub(super) is_conditional: bool,
+    /// Its leaf is reached through a selector, unless the route has the place to itself.
+    pub(super) has_selector: bool,
+    pub(super) pattern: Option<Box<PathPattern>>,
 }
 
 impl Contribution {
-    /// Whether the match needs a selector.
-    pub(super) fn is_conditional(&self) -> bool {
-        self.branches.iter().any(|branch| !branch.is_unconditional())
+    fn list_checks(&self) -> impl Iterator<Item = &RequestCheck> {
+        self.branches.iter().flat_map(|branch| &branch.checks)
+    }
+
+    /// Returns the regular expression of a match that has a selector for that expression alone, above the place's other APIs.
+    pub(super) fn find_confinement(&self) -> Option<&PathPattern> {
+        self.pattern.as_deref().filter(|pattern| pattern.listen.is_some())
     }
 
     fn age(&self) -> (&Claimant, (usize, usize)) {
@@ -183,6 +87,15 @@ impl Contribution {
 struct Admission {
     contribution: Arc<Contribution>,
     is_admitted: bool,
+}
+
+/// What the selector of a place does to the requests that it passes on to other matches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Passage {
+    /// Requests go on to the matches of other places.
+    falls_through: bool,
+    /// The selector has context variables.
+    pub(super) reads_forms: bool,
 }
 
 /// The decision list of a selector.
@@ -200,6 +113,8 @@ pub(super) struct Decisions {
     places: BTreeMap<Place, Vec<Admission>>,
     /// The routes that have a selector, by place.
     selectors: BTreeMap<Place, BTreeSet<Key>>,
+    /// The places whose selector gets requests that its conditions do not select.
+    passages: BTreeMap<Place, Passage>,
     unsettled: BTreeSet<Place>,
 }
 
@@ -256,13 +171,11 @@ impl Decisions {
                     let copies = guards.entry(Arc::clone(tags)).or_default();
                     *copies += 1;
                     *copies <= GUARD_COPIES
-                } else if entry.contribution.is_conditional() {
-                    let fits = load.try_add(&entry.contribution.branches, PLACE_LIMIT);
-                    owners.extend(fits.then(|| route.clone()));
-                    fits
                 } else {
-                    true
+                    !entry.contribution.is_conditional
+                        || load.try_add(&entry.contribution.branches, PLACE_LIMIT)
                 };
+                owners.extend((is_admitted && entry.contribution.has_selector).then(|| route.clone()));
                 if std::mem::replace(&mut entry.is_admitted, is_admitted) != is_admitted {
                     affected.insert(route.clone());
                 }
@@ -277,6 +190,7 @@ impl Decisions {
             );
         }
         for place in &changed {
+            self.update_passage(place, &mut affected);
             // A selector of a shorter path never gets the requests of this place, so it does not list them.
             let readers = std::iter::once(place)
                 .chain(place.find_enclosed(&self.selectors))
@@ -291,6 +205,68 @@ impl Decisions {
         affected
     }
 
+    fn list_admitted(&self, place: &Place) -> impl Iterator<Item = &Contribution> + Clone {
+        let entries = self.places.get(place).into_iter().flatten();
+        entries
+            .filter(|entry| entry.is_admitted)
+            .map(|entry| &*entry.contribution)
+    }
+
+    /// Records the passage of a place. If it changed, adds the routes whose requests pass there to `affected`.
+    fn update_passage(&mut self, place: &Place, affected: &mut BTreeSet<Key>) {
+        let all = self
+            .list_admitted(place)
+            .filter(|one| one.find_confinement().is_none());
+        let new = all.clone().any(|one| one.has_selector).then(|| Passage {
+            falls_through: all.clone().all(|one| one.is_conditional),
+            reads_forms: all
+                .clone()
+                .flat_map(Contribution::list_checks)
+                .any(RequestCheck::needs_variables),
+        });
+        drop(all);
+        let old = self.passages.get(place).copied();
+        if old == new {
+            return;
+        }
+        super::store::set_entry(&mut self.passages, place.clone(), new);
+        let mut reached = vec![place.clone()];
+        if old.iter().chain(&new).any(|passage| passage.falls_through) {
+            reached.extend(place.list_enclosing());
+            for wider in place.list_wider_hosts() {
+                reached.extend(wider.list_enclosing());
+                reached.extend(wider.find_enclosed(&self.places).cloned());
+            }
+        }
+        let owners = reached.iter().flat_map(|place| self.list_admitted(place));
+        affected.extend(owners.map(|one| one.claimant.route.clone()));
+    }
+
+    /// Lists the passages that requests for the matches of a place may take, with or without that of the place itself.
+    pub(super) fn list_passages<'a>(
+        &'a self,
+        place: &'a Place,
+        with_own: bool,
+    ) -> impl Iterator<Item = Passage> {
+        let others = place
+            .find_enclosed(&self.passages)
+            .chain(place.find_on_narrower_hosts(&self.passages));
+        let others = others.filter_map(move |other| {
+            let passage = self.passages.get(other).filter(|passage| passage.falls_through)?;
+            Some(Passage {
+                // A selector tests the path for a place that takes only some of its requests.
+                reads_forms: passage.reads_forms || !place.encloses(other),
+                ..*passage
+            })
+        });
+        self.passages
+            .get(place)
+            .filter(|_| with_own)
+            .copied()
+            .into_iter()
+            .chain(others)
+    }
+
     /// Whether a contribution fits under [`PLACE_LIMIT`], or is one of the first copies of its guard.
     pub(super) fn is_admitted(&self, contribution: &Contribution) -> bool {
         let entries = self
@@ -301,9 +277,18 @@ impl Decisions {
         entries.get(at).is_some_and(|entry| entry.is_admitted)
     }
 
-    /// Builds the decision list for the requests that reach `place` on the data plane of `viewer`. The checks of other places
+    /// Builds the decision list for the requests that reach the selector of `own`. The checks of other places
     /// get at most `room` bytes.
-    pub(super) fn build_list(&self, place: &Place, viewer: &Claimant, room: usize) -> DecisionList {
+    pub(super) fn build_list(&self, own: &Contribution, room: usize) -> DecisionList {
+        let (place, confinement) = (&own.place, own.find_confinement());
+        let beginning = confinement.map_or(&*place.path, |pattern| &pattern.beginning);
+        // Without a confinement, the selectors of the place's expressions have taken their requests.
+        let is_reached = |one: &&Contribution| {
+            one.pattern
+                .as_ref()
+                .is_none_or(|pattern| pattern.may_match(beginning))
+                && (confinement.is_some() || one.place != *place || one.find_confinement().is_none())
+        };
         let limit = Load {
             bytes: room.min(FALL_THROUGH_LIMIT.bytes),
             ..FALL_THROUGH_LIMIT
@@ -325,8 +310,12 @@ impl Decisions {
             sources.sort_by_key(|source| std::cmp::Reverse((count_segments(&source.path), source.kind)));
             sources.extend(on_host.list_enclosing());
             for source in sources {
-                for contribution in self.list_by_precedence(&source, viewer) {
-                    let branches = narrow_branches(contribution, place);
+                for contribution in self
+                    .list_by_precedence(&source, &own.claimant)
+                    .into_iter()
+                    .filter(is_reached)
+                {
+                    let branches = narrow_branches(contribution, place, confinement);
                     list.is_cut = source != *place && !load.try_add(&branches, limit);
                     if list.is_cut {
                         return list;
@@ -343,11 +332,8 @@ impl Decisions {
     }
 
     fn list_by_precedence(&self, place: &Place, viewer: &Claimant) -> Vec<&Contribution> {
-        let entries = self.places.get(place).into_iter().flatten();
-        let admitted = entries
-            .filter(|entry| entry.is_admitted)
-            .map(|entry| &*entry.contribution);
-        let mut found: Vec<&Contribution> = admitted
+        let mut found: Vec<&Contribution> = self
+            .list_admitted(place)
             .filter(|one| one.claimant.shares_data_plane(viewer))
             .collect();
         // The sort is stable, so age decides among equals.
@@ -358,13 +344,23 @@ impl Decisions {
     /// Counts the places in use.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.places.len() + self.selectors.len()
+        self.places.len() + self.selectors.len() + self.passages.len()
     }
 }
 
-/// Adds a check of the path to the branches of a contribution that takes only some of the requests of `place`.
-fn narrow_branches(contribution: &Contribution, place: &Place) -> Vec<Branch> {
+/// Adds a check of the path to the branches of a contribution that takes only some of the requests of `place`, and
+/// drops the check that the selector's listen path has made.
+fn narrow_branches(
+    contribution: &Contribution,
+    place: &Place,
+    confinement: Option<&PathPattern>,
+) -> Vec<Branch> {
     let (own, mut branches) = (&contribution.place, contribution.branches.clone());
+    if let Some(made) = confinement.map(|pattern| RequestCheck::PathRegex(pattern.regex.clone())) {
+        branches
+            .iter_mut()
+            .for_each(|branch| branch.checks.retain(|check| *check != made));
+    }
     // A regular expression already implies the path of its place.
     let (is_regex, ..) = contribution.specificity;
     if !own.encloses(place) && !is_regex {

@@ -72,20 +72,17 @@ fn document(view: &View<'_>, definition: &TykOasApiDefinition) -> Result<Arc<Bas
         Some(Ok(document)) => document,
     };
     let (value, place) = (document.value(), format!("ConfigMap {name}, key {key}"));
-    // With any extension, every API of a definition lies behind an internal hop. This comes before the other checks,
-    // because their faults keep the APIs that are in Tyk.
-    if view.settings.extensions.has(Extension::Precedence) {
-        let lost = translate::base::list_lost_behind_a_hop(&value);
-        if !lost.is_empty() {
-            return Err(DocumentFault::Unenforceable(format!(
-                "{place}: {}: Tyk skips this while extensions are enabled, so no request reaches a backend. Require the \
-                 scopes in the document's top-level security, or disable all extensions",
-                text::list(lost)
-            )));
-        }
-    }
     translate::base::check(&value)
         .map_err(|faults| DocumentFault::Invalid(format!("{place}: {}", text::list(faults))))?;
+    // With any extension, every API of a definition is internal.
+    if view.settings.extensions.has(Extension::Precedence)
+        && let Some(field) = translate::needs::find_oauth_server(&value)
+    {
+        return Err(DocumentFault::Invalid(format!(
+            "{place}: {field}: Tyk neither issues nor accepts OAuth tokens of its own while extensions are enabled; use JWT \
+             with another issuer, or disable all extensions"
+        )));
+    }
     Ok(Arc::new(BaseDocument {
         definition: own.clone(),
         document: document.clone(),
@@ -115,9 +112,7 @@ pub(super) fn evaluate(view: &View<'_>, definition: &TykOasApiDefinition) -> Opt
     match document(view, definition) {
         Ok(_) => {}
         Err(DocumentFault::Unresolved(why)) => messages.push(("BaseDocumentUnresolved", why)),
-        Err(DocumentFault::Invalid(why) | DocumentFault::Unenforceable(why)) => {
-            messages.push(("DocumentInvalid", why))
-        }
+        Err(DocumentFault::Invalid(why)) => messages.push(("DocumentInvalid", why)),
     }
     for (index, reference) in definition.targets.iter().enumerate() {
         let place = format!("spec.targetRefs[{index}]");

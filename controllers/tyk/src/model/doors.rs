@@ -88,6 +88,34 @@ fn list_narrower<'a>(gateway: &'a GatewayFacts, own: &ListenerFacts) -> Vec<Narr
         .collect()
 }
 
+/// Whether the next wider listener that serves takes the place of a broken one, for a parent that attaches to both. A listener
+/// that waits for its certificate then takes no host offline, and still keeps other routes away.
+fn is_stood_in_for(
+    gateway: &GatewayFacts,
+    broken: &ListenerFacts,
+    is_attached: impl Fn(usize) -> bool,
+) -> bool {
+    let is_claiming = broken.set.is_none() || broken.is_accepted;
+    let Some(hostname) = broken.hostname.as_ref().filter(|_| is_claiming) else {
+        return false;
+    };
+    let is_wider = |other: &ListenerFacts| {
+        other.port == broken.port
+            && !other.has_bad_hostname
+            && other.hostname != broken.hostname
+            && host::covers(other.hostname.as_deref(), hostname)
+    };
+    let mut wider: Vec<_> = gateway
+        .claiming_listeners()
+        .filter(|(_, other)| is_wider(other))
+        .collect();
+    wider.sort_by_key(|(_, other)| std::cmp::Reverse(other.hostname.as_ref().map(String::len)));
+    let mut own = wider.into_iter().take_while(|(index, _)| is_attached(*index));
+    own.any(|(_, other)| {
+        other.broken.is_none() && find_port(other) == find_port(broken) && other.secure == broken.secure
+    })
+}
+
 impl<'a> Door<'a> {
     /// Adds a host that a parent serves, and a guard for each narrower hostname that the host covers.
     fn add_host(&mut self, host: &Option<String>, parent: usize, narrower: &[NarrowerListener<'a>]) {
@@ -132,7 +160,8 @@ pub(super) fn find_doors<'a>(
             };
             let mut owners = narrower.iter().filter(is_owner).peekable();
             if owners.peek().is_none() {
-                if is_valid {
+                if is_valid || is_stood_in_for(gateway, listener, |index| attached.contains(&(parent, index)))
+                {
                     door.add_host(&host, parent, &narrower);
                 }
                 door.reach.insert(host);

@@ -122,14 +122,23 @@ impl DraftGateway {
     }
 }
 
+/// Reads the ids in a route's annotation; `None` without the annotation, or if the route has no use for it.
+pub(super) fn read_record(settings: &Settings, route: &HttpRoute) -> Option<RecordedIds> {
+    let own = crate::markers::annotation(&settings.controller_name);
+    let (_, annotation) = route.marks.iter().find(|(name, _)| *name == own)?;
+    Some(RecordedIds::parse(annotation))
+}
+
 /// Builds the claimant of a host. It ranks by the first of its `parents`.
 pub(super) fn build_claimant(
     route: &HttpRoute,
     gateway: &GatewayFacts,
     mode: Mode,
+    host: Option<&str>,
     parents: &[usize],
 ) -> Arc<Claimant> {
     Arc::new(Claimant {
+        breadth: host.map_or(0, |host| super::host::measure_breadth(&route.hostnames, host)),
         created: route.meta.created,
         route: route.meta.key.clone(),
         index: parents.first().copied().unwrap_or_default(),

@@ -12,6 +12,7 @@ use crate::{
         context::DataPlane,
         data_planes::{GatewaySelection, PortMapping},
         gateway::AllowedNamespaces,
+        managed::ManagedSettings,
     },
     verdict::{
         BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
@@ -70,6 +71,8 @@ pub(super) struct ClassFacts {
     pub(super) context: Option<Key>,
     /// That context has `spec.dataPlanes`, but `data-planes` is not enabled.
     pub(super) ignores_entries: bool,
+    /// Each Gateway gets its own Tyk with these settings. The class itself then has no connection.
+    pub(super) managed: Option<Arc<ManagedSettings>>,
 }
 
 /// An entry of `spec.dataPlanes`, with its references resolved.
@@ -120,6 +123,8 @@ pub(super) struct Abilities {
     pub(super) raw_header_names: bool,
     /// `spec.gateway.hopPort`: a plain HTTP port that Tyk may open for requests to itself, and that no listener uses.
     pub(super) hop_port: Option<u16>,
+    /// `spec.gateway.javascript`: Tyk runs scripts.
+    pub(super) runs_scripts: bool,
 }
 
 /// The facts that routes need about a listener.
@@ -164,8 +169,6 @@ pub(super) enum DocumentFault {
     Unresolved(String),
     /// The definition or its document is invalid.
     Invalid(String),
-    /// Tyk would not enforce the document's authorisation. Its last version in Tyk may have the same gap.
-    Unenforceable(String),
 }
 
 /// The definition that applies to a target: the oldest, even if invalid. Falling back to a younger one would let a typo change

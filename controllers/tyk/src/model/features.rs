@@ -9,6 +9,7 @@ pub(super) fn list_supported(
     extensions: Extensions,
     abilities: Abilities,
     websockets: bool,
+    is_managed: bool,
 ) -> Vec<&'static str> {
     let has = |extension| extensions.has(extension);
     let adds_headers = has(Extension::HeaderAdd) && abilities.raw_header_names;
@@ -17,6 +18,7 @@ pub(super) fn list_supported(
         ("Gateway", true),
         ("GatewayAddressEmpty", has(Extension::StaticAddresses)),
         ("GatewayHTTPListenerIsolation", ports),
+        ("GatewayInfrastructure", is_managed),
         ("GatewayPort8080", ports),
         ("GatewayStaticAddresses", has(Extension::StaticAddresses)),
         ("HTTPRoute", true),

@@ -103,11 +103,17 @@ fn sort_out(
         .into_iter()
         .filter(|(parents, _, claim)| decide(parents, claim.as_ref()) == Disposition::Keep);
     let mut ids: BTreeSet<String> = unplanned.map(|(_, id, _)| id).collect();
+    let mut seen = BTreeSet::new();
     for (plan, claim, parents) in gateway.plans {
+        // Each match of a leaf has a copy of its plan.
+        let key = plan
+            .ranked
+            .as_ref()
+            .map(|ranked| (plan.host.clone(), ranked.key.clone()));
         match decide(&parents, Some(&claim)) {
-            Disposition::Serve => verdict.apis.push(plan),
+            Disposition::Serve if key.is_none_or(|key| seen.insert(key)) => verdict.apis.push(plan),
             Disposition::Keep => _ = ids.insert(identity(&plan)),
-            Disposition::Remove => {}
+            Disposition::Serve | Disposition::Remove => {}
         }
     }
     let is_made = |offer: &Offer| decide(&offer.parents, offer.claim.as_ref()) != Disposition::Remove;
@@ -171,7 +177,7 @@ fn judge(
             Some(winner) if winner.route == plan.route => to_own.push(describe_shared(plan, winner)),
             Some(winner) => {
                 let rule = rule_of(path);
-                to_others.push((rule, describe_loss(rule, plan, winner)));
+                to_others.push((rule, describe_loss(rule, plan, &claim.claimant, winner)));
             }
         }
     }
@@ -214,9 +220,11 @@ fn judge(
 }
 
 /// Describes a claim that was lost to another route.
-fn describe_loss(rule: usize, plan: &ApiPlan, winner: &Claimant) -> String {
+fn describe_loss(rule: usize, plan: &ApiPlan, loser: &Claimant, winner: &Claimant) -> String {
     let why = if winner.deleting {
         "which is being deleted; it is served here once the APIs of that route are gone"
+    } else if winner.breadth < loser.breadth {
+        "which has a more specific hostname; take another host or path"
     } else {
         "which comes first (the oldest, then by name); take another host or path"
     };

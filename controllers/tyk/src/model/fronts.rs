@@ -10,14 +10,15 @@ use reconcile_kit::Condition;
 use super::{
     claims::Claim,
     decisions::{Contribution, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
+    direct,
+    leaves::derive_plan,
     parent::Parents,
     text,
 };
 use crate::{
-    objects::route::Method,
-    ranked::{Entrance, RankedApi, Role},
-    translate::identity,
-    verdict::{ApiPlan, Notice, OperationPlan, RouteVerdict},
+    ranked::{Branch, Entrance, Role, Selector},
+    translate::{identity, identity_of},
+    verdict::{ApiPlan, Notice, RouteVerdict},
 };
 
 /// The bytes of checks from other places that all selectors of a route share. A document has each check once per method, and
@@ -41,46 +42,16 @@ pub(super) fn name_fronts(place: &str) -> [String; 2] {
     ["selector", "dispatcher"].map(|role| format!("{place} {role}"))
 }
 
-/// Returns a copy of a plan in another role, without the filters and backends of any rule.
-pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
-    // An API that only answers 404 needs one method, so that it gets an allow list.
-    let methods = match role {
-        Role::Dispatcher(_) | Role::Guard => &[Method::Get][..],
-        _ => &Method::ALL,
-    };
-    let is_public = matches!(entrance, Entrance::Public(_));
-    ApiPlan {
-        certificates: if is_public {
-            plan.certificates.clone()
-        } else {
-            Vec::new()
-        },
-        targets: Vec::new(),
-        prefix: None,
-        operations: methods
-            .iter()
-            .map(|method| (*method, OperationPlan::default()))
-            .collect(),
-        base: None,
-        ranked: Some(Box::new(RankedApi {
-            key: key.into(),
-            entrance,
-            role,
-        })),
-        ..plan.clone()
-    }
-}
-
 /// Adds the fronts of the offers that a route makes, once all contributions are settled.
 pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
-    let (mut seen, mut crowded) = (BTreeSet::new(), BTreeSet::new());
+    let (mut seen, mut crowded, mut leaves) = (BTreeSet::new(), BTreeSet::new(), None);
     let conditional = offers
         .iter()
         .map(|offer| &offer.contribution)
-        .filter(|one| one.is_conditional());
+        .filter(|one| one.has_selector);
     let room = FALL_THROUGH_BYTES
         / conditional
-            .map(|one| &one.place)
+            .map(|one| (&one.place, one.find_confinement().map(|pattern| &pattern.regex)))
             .collect::<BTreeSet<_>>()
             .len()
             .max(1);
@@ -91,11 +62,11 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
         ..
     } in offers
     {
-        let Some(mut front) = front else { continue };
+        let Some(front) = front else { continue };
         let label = format!("{}, path {}", text::host(front.host.as_deref()), front.path);
         if !decisions.is_admitted(&contribution) {
             // Other routes write a guard that is not admitted.
-            if contribution.is_conditional() {
+            if contribution.is_conditional {
                 let rule = contribution.position.0;
                 crowded.extend(parents.iter().map(|parent| (*parent, rule, label.clone())));
             }
@@ -104,32 +75,21 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
         if !seen.insert(identity(&front)) {
             continue;
         }
-        let Some(RankedApi {
-            key,
-            role: Role::Selector(..),
-            ..
-        }) = front.ranked.as_deref()
-        else {
+        if !contribution.has_selector {
             verdict.apis.push(front);
             continue;
-        };
-        let list = decisions.build_list(&contribution.place, &contribution.claimant, room);
+        }
+        let list = decisions.build_list(&contribution, room);
         if list.is_cut {
             verdict.notices.push(warn_of_cut_list(&label));
         }
-        let ids: BTreeSet<String> = list
-            .branches
-            .iter()
-            .map(|branch| branch.target.to_string())
-            .collect();
-        let ([selector_key, dispatcher_key], role) =
-            (name_fronts(key), Role::Dispatcher(ids.into_iter().collect()));
-        let dispatcher = derive_plan(&front, &dispatcher_key, Entrance::Internal, role);
-        if let Some(ranked) = &mut front.ranked {
-            ranked.key = selector_key.into();
-            ranked.role = Role::Selector(identity(&dispatcher), list.branches);
+        let leaves = leaves.get_or_insert_with(|| direct::index_leaves(&verdict.apis));
+        let paths = contribution
+            .find_confinement()
+            .and_then(|pattern| pattern.listen.clone());
+        if paths.is_some() || !direct::try_publish(&mut verdict.apis, leaves, &front, &list.branches) {
+            verdict.apis.extend(plan_selector(front, list.branches, paths));
         }
-        verdict.apis.extend([front, dispatcher]);
     }
     if !seen.is_empty() {
         verdict
@@ -137,6 +97,27 @@ pub(super) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisio
             .sort_by(|a, b| (&a.gateway, &a.host, &a.path).cmp(&(&b.gateway, &b.host, &b.path)));
     }
     report_crowded(verdict, &crowded);
+}
+
+/// Completes the selector of a place, and plans its dispatcher.
+fn plan_selector(mut front: ApiPlan, branches: Vec<Branch>, paths: Option<String>) -> [ApiPlan; 2] {
+    let [selector_key, dispatcher_key] = name_fronts(front.ranked.as_ref().map_or("", |ranked| &ranked.key));
+    let selector = Arc::new(Selector {
+        dispatcher: identity_of(
+            &front.route,
+            &front.gateway,
+            front.host.as_deref(),
+            &dispatcher_key,
+        ),
+        branches,
+        paths,
+    });
+    let role = Role::Dispatcher(Arc::clone(&selector));
+    let dispatcher = derive_plan(&front, &dispatcher_key, Entrance::Internal, role);
+    if let Some(ranked) = &mut front.ranked {
+        (ranked.key, ranked.role) = (selector_key.into(), Role::Selector(selector));
+    }
+    [front, dispatcher]
 }
 
 fn warn_of_cut_list(label: &str) -> Notice {

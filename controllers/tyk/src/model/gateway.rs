@@ -10,7 +10,7 @@ use super::{
     facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
     listener_sets::{self, JudgedSet},
-    text,
+    managed, text,
     view::View,
 };
 use crate::{
@@ -25,7 +25,10 @@ type OwnContext<'a> = Option<Result<&'a OperatorContext, String>>;
 /// Computes the verdict (without route counts) and facts of one of our Gateways.
 pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> GatewayAnswer {
     let key = &gateway.meta.key;
-    let entry = data_planes::select(view, gateway, class);
+    let own_plane = managed::build_entry(view, gateway, class);
+    let entry = own_plane
+        .as_ref()
+        .or_else(|| data_planes::select(view, gateway, class));
     let class = entry.map_or(class, |entry| &entry.class);
     let own = gateway.parameters.as_ref().map(|parameters| {
         class::find_context(
@@ -42,27 +45,24 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
     let plane = merge(class.plane.as_ref(), own.and_then(Plane::of));
     let service =
         find_entry_service(view, entry).unwrap_or_else(|| find_service(view, gateway, class, plane.as_ref()));
-    let unusable = match (&refused, &class.connection) {
-        (Some((_, why)), _) => Some(("Invalid", why.as_str())),
-        (None, Err(Unusable::Environment(why) | Unusable::Unreadable(why))) => {
-            Some(("Pending", why.as_str()))
-        }
-        (None, Ok(_)) => None,
-    };
+    let plane_fault = managed::find_fault(gateway, class);
     let surroundings = Surroundings {
-        service: service.as_deref().ok(),
+        // A managed Service follows the listeners.
+        service: service.as_deref().ok().filter(|_| own_plane.is_none()),
         entry,
-        unusable,
+        unusable: find_unusable(refused.as_ref(), plane_fault, class),
     };
     let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
     let sets = listener_sets::judge_all(view, gateway, refused.is_some(), &surroundings);
     let addresses = find_addresses(view, gateway, service);
     let [accepted, mut programmed] =
         conditions(gateway, class, refused.as_ref(), &listeners, &sets, &addresses);
+    managed::report_fault(plane_fault, &mut programmed);
     let addresses = addresses.unwrap_or_default();
     if !view.settings.extensions.has(Extension::StaticAddresses) {
         addresses::report_ignored(gateway, &addresses, &mut programmed);
     }
+    let is_refused = refused.is_some();
     let connection = find_connection(gateway, class, forbidden, refused.map(|(_, why)| why));
     // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
     let notices = notices(class, plane.as_ref())
@@ -82,6 +82,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             listeners: verdicts,
             notices,
             listener_sets: sets.collect(),
+            demand: managed::find_demand(view, gateway, class, is_refused, &facts),
         },
         facts: GatewayFacts {
             key: key.clone(),
@@ -89,10 +90,24 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             connection,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             abilities: class.abilities,
-            has_own_ports: entry.is_some_and(|entry| !entry.ports.is_empty()),
+            has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
             allows_pause: gateway.allows_pause,
             listeners: facts,
         },
+    }
+}
+
+/// Returns why no listener serves, as reason of Programmed and message.
+fn find_unusable<'a>(
+    refused: Option<&'a (&'static str, String)>,
+    plane_fault: Option<&'a str>,
+    class: &'a ClassFacts,
+) -> Option<(&'static str, &'a str)> {
+    match (refused, plane_fault, &class.connection) {
+        (Some((_, why)), _, _) => Some(("Invalid", why)),
+        (None, Some(why), _) => Some(("Pending", why)),
+        (None, None, Err(Unusable::Environment(why) | Unusable::Unreadable(why))) => Some(("Pending", why)),
+        (None, None, Ok(_)) => None,
     }
 }
 

@@ -34,6 +34,16 @@ pub(super) fn effective(listener: Option<&str>, route: &[String]) -> BTreeSet<Op
         .collect()
 }
 
+/// Measures how much wider than an effective host the route's closest hostname is. A route without hostnames has its listener's.
+pub(super) fn measure_breadth(route: &[String], host: &str) -> usize {
+    let covering = route.iter().filter(|name| covers(Some(name), host));
+    let breadth = |name: &String| match name == host {
+        true => 0,
+        false => (host.len() + 1).saturating_sub(name.len()),
+    };
+    covering.map(breadth).min().unwrap_or_default()
+}
+
 /// Whether a request can be for both, though they are not the same.
 pub(super) fn overlap(a: Option<&str>, b: Option<&str>) -> bool {
     match (a, b) {

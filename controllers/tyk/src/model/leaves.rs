@@ -1,274 +1,291 @@
-//! Plans the APIs of one match on one host: a leaf for each action, and the API in front or behind that a leaf needs. Used
-//! with extensions only. The plans depend on no other route.
+//! Plans the APIs of a group of matches on one host: their leaf, and the APIs in front of it or behind it. Used with extensions
+//! only. The plans depend on no other route.
 
-use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
+use std::sync::Arc;
 
-use super::{actions::Action, fronts::derive_plan};
+use super::{
+    actions::Hop,
+    choice::{ANSWER, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
+    group::{GroupMember, LeafGroup},
+    weights,
+};
 use crate::{
     digest::hash_fields,
-    objects::route::{Match, Method, PathRewrite, Refinement, Rule},
-    ranked::{Branch, Entrance, Leaf, PathKind, PublicEntrance, RankedApi, RequestCheck, Role, TykPort},
-    translate::{identity, identity_of},
-    verdict::{ApiPlan, Target},
+    objects::{route::Method, text::trim_path},
+    ranked::{Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Way},
+    translate::{identity, identity_of, needs::DefinitionNeeds},
+    verdict::{ApiPlan, OperationPlan, Target},
 };
 
-/// A match with the actions of its rule, on one port of Tyk.
+/// Plans the leaves of a route on one Gateway.
 #[derive(Clone, Copy)]
-pub(super) struct Choice<'a> {
-    pub(super) rule: &'a Rule,
-    pub(super) matched: &'a Match,
-    pub(super) actions: &'a [Action],
-    pub(super) port: Option<TykPort>,
+pub(super) struct LeafPlanner<'a> {
+    pub(super) needs: &'a DefinitionNeeds,
+    pub(super) hop_port: Option<u16>,
+    pub(super) is_any_case: bool,
 }
 
-/// A second API that an action may need. A route keeps an API only if [`Choice::list_keys`] lists its key.
-#[derive(Clone, Copy)]
-pub(super) enum Companion {
-    /// Passes public requests to a leaf that cannot carry a rank.
-    Forwarder,
-    /// Answers with a redirect, behind the API that carries the query.
-    Answer,
-    /// Sends the request on with a changed Host.
-    Hop,
-}
-
-impl Companion {
-    const ALL: [Self; 3] = [Self::Forwarder, Self::Answer, Self::Hop];
-
-    /// Returns the key of this API for the key of its action.
-    pub(super) fn name(self, key: &str) -> String {
-        let suffix = match self {
-            Self::Forwarder => "forwarder",
-            Self::Answer => "answer",
-            Self::Hop => "hop",
-        };
-        format!("{key} {suffix}")
-    }
-}
-
-/// The key of an API in front of a leaf, and its role for the id of that leaf.
-type Front = (String, fn(String) -> Role);
-
-/// The length of a digest in a key or a hop's path.
-const DIGEST_BYTES: usize = 12;
-
-impl Choice<'_> {
-    pub(super) fn kind(&self) -> PathKind {
-        match self.matched.refinement.as_ref().is_some_and(|one| one.is_exact) {
-            true => PathKind::Exact,
-            false => PathKind::Prefix,
-        }
+impl LeafPlanner<'_> {
+    /// Whether a rewrite to an absolute URL can lead to a backend of this member.
+    pub(super) fn can_rewrite(&self, member: &GroupMember<'_>) -> bool {
+        // Tyk would take a `$` for a captured group.
+        let has_sign = |prefix: &String| prefix.contains('$') || member.choice.matched.path.contains('$');
+        !self.needs.rewrites
+            && member.action.operation.full_path.is_none()
+            && !member.choice.find_prefix().is_some_and(has_sign)
     }
 
-    /// Returns the key of the path and port. A plain prefix on the main port is its own key.
-    pub(super) fn name_place(&self) -> String {
-        let sign = if self.kind() == PathKind::Exact { "=" } else { "" };
-        name_on_port(&format!("{sign}{}", self.matched.path), self.port)
-    }
-
-    /// Returns the key of the match: two matches with equal keys take the same requests.
-    pub(super) fn name_match(&self) -> String {
-        let mut key = self.name_place();
-        if let Some(method) = self.matched.method {
-            let _ = write!(key, " {}", method.as_str());
-        }
-        if self.has_checks()
-            && let Some(Refinement {
-                regex,
-                headers,
-                query,
-                ..
-            }) = self.matched.refinement.as_deref()
-        {
-            let lists = [("header", headers), ("query", query)];
-            let values = lists.into_iter().flat_map(|(kind, list)| {
-                list.iter()
-                    .flat_map(move |one| [kind, &one.name, if one.is_regex { "~" } else { "=" }, &one.value])
-            });
-            let regex = regex.iter().flat_map(|regex| ["path", regex]);
-            let _ = write!(key, " {}", hash_fields(regex.chain(values), DIGEST_BYTES));
-        }
-        key
-    }
-
-    fn has_checks(&self) -> bool {
-        let (is_regex, _, headers, query) = self.specificity();
-        is_regex || headers + query > 0
-    }
-
-    fn list_checks(&self) -> Vec<RequestCheck> {
-        let Some(refinement) = &self.matched.refinement else {
+    /// Plans the APIs that all members of a group need. `frame` has the route, host, certificates and attached definition.
+    pub(super) fn plan_apis(&self, group: &LeafGroup<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
+        let Some(main) = group.find_main() else {
             return Vec::new();
         };
-        let regex = refinement.regex.iter().cloned().map(RequestCheck::PathRegex);
-        let headers = refinement.headers.iter().cloned().map(RequestCheck::Header);
-        regex
-            .chain(headers)
-            .chain(refinement.query.iter().cloned().map(RequestCheck::Query))
-            .collect()
-    }
-
-    pub(super) fn specificity(&self) -> (bool, bool, usize, usize) {
-        let counts = |one: &Refinement| (one.regex.is_some(), one.headers.len(), one.query.len());
-        let (is_regex, headers, query) = self.matched.refinement.as_deref().map(counts).unwrap_or_default();
-        (is_regex, self.matched.method.is_some(), headers, query)
-    }
-
-    /// Lists each action that the match can select, with its key and its method.
-    fn list_actions(&self) -> impl Iterator<Item = (&Action, String, Option<Method>)> {
-        let (key, method) = (self.name_match(), self.matched.method);
-        self.actions.iter().filter_map(move |action| {
-            let method = match action.is_preflight {
-                true => Some(
-                    method
-                        .is_none_or(|only| only == Method::Options)
-                        .then_some(Method::Options)?,
-                ),
-                false => method,
-            };
-            Some((
-                action,
-                format!("{key} {}", action.label).trim_end().to_owned(),
-                method,
-            ))
-        })
-    }
-
-    /// Lists the keys of all APIs that the match may have in Tyk, with or without an attached definition.
-    pub(super) fn list_keys(&self) -> Vec<String> {
-        let keys = self.list_actions().flat_map(|(_, key, _)| {
-            Companion::ALL
-                .map(|companion| companion.name(&key))
-                .into_iter()
-                .chain([key])
-        });
-        keys.collect()
-    }
-
-    /// Lists the branches of the match. `target` gives the id for a key.
-    pub(super) fn list_branches(&self, target: impl Fn(&str) -> Arc<str>) -> Vec<Branch> {
-        let checks = self.list_checks();
-        let branch = |(action, key, method): (&Action, String, _)| Branch {
-            method,
-            checks: [&checks[..], &action.checks].concat(),
-            target: target(&key),
-        };
-        self.list_actions().map(branch).collect()
-    }
-
-    /// Plans the APIs. `frame` has the route, host, certificates and attached definition.
-    pub(super) fn plan_apis(
-        &self,
-        frame: &ApiPlan,
-        public: PublicEntrance,
-        hop_port: Option<u16>,
-    ) -> Vec<ApiPlan> {
-        let mut plans = Vec::new();
-        let has_checks = self.has_checks();
-        for (action, key, method) in self.list_actions() {
-            let (mut plan, mut leaf) = self.plan_leaf(frame, action, method);
-            if let (Some(host), Some(port), false) = (&self.rule.filters.host, hop_port, action.is_preflight)
-            {
-                plans.push(insert_hop(&mut plan, &mut leaf, &key, host, port));
-            }
-            let own = match !has_checks && method.is_none() && action.checks.is_empty() {
-                true => Entrance::Public(public),
-                false => Entrance::Internal,
-            };
-            let (key, front): (_, Option<Front>) = if leaf.location.is_some() {
-                (Companion::Answer.name(&key), Some((key, Role::QueryCarrier)))
-            } else if own != Entrance::Internal && !leaf.keeps_path {
-                // Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's
-                // keys name the id of the API that authenticates, so the leaf keeps its id.
-                (
-                    key.clone(),
-                    Some((Companion::Forwarder.name(&key), Role::Forwarder)),
-                )
-            } else {
-                (key, None)
-            };
-            let entrance = if front.is_some() {
-                Entrance::Internal
-            } else {
-                own.clone()
-            };
-            if entrance == Entrance::Internal {
-                plan.certificates.clear();
-            }
-            let (key, role) = (key.into(), Role::Leaf(Arc::new(leaf)));
-            plan.ranked = Some(Box::new(RankedApi { key, entrance, role }));
-            if let Some((key, role)) = front {
-                let front = derive_plan(frame, &key, own, role(identity(&plan)));
-                plans.push(ApiPlan {
-                    path: self.matched.path.clone(),
-                    ..front
-                });
-            }
-            plans.push(plan);
-        }
-        plans
-    }
-
-    fn plan_leaf(&self, frame: &ApiPlan, action: &Action, method: Option<Method>) -> (ApiPlan, Leaf) {
-        let (mut plan, mut leaf) = (frame.clone(), action.leaf.clone());
-        let methods = method.as_ref().map_or(&Method::ALL[..], std::slice::from_ref);
-        let operations: BTreeMap<_, _> = methods
-            .iter()
-            .map(|method| (*method, action.operation.clone()))
-            .collect();
-        plan.operations = operations.into();
-        plan.targets.clone_from(&action.targets);
-        let rewrite = self
-            .rule
-            .filters
-            .rewrite
+        let (choice, key) = (&main.choice, append(&group.key, &main.action.label));
+        let (mut plan, mut leaf) = self.plan_leaf(group, main, frame);
+        let has_carrier = leaf
+            .location
             .as_ref()
-            .filter(|_| !action.is_preflight);
-        if let Some(PathRewrite::Prefix(prefix)) = rewrite {
-            plan.prefix = Some(prefix.clone()).filter(|prefix| *prefix != self.matched.path);
+            .is_some_and(|location| !location.is_scripted);
+        let mut plans = Vec::new();
+        if let Some(cors) = choice.find_cors().filter(|_| main.action.label.is_empty()) {
+            // The way back would hide a request from the check of scopes, and a carrier would divert it again.
+            let can_return = !has_carrier && self.needs.scopes == Scopes::None;
+            let back =
+                can_return.then(|| identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &key));
+            let role = Role::Preflight(Arc::clone(cors), back);
+            let answer = derive_plan(frame, &append(&key, PREFLIGHT), Entrance::Internal, role);
+            let methods = plan.operations.keys().copied().filter(|_| leaf.cors.is_some());
+            leaf.preflight = Some(Preflights {
+                id: identity(&answer),
+                methods: methods.collect(),
+            });
+            plans.push(answer);
         }
-        if action.is_preflight {
+        let own = Entrance::Public(PublicEntrance {
+            path: choice.kind(),
+            port: choice.port,
+            is_any_case: self.is_any_case,
+        });
+        let own = if group.is_unconditional() {
+            own
+        } else {
+            Entrance::Internal
+        };
+        let preflight = if has_carrier { leaf.preflight.take() } else { None };
+        plan.ranked = Some(Box::new(RankedApi {
+            key: if has_carrier {
+                append(&key, ANSWER)
+            } else {
+                key.clone()
+            }
+            .into(),
+            entrance: Entrance::Internal,
+            role: Role::Leaf(Arc::new(leaf)),
+        }));
+        plan.certificates.clear();
+        let path = choice.matched.path.clone();
+        if has_carrier {
+            let role = Role::QueryCarrier(identity(&plan), preflight);
+            plans.push(derive_plan(frame, &key, own, role));
+        } else if own != Entrance::Internal {
+            plans.extend(publish(&mut plan, frame, own, self.needs.versioning.clone()));
+        }
+        for label in main.action.spare_labels.iter().filter(|_| plan.base.is_some()) {
+            plans.push(plan_spare(&plan, &append(&group.key, label)));
+        }
+        let others = plans.into_iter().map(|other| ApiPlan {
+            path: if other.base.is_some() {
+                other.path
+            } else {
+                path.clone()
+            },
+            ..other
+        });
+        std::iter::once(plan).chain(others).collect()
+    }
+
+    fn plan_leaf(&self, group: &LeafGroup<'_>, main: &GroupMember<'_>, frame: &ApiPlan) -> (ApiPlan, Leaf) {
+        let (mut plan, mut leaf) = (frame.clone(), main.action.leaf.clone());
+        let operation = |method: Method| {
+            let taker = group.members.iter().find(|one| one.takes(method))?;
+            Some((method, taker.action.operation.clone()))
+        };
+        plan.operations = Method::ALL.into_iter().filter_map(operation).collect();
+        plan.targets = self.list_targets(main, frame);
+        // A redirect without conditions has neither settings nor targets.
+        if let Some(proxied) = group.members.iter().rfind(|one| one.is_proxied()) {
+            leaf = proxied.action.leaf.clone();
+            plan.prefix = proxied.choice.find_prefix().cloned();
+            leaf.protocol = main
+                .choice
+                .port
+                .map(|port| if port.is_secure { "https" } else { "http" });
+        }
+        if leaf
+            .location
+            .as_ref()
+            .is_some_and(|location| location.is_scripted)
+        {
+            // An API has one kind of plugins, and a redirect needs no authentication.
             plan.base = None;
         }
-        leaf.keeps_path =
-            plan.base.is_none() && plan.prefix.is_none() && action.operation.full_path.is_none();
-        plan.path = match leaf.keeps_path {
-            true => self.matched.path.clone(),
-            false => crate::objects::text::trim_path(&self.matched.path),
+        let is_whole = plan.operations.values().any(|one| one.full_path.is_some());
+        leaf.keeps_path = plan.prefix.is_none() && !is_whole && !(self.needs.rewrites && plan.base.is_some());
+        plan.path = match leaf.keeps_path && plan.base.is_none() {
+            true => main.choice.matched.path.clone(),
+            false => trim_path(&main.choice.matched.path),
         };
+        leaf.ways = self.list_ways(group, main, &plan);
         (plan, leaf)
+    }
+
+    fn list_ways(&self, group: &LeafGroup<'_>, main: &GroupMember<'_>, plan: &ApiPlan) -> Vec<Way> {
+        // Stripping a prefix loses the slash of `/prefix/`. An absolute URL keeps it, but can name one backend only.
+        let loses_slash = plan.path != "/" && plan.prefix.as_ref().is_some_and(|prefix| prefix != "/");
+        let is_absolute = loses_slash && plan.targets.len() == 1 && self.can_rewrite(main);
+        let (is_regex, ..) = main.choice.specificity();
+        // A selector alone decides by regular expressions and by chance.
+        let is_selected = is_regex || main.choice.actions.len() > 1;
+        if (group.is_unconditional() || is_selected) && !is_absolute {
+            return Vec::new();
+        }
+        let way = |one: &GroupMember<'_>| Way {
+            method: one.choice.matched.method,
+            checks: if is_selected {
+                Vec::new()
+            } else {
+                one.choice.list_checks()
+            },
+            target: (one.is_proxied() && (is_absolute || !one.has_targets_of(main))).then(|| {
+                self.list_targets(one, plan)
+                    .pop()
+                    .unwrap_or_else(Target::unresolved)
+            }),
+        };
+        group.members.iter().map(way).collect()
+    }
+
+    fn list_targets(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<Target> {
+        let (Some(port), false) = (self.hop_port, member.action.hops.is_empty()) else {
+            return member.action.targets.clone();
+        };
+        let host = member.choice.rule.filters.host.as_deref();
+        let host = host.map_or_else(|| format!("127.0.0.1:{port}"), str::to_owned);
+        let weigh = |hop: &Hop| {
+            let (_, path) = locate_hop(member, hop, frame);
+            (hop.weight, vec![Some(format!("{host}{path}"))])
+        };
+        weights::targets(&member.action.hops.iter().map(weigh).collect::<Vec<_>>())
+    }
+
+    /// Plans the APIs on the hop port that one member needs.
+    pub(super) fn plan_hops(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
+        let plan = |hop: &Hop| {
+            let (key, path) = locate_hop(member, hop, frame);
+            let role = Role::Leaf(Arc::new(hop.leaf.clone()));
+            Some(ApiPlan {
+                path: member.choice.matched.path.clone(),
+                targets: hop.targets.clone(),
+                operations: Method::ALL
+                    .into_iter()
+                    .map(|method| (method, hop.operation.clone()))
+                    .collect(),
+                ..derive_plan(frame, &key, Entrance::Hop(self.hop_port?, path.into()), role)
+            })
+        };
+        member.action.hops.iter().filter_map(plan).collect()
     }
 }
 
-/// Appends the port to a key, unless it is Tyk's main port.
-pub(super) fn name_on_port(key: &str, port: Option<TykPort>) -> String {
-    port.map_or_else(|| key.to_owned(), |port| format!("{key} :{}", port.number))
+/// Returns a copy of a plan in another role, without the filters and backends of any rule.
+pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
+    // An API that only answers 404 needs one method, so that it gets an allow list.
+    let methods = match role {
+        Role::Dispatcher(_) | Role::Forwarder(_) | Role::Guard => &[Method::Get][..],
+        _ => &Method::ALL,
+    };
+    let is_public = matches!(entrance, Entrance::Public(_));
+    ApiPlan {
+        certificates: if is_public {
+            plan.certificates.clone()
+        } else {
+            Vec::new()
+        },
+        targets: Vec::new(),
+        prefix: None,
+        operations: methods
+            .iter()
+            .map(|method| (*method, OperationPlan::default()))
+            .collect(),
+        base: None,
+        ranked: Some(Box::new(RankedApi {
+            key: key.into(),
+            entrance,
+            role,
+        })),
+        ..plan.clone()
+    }
 }
 
-/// Moves the targets of a leaf to a second API, and returns that API. Tyk sends a changed Host only to a forward proxy, so the
-/// gateway acts as its own proxy.
-fn insert_hop(plan: &mut ApiPlan, leaf: &mut Leaf, key: &str, host: &str, port: u16) -> ApiPlan {
-    let key = Companion::Hop.name(key);
-    let behind = Leaf {
-        keeps_path: true,
-        is_h2c: std::mem::take(&mut leaf.is_h2c),
-        interleaves: leaf.interleaves,
-        ..Leaf::default()
+/// Returns the key and the path of a hop. A hop skips authentication, so its path depends on the credential for Tyk.
+fn locate_hop(member: &GroupMember<'_>, hop: &Hop, frame: &ApiPlan) -> (String, String) {
+    let key = member.choice.name_hop(&member.action.label, hop.backend);
+    let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &key);
+    let digest = hash_fields([frame.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES);
+    (key, format!("/rw-{digest}"))
+}
+
+/// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.
+fn plan_spare(leaf: &ApiPlan, key: &str) -> ApiPlan {
+    ApiPlan {
+        base: leaf.base.clone(),
+        operations: leaf.operations.clone(),
+        ..derive_plan(leaf, key, Entrance::Internal, Role::Leaf(Arc::default()))
+    }
+}
+
+/// Gives an internal leaf a public entrance, and returns the forwarder if it needs one. `front` has the certificates.
+///
+/// Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's keys name the id
+/// of the API that authenticates, so the leaf keeps its id.
+pub(super) fn publish(
+    plan: &mut ApiPlan,
+    front: &ApiPlan,
+    entrance: Entrance,
+    versioning: Option<Arc<str>>,
+) -> Option<ApiPlan> {
+    let (has_base, leaf_id) = (plan.base.is_some(), || identity(plan));
+    let RankedApi {
+        key,
+        role: Role::Leaf(leaf),
+        ..
+    } = plan.ranked.as_deref()?
+    else {
+        return None;
     };
-    // The hop skips authentication, so its path depends on the credential for Tyk and cannot be guessed.
-    let id = identity_of(&plan.route, &plan.gateway, plan.host.as_deref(), &key);
-    let path = format!(
-        "/rw-{}",
-        hash_fields([plan.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES)
-    );
-    let authority = Some(format!("{host}{path}"));
-    let mut hop = derive_plan(
-        plan,
-        &key,
-        Entrance::Hop(port, path.into()),
-        Role::Leaf(Arc::new(behind)),
-    );
-    hop.targets = std::mem::replace(&mut plan.targets, vec![Target { authority, weight: 1 }]);
-    leaf.hop_port = Some(port);
-    hop
+    if has_base || !leaf.keeps_path {
+        let forwarder = Forwarder {
+            leaf: leaf_id(),
+            preflight: leaf.preflight.clone(),
+            versioning,
+        };
+        return Some(derive_plan(
+            front,
+            &append(key, FORWARDER),
+            entrance,
+            Role::Forwarder(forwarder.into()),
+        ));
+    }
+    if leaf.preflight.is_some() {
+        // A public API diverts every request with a preflight's header, each time. So a copy is public, and the way back ends here.
+        let (key, role) = (append(key, FORWARDER).into(), Role::Leaf(Arc::clone(leaf)));
+        return Some(ApiPlan {
+            certificates: front.certificates.clone(),
+            ranked: Some(Box::new(RankedApi { key, entrance, role })),
+            ..plan.clone()
+        });
+    }
+    plan.ranked.as_mut()?.entrance = entrance;
+    plan.certificates.clone_from(&front.certificates);
+    None
 }

@@ -94,6 +94,21 @@ fn conflict_with_earlier(this: &Listener, earlier: &[&Listener]) -> Option<Fault
     Some((reason, message))
 }
 
+/// Finds the hostname of a ListenerSet's listener on any port of another owner. Tyk's main port serves all of them, so the set's
+/// routes would get that owner's requests.
+fn conflict_on_main_port(this: &Listener, earlier: &[&Listener]) -> Option<Fault> {
+    let is_same = |other: &&&Listener| {
+        can_conflict(other) && this.hostname.is_some() && other.hostname == this.hostname
+    };
+    let other = earlier.iter().find(is_same).filter(|_| can_conflict(this))?;
+    let message = format!(
+        "port {} has the same hostname on a listener of the Gateway or of an older ListenerSet, and one port of Tyk serves \
+         both; choose another hostname, or give the listeners ports of their own (extension data-planes)",
+        other.port
+    );
+    Some(("HostnameConflict", message))
+}
+
 /// Conflicts on one port: every listener that has one is refused.
 fn conflict_within(index: usize, listeners: &[Listener]) -> Option<Fault> {
     let this = listeners.get(index).filter(|this| can_conflict(this))?;
@@ -357,6 +372,8 @@ fn judge(
     let conflict = conflict_with_earlier(listener, owner.earlier.unwrap_or_default());
     let conflict = conflict.or_else(|| conflict_within(index, owner.listeners));
     let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
+    let earlier = owner.earlier.filter(|_| matches!(tyk_port, Ok(None)));
+    let conflict = conflict.or_else(|| conflict_on_main_port(listener, earlier?));
     let refused = if let Some(problem) = listener.problems.first() {
         Some(("UnsupportedValue", problem.to_string()))
     } else {

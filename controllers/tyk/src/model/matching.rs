@@ -9,23 +9,28 @@ use std::{
 use super::{
     actions::{Action, ActionPlanner},
     backend::Resolved,
+    choice::{Choice, FORWARDER, append, name_on_port},
     claims::{ApiAddress, Claim, Claimant},
-    decisions::{Contribution, Load, PLACE_LIMIT, Place},
+    decisions::{Contribution, Load, PLACE_LIMIT},
     doors::{Door, Doors, Guard},
-    draft::{Base, DraftGateway, build_claimant, certificates},
-    facts::GatewayFacts,
-    fronts::{Offer, derive_plan, name_fronts},
-    leaves::{Choice, Companion, name_on_port},
+    draft::{Base, DraftGateway, build_claimant, certificates, read_record},
+    facts::{Attached, GatewayFacts},
+    fronts::{Offer, name_fronts},
+    group::LeafGroup,
+    kept::Kept,
+    leaves::{LeafPlanner, derive_plan},
     limits::RouteSize,
-    parent::{ParentRefusal, Parents},
-    rules, text,
+    parent::Parents,
+    place::Place,
+    rules, sharing, text,
     view::View,
 };
 use crate::{
+    annotation::RecordedIds,
     extension::Extension,
     objects::{HttpRoute, route::Method},
-    ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
-    translate::identity_of,
+    ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
+    translate::{identity_of, needs::DefinitionNeeds},
     verdict::{ApiPlan, Connection},
 };
 
@@ -39,6 +44,33 @@ pub(super) struct Matching<'a> {
     actions: BTreeMap<usize, BTreeMap<Option<TykPort>, Vec<Action>>>,
     /// The index of each dropped rule, and why.
     pub(super) dropped: Vec<(usize, String)>,
+    needs: DefinitionNeeds,
+    /// The APIs that the route has in Tyk.
+    record: RecordedIds,
+}
+
+/// One host of a door.
+struct HostPlan<'a> {
+    frame: ApiPlan,
+    site: &'a Arc<str>,
+    parents: Parents,
+    claimant: Arc<Claimant>,
+    /// Whether a plan can be translated does not depend on its host, so only the first host's plans are tried.
+    is_first: bool,
+}
+
+impl HostPlan<'_> {
+    fn claim(&self, choice: &Choice<'_>) -> Claim {
+        let place = ApiAddress {
+            site: Arc::clone(self.site),
+            host: self.frame.host.as_deref().map(Into::into),
+            path: choice.name_match().into(),
+        };
+        Claim {
+            place: Arc::new(place),
+            claimant: Arc::clone(&self.claimant),
+        }
+    }
 }
 
 impl<'a> Matching<'a> {
@@ -60,8 +92,8 @@ impl<'a> Matching<'a> {
                 let port = *port;
                 let actions = ActionPlanner { view, route, gateway, port, door }.plan_actions(rule, resolved)?;
                 for (at, matched) in rule.matches.iter().enumerate() {
-                    let choice = Choice { rule, matched, actions: &actions, port };
-                    if !Load::default().try_add(&choice.list_branches(|_| Arc::default()), PLACE_LIMIT) {
+                    let choice = Choice { position: (index, at), rule, matched, actions: &actions, port };
+                    if !Load::default().try_add(&list_nameless_branches(&choice), PLACE_LIMIT) {
                         let limit = PLACE_LIMIT.bytes >> 10;
                         return Err(format!("matches[{at}]: its conditions exceed {limit} KiB in Tyk; use fewer or shorter ones"));
                     }
@@ -80,15 +112,27 @@ impl<'a> Matching<'a> {
             doors,
             actions,
             dropped,
+            needs: DefinitionNeeds::default(),
+            record: read_record(view.settings, route).unwrap_or_default(),
         }
+    }
+
+    /// Takes the attached definition into account, also for a route that is paused.
+    pub(super) fn with_definition(mut self, attached: Option<&Attached>) -> Self {
+        self.needs = match attached.map(|attached| &attached.document) {
+            None => DefinitionNeeds::default(),
+            Some(Ok(base)) => DefinitionNeeds::of(&base.document.value()),
+            Some(Err(_)) => DefinitionNeeds::of_unknown(),
+        };
+        self
     }
 
     pub(super) fn has_rules(&self) -> bool {
         !self.actions.is_empty()
     }
 
-    /// Lists the matches on one port with their positions. Of two equal matches, the first one counts.
-    fn list_choices(&self, port: Option<TykPort>) -> Vec<((usize, usize), Choice<'_>)> {
+    /// Lists the matches on one port. Of two equal matches, the first one counts.
+    fn list_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
         let (mut choices, mut seen) = (Vec::new(), BTreeSet::new());
         for (index, by_port) in &self.actions {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
@@ -96,13 +140,14 @@ impl<'a> Matching<'a> {
             };
             for (at, matched) in rule.matches.iter().enumerate() {
                 let choice = Choice {
+                    position: (*index, at),
                     rule,
                     matched,
                     actions,
                     port,
                 };
                 if seen.insert(choice.name_match()) {
-                    choices.push(((*index, at), choice));
+                    choices.push(choice);
                 }
             }
         }
@@ -112,21 +157,27 @@ impl<'a> Matching<'a> {
     /// Adds the leaves and their checks to the route's size, before any plan is built.
     pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
         for (port, door) in &self.doors {
-            for (_, choice) in self.list_choices(*port) {
-                let copies = door.reach.len()
-                    * (1 + usize::from(
-                        choice.rule.filters.host.is_some() || choice.rule.filters.redirect.is_some(),
-                    ));
-                let checks = choice
-                    .list_branches(|_| Arc::default())
+            let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
+            for choice in self.list_choices(*port) {
+                let checks = list_nameless_branches(&choice)
                     .into_iter()
                     .flat_map(|branch| branch.checks);
                 let checks: usize = checks.map(|check| check.estimate_bytes()).sum();
-                size.add_bytes(checks * Method::ALL.len() * door.reach.len());
+                size.add_bytes(checks * Method::ALL.len() * hosts);
+                let estimate =
+                    |operation, targets| rules::estimate_leaf(&choice.matched.path, operation, targets);
                 for action in choice.actions {
-                    let bytes =
-                        rules::estimate_leaf(&choice.matched.path, &action.operation, &action.targets);
-                    size.add_apis(copies, bytes, base.as_ref().ok().and_then(Option::as_ref));
+                    let copies = hosts * (1 + usize::from(choice.rule.filters.redirect.is_some()));
+                    size.add_apis(copies, estimate(&action.operation, &action.targets), document);
+                    for hop in &action.hops {
+                        size.add_bytes(estimate(&hop.operation, &hop.targets) * hosts);
+                    }
+                    // One API for each backend, or one more for a changed Host.
+                    let more = action
+                        .hops
+                        .len()
+                        .saturating_sub(usize::from(choice.rule.filters.host.is_none()));
+                    size.add_apis(more * hosts, 0, None);
                 }
             }
         }
@@ -181,9 +232,9 @@ impl<'a> Matching<'a> {
     /// Lists the APIs that may have been written earlier, and must stay while the connection is missing.
     fn list_unplanned(&self, draft: &mut DraftGateway, port: Option<TykPort>, door: &Door<'_>) {
         let mut keys = Vec::new();
-        for (_, choice) in self.list_choices(port) {
-            keys.extend(choice.list_keys());
-            keys.extend(name_fronts(&choice.name_place()));
+        for choice in self.list_choices(port) {
+            keys.extend(self.recall(choice, door).list_keys());
+            keys.extend(name_fronts(&choice.name_front()));
         }
         for (host, parents) in &door.hosts {
             let parents = Parents::from(parents.as_slice());
@@ -202,6 +253,20 @@ impl<'a> Matching<'a> {
 
     fn identify(&self, host: Option<&str>, key: &str) -> String {
         identity_of(&self.route.meta.key, &self.gateway.key, host, key)
+    }
+
+    /// Whether the route has the API with this key on some host of a door.
+    fn is_recorded(&self, door: &Door<'_>, key: &str) -> bool {
+        let has = |id: String| self.record.places().any(|(_, ids)| ids.contains(&id));
+        !self.record.is_empty()
+            && door
+                .reach
+                .iter()
+                .any(|host| has(self.identify(host.as_deref(), key)))
+    }
+
+    fn recall<'c>(&self, choice: Choice<'c>, door: &Door<'_>) -> Kept<'c> {
+        Kept::recall(choice, |key| self.is_recorded(door, key))
     }
 
     fn build_frame(&self, connection: &Arc<Connection>) -> ApiPlan {
@@ -239,11 +304,24 @@ impl<'a> Matching<'a> {
     ) {
         let certificates = certificates(self.route, door.listeners.iter().copied());
         let choices = self.list_choices(port);
-        let is_closed = draft.refusal.as_ref().is_some_and(ParentRefusal::is_closing);
-        let hop_port = self.gateway.abilities.hop_port.filter(|_| !is_closed);
+        let planner = LeafPlanner {
+            needs: &self.needs,
+            hop_port: self.gateway.abilities.hop_port,
+            is_any_case: self.view.settings.extensions.has(Extension::HostCase),
+        };
+        // Keys name the ids that a route with a definition has, and a route that is being deleted holds the places of its ids.
+        let keeps_ids = frame.base.is_some() || self.route.meta.deleting;
+        let (groups, kept) = match draft.refusal {
+            None => {
+                let has_own_leaf = |key: &str| keeps_ids && self.is_recorded(door, key);
+                (sharing::group(&choices, frame, planner, has_own_leaf), Vec::new())
+            }
+            Some(_) => (
+                Vec::new(),
+                choices.iter().map(|choice| self.recall(*choice, door)).collect(),
+            ),
+        };
         for (number, (host, parents)) in door.hosts.iter().enumerate() {
-            let parents = Parents::from(parents.as_slice());
-            let claimant = build_claimant(self.route, self.gateway, frame.connection.mode, &parents);
             let mut frame = ApiPlan {
                 host: host.clone(),
                 ..frame.clone()
@@ -252,87 +330,149 @@ impl<'a> Matching<'a> {
                 .as_ref()
                 .and_then(|host| certificates.get(host).cloned())
                 .unwrap_or_default();
-            for (position, choice) in &choices {
-                let (key, public) = (choice.name_match(), self.build_entrance(choice.kind(), port));
-                let place = ApiAddress {
-                    site: Arc::clone(site),
-                    host: host.as_deref().map(Into::into),
-                    path: key.as_str().into(),
-                };
-                let claim = Claim {
-                    place: Arc::new(place),
-                    claimant: Arc::clone(&claimant),
-                };
-                for mut plan in choice.plan_apis(&frame, public, hop_port) {
-                    if is_closed {
-                        plan.targets.clear();
-                    }
-                    if number == 0 && draft.refusal.is_none() {
-                        draft.check_translation(&plan, &key, self.view.settings);
-                    }
-                    draft.plans.push((plan, claim.clone(), Arc::clone(&parents)));
-                }
-                let is_kept = draft.refusal.is_some() && !is_closed;
-                if is_kept {
-                    // Without the definition, the plans lack the forwarders that it needed.
-                    let keep = |key: String| {
-                        (
-                            Arc::clone(&parents),
-                            self.identify(host.as_deref(), &key),
-                            Some(claim.clone()),
-                        )
-                    };
-                    draft.unplanned.extend(choice.list_keys().into_iter().map(keep));
-                }
-                draft.rules.insert(key, vec![position.0]);
-                let contribution = Arc::new(Contribution {
-                    place: Place::new(site, host.as_deref(), &choice.matched.path, choice.kind()),
-                    claimant: Arc::clone(&claimant),
-                    position: *position,
-                    specificity: choice.specificity(),
-                    branches: choice.list_branches(|key| self.identify(host.as_deref(), key).into()),
-                });
-                let front = self.plan_front(choice, &frame, &contribution, is_kept);
-                draft.offers.push(Offer {
-                    contribution,
-                    parents: Arc::clone(&parents),
-                    claim: Some(claim),
-                    front,
-                });
+            let on_host = HostPlan {
+                claimant: build_claimant(
+                    self.route,
+                    self.gateway,
+                    frame.connection.mode,
+                    host.as_deref(),
+                    parents,
+                ),
+                frame,
+                site,
+                parents: parents.as_slice().into(),
+                is_first: number == 0,
+            };
+            for group in &groups {
+                self.plan_group(draft, group, &on_host, planner);
             }
-            for (name, guard) in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
-                draft
-                    .offers
-                    .push(offer_guard((name, guard), &frame, port, site, &claimant));
+            for kept in &kept {
+                self.plan_kept(draft, kept, &on_host);
+            }
+            for guard in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
+                let offer = offer_guard((guard.0, guard.1), &on_host.frame, port, site, &on_host.claimant);
+                draft.offers.push(offer);
             }
         }
     }
 
-    /// Plans the public API of a match that is written even while the route's leaves are only kept.
-    fn plan_front(
+    fn plan_group(
         &self,
-        choice: &Choice<'_>,
-        frame: &ApiPlan,
-        contribution: &Contribution,
-        is_kept: bool,
-    ) -> Option<ApiPlan> {
-        let (key, role) = if contribution.is_conditional() {
-            (choice.name_place(), Role::Selector(String::new(), Vec::new()))
-        } else if is_kept {
-            // The kept leaf may be missing, or have no rank yet. Its requests must not fall through to an open route.
-            let key = choice.name_match();
-            let leaf = self.identify(frame.host.as_deref(), &key);
-            (Companion::Forwarder.name(&key), Role::Forwarder(leaf))
-        } else {
-            return None;
-        };
-        let entrance = Entrance::Public(self.build_entrance(choice.kind(), choice.port));
-        let path = choice.matched.path.clone();
-        Some(ApiPlan {
-            path,
-            ..derive_plan(frame, &key, entrance, role)
-        })
+        draft: &mut DraftGateway,
+        group: &LeafGroup<'_>,
+        host: &HostPlan<'_>,
+        planner: LeafPlanner<'_>,
+    ) {
+        let shared = planner.plan_apis(group, &host.frame);
+        for (index, member) in group.members.iter().enumerate() {
+            let (choice, hops) = (&member.choice, planner.plan_hops(member, &host.frame));
+            let claim = host.claim(choice);
+            for plan in shared.iter().filter(|_| index == 0).chain(&hops) {
+                if host.is_first && draft.refusal.is_none() {
+                    draft.check_translation(plan, &claim.place.path, self.view.settings);
+                }
+            }
+            let plans = shared.iter().cloned().chain(hops);
+            draft
+                .plans
+                .extend(plans.map(|plan| (plan, claim.clone(), Arc::clone(&host.parents))));
+            if member.action.label.is_empty() {
+                let identify = |key: &str| self.identify(host.frame.host.as_deref(), key).into();
+                let branches = choice.list_branches(&group.key, &self.needs, identify);
+                let is_conditional = choice.has_conditions() || choice.actions.len() > 1;
+                let front = (!group.is_unconditional()).then_some(Front::Selector);
+                self.offer(draft, host, (choice, claim), (branches, is_conditional), front);
+            }
+        }
     }
+
+    /// Keeps the APIs of a match, and plans the public API that is written even so.
+    fn plan_kept(&self, draft: &mut DraftGateway, kept: &Kept<'_>, host: &HostPlan<'_>) {
+        let identify = |key: &str| self.identify(host.frame.host.as_deref(), key);
+        let (choice, claim) = (&kept.choice, host.claim(&kept.choice));
+        let keep = |key: String| (Arc::clone(&host.parents), identify(&key), Some(claim.clone()));
+        draft.unplanned.extend(kept.list_keys().into_iter().map(keep));
+        // This plan is never written. It makes the claim.
+        let mut leaf = derive_plan(
+            &host.frame,
+            &kept.key,
+            Entrance::Internal,
+            Role::Leaf(Arc::default()),
+        );
+        leaf.path.clone_from(&choice.matched.path);
+        draft.plans.push((leaf, claim.clone(), Arc::clone(&host.parents)));
+        let branches = kept.list_branches(&self.needs, |key| identify(key).into());
+        let front = match kept.is_conditional() {
+            true => Front::Selector,
+            // The kept leaf may be missing, or have no rank yet. Its requests must not fall through to an open route.
+            false => Front::Forwarder(Role::Forwarder(
+                kept.build_forwarder(&self.needs, identify).into(),
+            )),
+        };
+        self.offer(
+            draft,
+            host,
+            (choice, claim),
+            (branches, kept.is_conditional()),
+            Some(front),
+        );
+    }
+
+    fn offer(
+        &self,
+        draft: &mut DraftGateway,
+        host: &HostPlan<'_>,
+        (choice, claim): (&Choice<'_>, Claim),
+        (branches, is_conditional): (Vec<Branch>, bool),
+        front: Option<Front>,
+    ) {
+        let contribution = Contribution {
+            place: Place::new(
+                host.site,
+                host.frame.host.as_deref(),
+                &choice.matched.path,
+                choice.kind(),
+            ),
+            claimant: Arc::clone(&host.claimant),
+            position: choice.position,
+            specificity: choice.specificity(),
+            branches,
+            is_conditional,
+            has_selector: matches!(front, Some(Front::Selector)),
+            pattern: choice.find_pattern().map(Box::new),
+        };
+        let plan_front = |front: Front| {
+            let (key, role) = match front {
+                Front::Selector => (choice.name_front(), Role::Selector(Arc::default())),
+                Front::Forwarder(role) => (append(&choice.name_place(), FORWARDER), role),
+            };
+            let entrance = Entrance::Public(self.build_entrance(choice.kind(), choice.port));
+            ApiPlan {
+                path: choice.matched.path.clone(),
+                ..derive_plan(&host.frame, &key, entrance, role)
+            }
+        };
+        draft
+            .rules
+            .insert(claim.place.path.to_string(), vec![choice.position.0]);
+        draft.offers.push(Offer {
+            contribution: Arc::new(contribution),
+            parents: Arc::clone(&host.parents),
+            claim: Some(claim),
+            front: front.map(plan_front),
+        });
+    }
+}
+
+/// The public API that a match needs besides those of its leaf.
+enum Front {
+    Selector,
+    Forwarder(Role),
+}
+
+/// Lists the branches of a match, to measure them.
+fn list_nameless_branches(choice: &Choice<'_>) -> Vec<Branch> {
+    choice.list_branches("", &DefinitionNeeds::default(), |_| Arc::default())
 }
 
 fn offer_guard(
@@ -356,6 +496,9 @@ fn offer_guard(
         position: (0, 0),
         specificity: Default::default(),
         branches: Vec::new(),
+        is_conditional: false,
+        has_selector: false,
+        pattern: None,
     });
     Offer {
         contribution,

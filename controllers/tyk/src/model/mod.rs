@@ -5,12 +5,14 @@
 //! and the verdict of each `definition`. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
 //!
-//! With extensions, `matching` plans the route from its `doors`, `actions` and `leaves`. After `finish`, `decisions` indexes the
-//! matches of all routes, and `fronts` adds the selectors.
+//! With extensions, `matching` plans the route from its `doors` and `actions`: `sharing` groups the matches of a path, and
+//! `leaves` plans each group. After `finish`, `decisions` indexes the matches of all routes, and `fronts` adds the selectors,
+//! unless `direct` can do without. `limited` names what Tyk still does differently.
 
 mod actions;
 mod addresses;
 mod backend;
+mod choice;
 mod claims;
 mod class;
 mod connection;
@@ -18,6 +20,7 @@ mod context_use;
 mod data_planes;
 mod decisions;
 mod definition;
+mod direct;
 mod doors;
 mod draft;
 mod facts;
@@ -27,20 +30,26 @@ mod fronts;
 mod gateway;
 mod grants;
 mod graph;
+mod group;
 mod host;
+mod kept;
 mod leaves;
+mod limited;
 mod limits;
 mod listener;
 mod listener_sets;
+mod managed;
 mod matching;
 mod neighbours;
 mod parent;
+mod place;
 mod queries;
 mod recompute;
 mod redirect;
 mod route;
 mod rules;
 mod selector;
+mod sharing;
 mod store;
 mod text;
 mod view;
@@ -65,6 +74,8 @@ mod keep_tests;
 #[cfg(test)]
 mod listener_set_tests;
 #[cfg(test)]
+mod managed_tests;
+#[cfg(test)]
 mod parent_tests;
 #[cfg(test)]
 mod random;
@@ -78,4 +89,5 @@ mod tenancy_tests;
 pub use connection::connection_of;
 pub use definition::unavailable;
 pub use host::intersect as intersect_hosts;
+pub use limited::LIMITED;
 pub use recompute::{Input, Model};

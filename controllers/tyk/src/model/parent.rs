@@ -43,20 +43,6 @@ impl ParentRefusal {
         }
     }
 
-    /// Refuses the parent and writes its APIs without backends. Kept APIs would stay open, and without any API the requests
-    /// would fall through to another route, which may lead to the same backend.
-    pub(super) fn close(reason: &'static str, message: String) -> Self {
-        Self {
-            reason,
-            message,
-            disposition: Disposition::Serve,
-        }
-    }
-
-    pub(super) fn is_closing(&self) -> bool {
-        self.disposition == Disposition::Serve
-    }
-
     /// Keeps the APIs of a route that the user has paused.
     pub(super) fn pause() -> Self {
         let message = format!(

@@ -24,6 +24,11 @@ impl Model {
         self.answers.gateways.get(key).map(|answer| &answer.verdict)
     }
 
+    /// Returns the connection through which the routes of a Gateway are served.
+    pub(crate) fn gateway_connection(&self, key: &Key) -> Option<&Arc<crate::verdict::Connection>> {
+        self.answers.gateways.get(key)?.facts.connection.as_ref().ok()
+    }
+
     /// Returns the verdict for a ListenerSet; `None` if the set is not found or names none of our Gateways.
     pub fn listener_set(&self, key: &Key) -> Option<&ListenerSetVerdict> {
         let gateway = self.gateway(self.store.listener_sets.get(key)?.gateway.as_ref()?)?;
@@ -112,6 +117,7 @@ impl Model {
             .flat_map(|class| std::iter::once(class).chain(class.entries.iter().map(|entry| &entry.class)));
         let mut seen = BTreeSet::new();
         all.filter_map(|facts| facts.connection.as_ref().ok())
+            .chain(self.managed_connections())
             .filter(move |connection| seen.insert(*connection))
     }
 

@@ -15,7 +15,7 @@ use super::{
     facts::{Answers, GatewayFacts},
     finish, fronts, gateway,
     graph::{Cell, CellKind, Graph, TargetKind},
-    listener_sets, neighbours, route,
+    limited, listener_sets, neighbours, route,
     store::{Store, regroup, set_entry},
     view::View,
 };
@@ -291,7 +291,9 @@ impl Model {
         }
         for (key, new) in finished {
             let new = new.map(|(mut answer, offers)| {
+                let passing = limited::find_passing(&offers, &self.decisions);
                 fronts::add_fronts(&mut answer.verdict, offers, &self.decisions);
+                limited::declare(&mut answer.verdict, &passing);
                 answer
             });
             let old = self.answers.routes.remove(&key);

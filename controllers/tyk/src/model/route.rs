@@ -9,7 +9,7 @@ use super::{
     backend::{self, Resolved},
     claims::{ApiAddress, Claim},
     doors,
-    draft::{Base, Draft, DraftGateway, build_claimant, certificates},
+    draft::{Base, Draft, DraftGateway, build_claimant, certificates, read_record},
     facts::{Attached, DocumentFault, GatewayFacts},
     graph::TargetKind,
     host,
@@ -75,11 +75,12 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let mut wanted = Vec::new();
     for (key, facts) in facts {
         if attached_parents(&parents, &key).next().is_some() {
+            let attached = attachment.or_else(|| view.attached(TargetKind::Gateway, &key));
             let base = match planner.decide_pause(facts) {
                 true => Err(ParentRefusal::pause()),
-                false => base(attachment.or_else(|| view.attached(TargetKind::Gateway, &key))),
+                false => base(attached),
             };
-            wanted.push((key, facts, planner.arrange_rules(facts, &base), base));
+            wanted.push((key, facts, planner.arrange_rules(facts, &base, attached), base));
         }
     }
     let mut gateways = BTreeMap::new();
@@ -93,18 +94,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             (None, Arranged::ByPath(rules)) => planner.plan_gateway(facts, rules, base),
             (None, Arranged::ByMatch(matching)) => matching.plan_gateway(base),
         };
-        // Tyk answers none of its own paths on a port that it opens for a listener.
-        if facts
-            .claiming_listeners()
-            .any(|(_, listener)| listener.tyk_port.is_none())
-        {
-            for (plan, ..) in &draft.plans {
-                warn_of_reserved_path(&plan.path, &mut notices);
-            }
-        }
-        if !draft.is_ranked {
-            warn_of_overlapping_hosts(&draft.plans, &mut notices);
-        }
+        add_warnings(facts, &draft, &mut notices);
         gateways.insert(key, draft);
     }
     Some(Draft {
@@ -118,6 +108,21 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         deleting: route.meta.deleting,
         remembers: route.meta.deleting.then(|| remembered(view, route)).flatten(),
     })
+}
+
+fn add_warnings(facts: &GatewayFacts, draft: &DraftGateway, notices: &mut BTreeSet<(&'static str, String)>) {
+    // Tyk answers none of its own paths on a port that it opens for a listener.
+    if facts
+        .claiming_listeners()
+        .any(|(_, listener)| listener.tyk_port.is_none())
+    {
+        for (plan, ..) in &draft.plans {
+            warn_of_reserved_path(&plan.path, notices);
+        }
+    }
+    if !draft.is_ranked {
+        warn_of_overlapping_hosts(&draft.plans, notices);
+    }
 }
 
 /// Returns the parents that attach to a Gateway, with their position among the route's parents.
@@ -148,9 +153,7 @@ fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<RecordedIds> {
     if !route.held_by.iter().any(|held| *held == finalizer) {
         return Some(RecordedIds::default());
     }
-    let own = markers::annotation(controller);
-    let (_, annotation) = route.marks.iter().find(|(name, _)| *name == own)?;
-    Some(RecordedIds::parse(annotation))
+    read_record(view.settings, route)
 }
 
 /// Whether a redirect leads to a host that the route has on the Gateway, through a listener that takes it: of any route,
@@ -179,7 +182,6 @@ fn base(attached: Option<&Attached>) -> Base {
         match fault {
             DocumentFault::Unresolved(why) => ParentRefusal::keep("BaseDocumentUnresolved", message(why)),
             DocumentFault::Invalid(why) => ParentRefusal::keep("BaseDocumentInvalid", message(why)),
-            DocumentFault::Unenforceable(why) => ParentRefusal::close("BaseDocumentInvalid", message(why)),
         }
     })
 }
@@ -214,7 +216,12 @@ impl<'a> RoutePlanner<'a> {
     }
 
     /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.
-    fn arrange_rules(&mut self, gateway: &'a GatewayFacts, base: &Base) -> Arranged<'a> {
+    fn arrange_rules(
+        &mut self,
+        gateway: &'a GatewayFacts,
+        base: &Base,
+        definition: Option<&Attached>,
+    ) -> Arranged<'a> {
         let parents = || attached_parents(self.parents, &gateway.key);
         let attached =
             || parents().flat_map(|(at, parent)| parent.listeners.iter().map(move |index| (at, *index)));
@@ -228,7 +235,8 @@ impl<'a> RoutePlanner<'a> {
                 );
                 self.notices.insert(("IsolationIncomplete", message));
             }
-            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved);
+            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved)
+                .with_definition(definition);
             matching.add_size(&mut self.size, base);
             return Arranged::ByMatch(matching);
         }
@@ -290,7 +298,10 @@ impl<'a> RoutePlanner<'a> {
         let certificates = certificates(route, valid);
         draft.refusal = base.as_ref().err().cloned();
         let base = base.unwrap_or_default();
-        let mut claimants = BTreeMap::new();
+        let claimant = |(host, parents): &(&Option<String>, Parents)| {
+            build_claimant(route, gateway, connection.mode, host.as_deref(), parents)
+        };
+        let claimants: Vec<_> = hosts.iter().map(claimant).collect();
         for (path, group) in &groups {
             let plan = ApiPlan {
                 route: route.meta.key.clone(),
@@ -309,10 +320,7 @@ impl<'a> RoutePlanner<'a> {
             if draft.refusal.is_none() {
                 draft.check_translation(&plan, path, self.view.settings);
             }
-            for (host, parents) in &hosts {
-                let claimant = claimants
-                    .entry(parents.first())
-                    .or_insert_with(|| build_claimant(route, gateway, connection.mode, parents));
+            for ((host, parents), claimant) in hosts.iter().zip(&claimants) {
                 let mut plan = plan.clone();
                 plan.host = (*host).clone();
                 plan.certificates = host

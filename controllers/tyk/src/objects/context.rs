@@ -1,5 +1,7 @@
 //! OperatorContext: the connection to Tyk and the data plane. No credential is kept.
 
+use std::sync::Arc;
+
 use indexmap::IndexSet;
 use routewright_crds::tyk::Environment;
 use serde_json::Value;
@@ -8,6 +10,7 @@ use super::{
     DecodeError, Fingerprint, Key, Meta, Problem, Scope,
     data_planes::{DataPlaneEntry, GatewaySettings, read_reference},
     field::{Field, non_empty},
+    managed::ManagedSettings,
     text::check_safe,
 };
 
@@ -32,6 +35,10 @@ pub struct OperatorContext {
     pub(crate) entries: Vec<DataPlaneEntry>,
     /// Fields of `spec.dataPlanes` that do not decode. They count only while `data-planes` is enabled.
     pub(crate) entry_problems: Vec<Problem>,
+    /// spec.managed
+    pub(crate) managed: Option<Arc<ManagedSettings>>,
+    /// Fields of `spec.managed` that do not decode. They count only while managed data planes are enabled.
+    pub(crate) managed_problems: Vec<Problem>,
 }
 
 /// Fields of a connection, from `spec.env` or from a Secret's `TYK_…` keys. A Secret's value beats that of `env`.
@@ -89,6 +96,8 @@ impl OperatorContext {
                 spec.field("gateway").collect(GatewaySettings::read);
             let read_entries = |list: Field<'_>| list.items().map(DataPlaneEntry::read).collect();
             (context.entries, context.entry_problems) = spec.field("dataPlanes").collect(read_entries);
+            let read_managed = |at: Field<'_>| ManagedSettings::read(at).map(Arc::new);
+            (context.managed, context.managed_problems) = spec.field("managed").collect(read_managed);
         });
         Ok(context)
     }

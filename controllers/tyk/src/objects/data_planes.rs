@@ -14,9 +14,13 @@ use super::{
 pub struct GatewaySettings {
     pub(crate) raw_header_names: bool,
     pub(crate) websockets: bool,
+    pub(crate) javascript: bool,
     pub(crate) hop_port: Option<u16>,
     /// `None` when the field is left out.
     pub(crate) reserved_ports: Option<Vec<u16>>,
+    pub(crate) readiness_marker: bool,
+    /// Name, and namespace if written (default: the context's own).
+    pub(crate) control_service: Option<(String, Option<String>)>,
 }
 
 /// One entry of `spec.dataPlanes`.
@@ -49,16 +53,27 @@ pub struct PortMapping {
 
 impl GatewaySettings {
     pub(super) fn read(at: Field<'_>) -> Self {
-        at.forbid_unknown(&["rawHeaderNames", "websockets", "hopPort", "reservedPorts"]);
+        at.forbid_unknown(&[
+            "rawHeaderNames",
+            "websockets",
+            "javascript",
+            "hopPort",
+            "reservedPorts",
+            "readinessMarker",
+            "controlServiceRef",
+        ]);
         let is_true = |name| at.field(name).decode::<Option<bool>>() == Some(true);
         let reserved = at.field("reservedPorts");
         Self {
             raw_header_names: is_true("rawHeaderNames"),
             websockets: is_true("websockets"),
+            javascript: is_true("javascript"),
             hop_port: Some(at.field("hopPort"))
                 .filter(Field::is_set)
                 .and_then(read_port),
             reserved_ports: reserved.is_set().then(|| reserved.read_each(read_port)),
+            readiness_marker: is_true("readinessMarker"),
+            control_service: read_reference(at.field("controlServiceRef")),
         }
     }
 }

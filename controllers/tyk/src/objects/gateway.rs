@@ -9,6 +9,7 @@ use super::{
     DecodeError, GATEWAY_GROUP, Meta, Problem, Scope,
     class::ParametersRef,
     field::{Field, non_empty},
+    managed::{Infrastructure, ReportedReadiness},
     meta::{has_annotation, read_labels},
     problem::Quoted,
     text::parse_hostname,
@@ -30,6 +31,10 @@ pub struct Gateway {
     pub listeners: Vec<Listener>,
     /// spec.infrastructure.parametersRef
     pub parameters: Option<ParametersRef>,
+    /// The labels and annotations of spec.infrastructure.
+    pub(crate) infrastructure: Option<Box<Infrastructure>>,
+    /// The state of its managed data plane, from its status.
+    pub(crate) readiness: Option<Box<ReportedReadiness>>,
     /// spec.addresses as (type, value).
     pub(crate) addresses: Vec<(String, String)>,
     /// spec.allowedListeners.namespaces; `None` admits no ListenerSet.
@@ -109,6 +114,8 @@ impl Gateway {
         Ok(Self {
             labels: read_labels(value),
             allows_pause: has_annotation(value, ALLOW_PAUSE),
+            infrastructure: Infrastructure::read(value),
+            readiness: ReportedReadiness::read(value),
             problems,
             ..gateway
         })
@@ -135,6 +142,8 @@ impl Gateway {
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),
+            infrastructure: None,
+            readiness: None,
             addresses: addresses.collect(),
             set_namespaces: set_namespaces.filter(|_| set_problems.is_empty()),
             set_problems,

@@ -16,6 +16,7 @@ mod field;
 pub mod gateway;
 pub mod grant;
 pub mod listener_set;
+pub mod managed;
 mod meta;
 pub(crate) mod pattern;
 mod problem;

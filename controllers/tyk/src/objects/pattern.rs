@@ -42,6 +42,71 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
     Ok(literals.collect())
 }
 
+/// A checked regular expression for a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PathPattern {
+    pub(crate) regex: String,
+    /// The text that each matching path begins with.
+    pub(crate) beginning: String,
+    /// The expression as Tyk takes it in a listen path, if it can.
+    pub(crate) listen: Option<String>,
+}
+
+impl PathPattern {
+    /// `room`: the most bytes of the pattern in a listen path.
+    pub(crate) fn new(regex: &str, room: usize) -> Self {
+        Self {
+            regex: regex.to_owned(),
+            beginning: check_pattern(regex).unwrap_or_default(),
+            listen: to_listen_pattern(regex).filter(|pattern| pattern.len() <= room),
+        }
+    }
+
+    /// Whether a path that begins with this text can match.
+    pub(crate) fn may_match(&self, beginning: &str) -> bool {
+        self.beginning.starts_with(beginning) || beginning.starts_with(&self.beginning)
+    }
+}
+
+/// Returns a checked pattern for a path as Tyk takes it in a listen path: without its first slash and without capturing groups.
+/// `None` if it does not begin with a slash, or has braces.
+fn to_listen_pattern(pattern: &str) -> Option<String> {
+    let tree = ast::parse::Parser::new().parse(pattern).ok()?;
+    let Ast::Concat(concat) = &tree else { return None };
+    let is_start = |part: &&Ast| matches!(part, Ast::Assertion(at) if at.kind == AssertionKind::StartLine);
+    let mut start = match concat.asts.iter().find(|part| !is_start(part))? {
+        Ast::Literal(slash) if slash.c == '/' && !pattern.contains(['{', '}']) => slash.span.end.offset,
+        _ => return None,
+    };
+    let mut rest = String::from("(?:");
+    for opening in ast::visit(&tree, CaptureOpenings(Vec::new())).ok()? {
+        rest.extend([pattern.get(start..=opening)?, "?:"]);
+        start = opening + 1;
+    }
+    Some(rest + pattern.get(start..)? + ")")
+}
+
+/// Collects the offsets of the parentheses that open capturing groups.
+struct CaptureOpenings(Vec<usize>);
+
+impl Visitor for CaptureOpenings {
+    type Output = Vec<usize>;
+    type Err = ();
+
+    fn finish(self) -> Result<Vec<usize>, ()> {
+        Ok(self.0)
+    }
+
+    fn visit_pre(&mut self, part: &Ast) -> Result<(), ()> {
+        if let Ast::Group(group) = part
+            && group.is_capturing()
+        {
+            self.0.push(group.span.start.offset);
+        }
+        Ok(())
+    }
+}
+
 /// Fails with the name of the first construct that RE2 refuses or reads differently.
 struct SharedSyntax {
     /// The product of the counts of the enclosing repetitions.

@@ -36,7 +36,8 @@ pub struct HttpRoute {
     pub is_paused: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Vec<String>,
-    /// The operator's own annotations of a route that is being deleted, empty for any other: they list its APIs.
+    /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for
+    /// any other: they list its APIs.
     pub(crate) marks: Vec<(String, String)>,
 }
 
@@ -98,6 +99,12 @@ impl Rule {
     /// Returns why the rule cannot be served with these extensions. The whole rule is dropped for any refusal.
     pub fn list_refusals(&self, enabled: Extensions) -> Vec<Problem> {
         needs::list_refusals(&self.needs, &self.problems, enabled)
+    }
+
+    /// Whether the rule may have leaves besides the one for its path.
+    fn may_split(&self) -> bool {
+        let is_narrow = |one: &Match| one.method.is_some() || one.refinement.is_some();
+        self.matches.iter().any(is_narrow) || self.filters.cors.is_some() || self.backends.len() > 1
     }
 
     #[cfg(test)]

@@ -2,6 +2,7 @@
 //! timer serve any number of routes. Requests belong in `batch` and `checker`.
 
 use std::{
+    panic::AssertUnwindSafe,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -13,7 +14,7 @@ use futures::{
 use parking_lot::Mutex;
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep_until},
+    time::{Instant, sleep, sleep_until},
 };
 use tracing::{error, warn};
 
@@ -23,10 +24,11 @@ use super::{
     checker::Checker,
     clients::LinkClients,
     queue::{JobQueue, Queued},
+    session::internal_error,
     shared::Shared,
     state::SyncState,
 };
-use crate::client::{TykError, TykErrorClass};
+use crate::client::TykErrorClass;
 
 pub(super) struct Actor {
     shared: Arc<Shared>,
@@ -57,7 +59,17 @@ impl Actor {
     }
 
     /// Runs until there is nothing to do for a while; `end` says whether it may end then.
+    /// After a panic the actor starts over, and keeps only its inbox.
     pub(super) async fn run(mut self, end: impl Fn(&mpsc::UnboundedReceiver<Queued>) -> bool) {
+        while AssertUnwindSafe(self.serve(&end)).catch_unwind().await.is_err() {
+            error!(tyk = %self.shared.url, "the sync with Tyk panicked and starts over; its routes submit their jobs again");
+            self = Self::new(self.shared, self.inbox);
+            self.shared.state().start_over();
+            sleep(self.shared.settings().backoff.0).await;
+        }
+    }
+
+    async fn serve(&mut self, end: &impl Fn(&mpsc::UnboundedReceiver<Queued>) -> bool) {
         let shared = Arc::clone(&self.shared);
         let mut gauges = shared.settings().meter.share(shared.mode);
         let mut idle = Instant::now();
@@ -228,12 +240,14 @@ impl Actor {
             .replace(&connection, outcome.client.filter(|_| is_reusable));
         let done = done.unwrap_or_else(|| {
             error!(tyk = %self.shared.url, "a batch of Tyk documents panicked; its routes submit their jobs again");
-            let message = "an internal error; see the log of the operator";
-            let failed = TykError::new(TykErrorClass::Failing, message);
-            fail_jobs(&self.shared, &connection.org, &jobs, &failed)
+            fail_jobs(&self.shared, &connection.org, &jobs, &internal_error())
         });
         for (queued, done) in jobs.into_iter().zip(done) {
-            let _ = queued.reply.send(done);
+            // The route's status may rest on an answer from before this job's changes.
+            let route = &queued.job.owner.route;
+            if queued.reply.send(done).is_err() && !self.queue.lock().has_route(route) {
+                self.shared.state().notifications.enqueue_route(route);
+            }
         }
     }
 

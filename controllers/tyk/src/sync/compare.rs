@@ -8,7 +8,10 @@ use std::{
 
 use serde_json::{Map, Value, json};
 
-use crate::translate::{EXTENSION, canonical};
+use crate::{
+    client::dashboard::HAS_OWNERS,
+    translate::{EXTENSION, canonical},
+};
 
 /// Keys whose lists Tyk sorts.
 const SORTED: [&str; 2] = ["add", "remove"];
@@ -25,6 +28,7 @@ pub(super) fn normal_digest(document: &Value) -> u64 {
     let mut document = tidy("", document).unwrap_or_default();
     if let Some(root) = document.as_object_mut() {
         root.remove(SERVERS);
+        root.remove(HAS_OWNERS);
         strip_additions(root);
     }
     let mut hasher = DefaultHasher::new();
@@ -59,7 +63,7 @@ fn within(key: &str, shown: Option<&Value>, sent: &Value) -> bool {
 }
 
 /// A value without what is empty and with its lists in one order; `None` when nothing is left.
-fn tidy(key: &str, value: &Value) -> Option<Value> {
+pub(super) fn tidy(key: &str, value: &Value) -> Option<Value> {
     match value {
         Value::Null | Value::Bool(false) => None,
         Value::Bool(true) => Some(Value::Bool(true)),

@@ -1,13 +1,20 @@
 //! Builds the document that is sent to Tyk, and reads the facts that sync compares: mark, owner, path, placement and digests.
 //! The mark is the hash that `translate::stamp` writes into a document. Pure.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::{
+    collections::BTreeSet,
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    sync::Arc,
+};
 
 use serde_json::Value;
 
-use crate::translate::{
-    EXTENSION, OasApi, Owner,
-    stamp::{HASH, digest, stamp},
+use crate::{
+    objects::document::Document,
+    translate::{
+        EXTENSION, OasApi, Owner,
+        stamp::{HASH, digest, stamp},
+    },
 };
 
 /// Root key that is changed to make a gateway look at a document again: an API that was renamed once gets its path back
@@ -18,13 +25,15 @@ pub(super) const NONCE: &str = "x-routewright-nonce";
 /// Tyk, and a removal by one name must not delete a document that was written by the other.
 pub(super) const HERE: &str = "x-routewright-tyk";
 
-/// Where an API is served.
+/// Where an API is served, and which APIs it passes requests to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Placement {
     /// Host and listen path: no two APIs of a gateway can have the same.
     pub(super) slot: u64,
     /// Digests of the tags of the gateways that load the API; empty for the gateways without tags.
     pub(super) planes: Box<[u64]>,
+    /// The sorted ids of the APIs that the document names.
+    pub(super) targets: Box<[Arc<str>]>,
 }
 
 impl Placement {
@@ -32,7 +41,12 @@ impl Placement {
         Self {
             slot: slot(document),
             planes: planes(document),
+            targets: list_targets(document),
         }
+    }
+
+    pub(super) fn has_target(&self, id: &str) -> bool {
+        self.targets.binary_search_by(|target| (**target).cmp(id)).is_ok()
     }
 }
 
@@ -45,9 +59,22 @@ pub struct PackedApi {
     pub digest: String,
     pub(super) place: Placement,
     text: Box<str>,
+    attached: Option<Document>,
 }
 
 impl PackedApi {
+    /// Sets the document of the attached definition. Tyk may drop fields that come from there.
+    #[must_use]
+    pub fn with_attached(mut self, attached: Option<Document>) -> Self {
+        self.attached = attached;
+        self
+    }
+
+    /// Returns the document of the attached definition, or null.
+    pub(super) fn read_attached(&self) -> Value {
+        self.attached.as_ref().map(Document::value).unwrap_or_default()
+    }
+
     /// Parses the document again.
     pub fn unpack(&self) -> OasApi {
         OasApi {
@@ -69,6 +96,7 @@ impl From<OasApi> for PackedApi {
             digest: digest(&document),
             place: Placement::of(&document),
             text: document.to_string().into(),
+            attached: None,
         }
     }
 }
@@ -93,10 +121,15 @@ pub(super) struct Summary {
     written_to: Option<String>,
     /// Whether the document holds everything that its job would send.
     pub(super) is_as_sent: bool,
+    /// The path of a field that the route needs and the document lacks.
+    pub(super) dropped: Option<String>,
+    pub(super) place: Placement,
+    /// Only other APIs reach this API.
+    pub(super) is_internal: bool,
 }
 
 impl Summary {
-    pub(super) fn of(document: &Value, is_as_sent: bool) -> Self {
+    pub(super) fn of(document: &Value) -> Self {
         Self {
             owner: Owner::of(document),
             mark: mark(document),
@@ -104,7 +137,10 @@ impl Summary {
             nonce: nonce(document),
             path: path(document).unwrap_or_default().to_owned(),
             written_to: document.get(HERE).and_then(Value::as_str).map(str::to_owned),
-            is_as_sent,
+            is_as_sent: false,
+            dropped: None,
+            place: Placement::of(document),
+            is_internal: part(document, "/info/state/internal") == Some(&Value::Bool(true)),
         }
     }
 
@@ -167,6 +203,18 @@ pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> 
     stamp(api, owner).document
 }
 
+/// Turns a document that Tyk shows into one to send again.
+pub(super) fn repack(id: &str, mut document: Value) -> PackedApi {
+    if let Some(root) = document.as_object_mut() {
+        // Tyk adds its own address to `servers`.
+        for key in [HERE, NONCE, HASH, "servers"] {
+            root.remove(key);
+        }
+    }
+    let id = id.to_owned();
+    PackedApi::from(OasApi { id, document })
+}
+
 fn part<'v>(document: &'v Value, pointer: &str) -> Option<&'v Value> {
     document.get(EXTENSION)?.pointer(pointer)
 }
@@ -224,6 +272,19 @@ fn planes(document: &Value) -> Box<[u64]> {
     let tags = tags.and_then(|tags| tags.get("tags")?.as_array());
     let tag = |tag: &Value| hashed([Some(tag), None]);
     tags.into_iter().flatten().map(tag).collect()
+}
+
+/// A document names an API as its upstream, or as a version. Versions spell the id in upper case.
+fn list_targets(document: &Value) -> Box<[Arc<str>]> {
+    let url = part(document, "/upstream/url").and_then(Value::as_str);
+    let upstream = url.and_then(|url| url.strip_prefix("tyk://")?.split('/').next());
+    let versions = part(document, "/info/versioning/versions").and_then(Value::as_array);
+    let versions = versions
+        .into_iter()
+        .flatten()
+        .filter_map(|version| version.get("id")?.as_str());
+    let ids: BTreeSet<String> = versions.chain(upstream).map(str::to_ascii_lowercase).collect();
+    ids.into_iter().map(Arc::from).collect()
 }
 
 pub(super) fn is_owned_by(document: &Value, owner: &Owner) -> bool {

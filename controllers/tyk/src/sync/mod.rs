@@ -1,7 +1,7 @@
-//! Keeps Tyk in step: one actor per connection owns batching, order and reloads. A reconcile submits the desired state and
+//! Keeps Tyk in step: one actor per gateway process or Dashboard owns batching, order and reloads. A reconcile submits the desired state and
 //! awaits the result.
 //!
-//! A job travels `pool` → `queue` → `actor` → `batch` → `session`. In the background, `checker` looks for `drift` and runs the
+//! A job travels `fleet` → `pool` → `queue` → `actor` → `batch` → `session`. In the background, `checker` looks for `drift` and runs the
 //! `sweep`. All of them record their results in `state`.
 //!
 //! This file holds the job, its result and the seams. Sync knows ids, documents and owners, but no rules or parents, and
@@ -16,7 +16,7 @@ use std::{
 use async_trait::async_trait;
 
 use crate::{
-    client::{Bundle, TykClient, TykError},
+    client::{Bundle, TykClient, TykError, http::Dial},
     objects::Key,
     translate::Owner,
     verdict::{CertificateUse, Connection},
@@ -29,10 +29,14 @@ mod clients;
 mod compare;
 mod document;
 mod drift;
+mod dropped;
+mod fleet;
+mod holds;
 mod pool;
 mod prober;
 mod queue;
 mod reload;
+mod report;
 mod session;
 mod settings;
 mod shared;
@@ -41,7 +45,11 @@ mod sweep;
 
 pub use compare::contains_sent;
 pub use document::PackedApi;
+pub use fleet::{
+    Discovery, Fleets, MARKER_HOST, MARKER_PATH, Replica, Roster, Standing, find_service, list_replicas,
+};
 pub use pool::ActorPool;
+pub use report::{FleetReport, REPLICAS_IN_SYNC, ReplicaState};
 pub use settings::SyncSettings;
 
 /// The desired state of one route in one Tyk.
@@ -69,6 +77,27 @@ impl Job {
         let written = self.apis.iter().map(|api| &api.id);
         written.chain(&self.remove).map(String::as_str)
     }
+
+    /// Returns the result of the job if it never reached an actor.
+    fn fail(&self, error: &TykError) -> Done {
+        let failed = |id: &String| (id.clone(), Trouble::Failed(error.clone()));
+        Done {
+            troubled: self.apis.iter().map(|api| failed(&api.id)).collect(),
+            remaining: self.remove.iter().map(failed).collect(),
+            ..Done::default()
+        }
+    }
+}
+
+/// What one reconcile of a route leaves alone.
+#[derive(Clone, Debug)]
+pub struct Untouched {
+    /// The route.
+    pub owner: Owner,
+    /// Tyk ([`Connection::digest`]) and id of each recorded API that no job writes or removes.
+    pub kept: Vec<(String, String)>,
+    /// The Tyks that get a job from this reconcile.
+    pub busy: Vec<String>,
 }
 
 /// Why one document is not as it should be.
@@ -123,6 +152,15 @@ impl Done {
         apis.map(Trouble::label).chain(certificates).next()
     }
 
+    /// Combines the results of two members. The first keeps its word about an id.
+    fn merge(mut self, mut other: Self) -> Self {
+        other.troubled.append(&mut self.troubled);
+        other.remaining.append(&mut self.remaining);
+        other.certificates.append(&mut self.certificates);
+        other.repaired.append(&mut self.repaired);
+        other
+    }
+
     /// Whether the whole job succeeded.
     pub fn is_clean(&self) -> bool {
         self.troubled.is_empty() && self.remaining.is_empty() && self.certificates.is_empty()
@@ -134,6 +172,12 @@ impl Done {
 pub trait Connector: Send + Sync + 'static {
     /// A client for a connection. Asked again when the connection's fingerprint changes, and after `Denied`.
     async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError>;
+
+    /// A client for one replica behind a connection.
+    async fn connect_to(&self, connection: &Connection, dial: &Dial) -> Result<Arc<dyn TykClient>, TykError> {
+        let _ = dial;
+        self.connect(connection).await
+    }
 
     /// The content of a TLS Secret, if it still is the one that was decided about.
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError>;
@@ -175,6 +219,12 @@ pub trait Routes: Send + Sync + 'static {
     /// Whether a GatewayClass of this installation leads to this Tyk now. Another Tyk is not swept, and no route learns of
     /// its documents: its context may have come out of an annotation.
     fn leads_to(&self, connection: &Connection) -> bool;
+
+    /// Lists the routes that want APIs in this Tyk; `None` while the cache is not synced.
+    fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
+        let _ = connection;
+        None
+    }
 }
 
 /// Learns that a link is up (`true`) or down. Runs with no lock held and must return quickly.
@@ -209,6 +259,12 @@ pub trait Syncing: Send + Sync + 'static {
     async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
         let _ = (connection, route);
         Ok(())
+    }
+
+    /// Learns what a reconcile leaves alone, before its jobs. Replicas that have joined get a copy of the APIs that the route
+    /// keeps, and stop waiting for a route that has no job. Costs no request otherwise.
+    async fn keep(&self, untouched: Untouched) {
+        let _ = untouched;
     }
 
     /// Forgets a deleted route: stops checking its documents and removes them from every Tyk in the background, retrying
@@ -247,5 +303,16 @@ pub trait Syncing: Send + Sync + 'static {
     /// Sets the source that knows which routes exist. No sweep runs without it.
     fn set_routes(&self, routes: Arc<dyn Routes>) {
         let _ = routes;
+    }
+
+    /// Returns how far the replicas behind a connection are. Costs no request.
+    fn report(&self, connection: &Connection) -> FleetReport {
+        let _ = connection;
+        FleetReport::Single
+    }
+
+    /// Sets the one listener that learns when a report changes. It must return quickly.
+    fn listen_to_reports(&self, listener: Box<dyn Fn() + Send + Sync>) {
+        let _ = listener;
     }
 }

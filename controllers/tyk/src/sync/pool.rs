@@ -16,11 +16,11 @@ use super::{
     Connector, Done, Drifted, Job, Prober, Routes, SyncSettings, Syncing, Trouble,
     actor::Actor,
     queue::Queued,
-    session::{fenced_error, is_link_error},
+    session::{fenced_error, internal_error, is_link_error},
     shared::{Seams, Shared},
 };
 use crate::{
-    client::{TykError, TykErrorClass, http::MayWrite},
+    client::{TykError, http::MayWrite},
     objects::Key,
     verdict::{Connection, Mode},
 };
@@ -66,8 +66,21 @@ impl ActorPool {
         }
     }
 
+    pub(super) fn seams(&self) -> &Arc<Seams> {
+        &self.seams
+    }
+
+    /// Returns the data of a connection's actor, and starts the actor if needed.
+    pub(super) fn share(&self, connection: &Arc<Connection>) -> Arc<Shared> {
+        Arc::clone(&self.actor(&mut self.actors.lock(), connection).shared)
+    }
+
     /// Hands a job to the actor of its connection, unless the answer is known already.
-    fn enqueue_job(&self, connection: &Arc<Connection>, job: Job) -> Result<oneshot::Receiver<Done>, Done> {
+    pub(super) fn enqueue_job(
+        &self,
+        connection: &Arc<Connection>,
+        job: Job,
+    ) -> Result<oneshot::Receiver<Done>, Done> {
         let mut actors = self.actors.lock();
         let running = self.actor(&mut actors, connection);
         if !(self.seams.may_write)() {
@@ -153,7 +166,7 @@ impl Syncing for ActorPool {
         match self.enqueue_job(connection, job) {
             Err(done) => done,
             Ok(answer) => answer.await.inspect(record_sync).unwrap_or_else(|_| {
-                let error = TykError::new(TykErrorClass::Failing, "this process is being stopped");
+                let error = internal_error();
                 let failed = |id| (id, Trouble::Failed(error.clone()));
                 Done {
                     troubled: names.into_iter().map(failed).collect(),
@@ -169,7 +182,7 @@ impl Syncing for ActorPool {
             // The job fails as fenced.
             return Ok(());
         }
-        let shared = Arc::clone(&self.actor(&mut self.actors.lock(), connection).shared);
+        let shared = self.share(connection);
         shared.set_latest(connection);
         let link = &connection.fingerprint;
         let known = || {

@@ -4,12 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{
-    LinkListener, Prober,
-    shared::{PROBE, Seams},
-};
+use super::{LinkListener, Prober, shared::Seams};
 use crate::{
-    client::{TykClient, TykError, TykErrorClass},
+    client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID},
     verdict::Connection,
 };
 
@@ -23,7 +20,7 @@ impl Prober for Seams {
     }
 
     async fn send_probe(&self, client: &dyn TykClient) -> Result<(), TykError> {
-        let answer = tokio::time::timeout(PROBE_LIMIT, client.get(PROBE)).await;
+        let answer = tokio::time::timeout(PROBE_LIMIT, client.get(UNKNOWN_ID)).await;
         let late = |_| {
             TykError::new(
                 TykErrorClass::Unreachable,

@@ -7,7 +7,7 @@ use std::{
 
 use tokio::{sync::oneshot, time::Instant};
 
-use super::{Done, Job, shared::Shared};
+use super::{Done, Job, holds::Holds, shared::Shared};
 use crate::{
     objects::{Fingerprint, Key},
     verdict::Connection,
@@ -35,12 +35,18 @@ impl Queued {
 pub(crate) struct JobQueue {
     shared: Arc<Shared>,
     queue: VecDeque<Queued>,
+    /// The last batch had jobs with documents about which calls fail.
+    was_failing: bool,
 }
 
 impl JobQueue {
     pub(super) fn new(shared: Arc<Shared>) -> Self {
         let queue = VecDeque::new();
-        Self { shared, queue }
+        Self {
+            shared,
+            queue,
+            was_failing: false,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -49,6 +55,10 @@ impl JobQueue {
 
     pub(super) fn count_with_apis(&self) -> usize {
         self.queue.iter().filter(|queued| queued.has_apis()).count()
+    }
+
+    pub(super) fn has_route(&self, route: &Key) -> bool {
+        self.queue.iter().any(|queued| queued.job.owner.route == *route)
     }
 
     /// Returns the arrival of the oldest urgent job.
@@ -78,7 +88,12 @@ impl JobQueue {
         let gathered =
             (latest.unwrap_or(now) + settings.gather).min(since + settings.crowd.max(settings.gather));
         let mut ready = gathered.max(rested);
-        if self.queue.iter().all(|queued| self.is_held(queued)) {
+        let holds = self.holds();
+        if self
+            .queue
+            .iter()
+            .all(|queued| holds.is_held(&queued.job, queued.since))
+        {
             ready = ready
                 .max(now + settings.gather)
                 .min((since + settings.hold).max(gathered));
@@ -86,28 +101,17 @@ impl JobQueue {
         ready
     }
 
-    /// Whether a job writes to a place that another API holds, and no job removes that API yet.
-    fn is_held(&self, queued: &Queued) -> bool {
-        if queued.since.elapsed() >= self.shared.settings().hold {
-            return false;
-        }
-        let state = self.shared.state();
-        let now = Instant::now();
-        queued.job.apis.iter().any(|api| {
-            let going = |other: &str| {
-                let mut removals = self.queue.iter().flat_map(|queued| &queued.job.remove);
-                removals.any(|id| id == other) || state.orphans.is_due(other, now)
-            };
-            let holder = state
-                .documents
-                .find_holder(self.shared.mode, &api.id, &api.place, going);
-            holder.is_some()
-        })
+    fn holds(&self) -> Holds<'_> {
+        Holds::new(
+            &self.shared,
+            self.queue.iter().map(|queued| &queued.job).collect(),
+        )
     }
 
     /// A job with a document about which calls fail has batches of its own: such a call may take as long as an operation may.
-    /// Such a job waits for the others, up to the time that a write waits for its place.
-    fn separate_failing(&self, held: &mut [bool]) {
+    /// Such a job waits for the others, up to the time that a write waits for its place. After its batch, the others have
+    /// their turn. Returns whether the next batch is for failing jobs.
+    fn separate_failing(&self, held: &mut [bool]) -> bool {
         let state = self.shared.state();
         let failing: Vec<bool> = self
             .queue
@@ -121,24 +125,35 @@ impl JobQueue {
             .any(|(failing, held)| free(failing, held));
         let hold = self.shared.settings().hold;
         let mut waiting = self.queue.iter().zip(&failing);
-        let turn = !others || waiting.any(|(queued, failing)| *failing && queued.since.elapsed() >= hold);
+        let is_overdue = waiting.any(|(queued, failing)| *failing && queued.since.elapsed() >= hold);
+        let turn = !others || (is_overdue && !self.was_failing);
         for (held, failing) in held.iter_mut().zip(failing) {
             *held |= failing != turn;
         }
+        turn
     }
 
     /// Takes the jobs that may join a running batch on `link`, which has jobs of `routes`. A second job of a route must wait
-    /// for the reload: until then, a gateway shows the documents from before the first job.
-    pub(super) fn take_joining(&mut self, link: &Fingerprint, routes: &HashSet<&Key>) -> Vec<Queued> {
+    /// for the reload: until then, a gateway shows the documents from before the first job. The queue offers each such
+    /// job to `admits`, the oldest first.
+    pub(super) fn take_joining(
+        &mut self,
+        link: &Fingerprint,
+        routes: &HashSet<&Key>,
+        mut admits: impl FnMut(&Queued) -> bool,
+    ) -> Vec<Queued> {
         self.drop_abandoned();
+        let holds = self.holds();
         let may_join = |queued: &Queued| {
             let has_failures = self.shared.state().documents.has_failures(&queued.job);
             !has_failures
                 && queued.connection.fingerprint == *link
                 && !routes.contains(&queued.job.owner.route)
-                && !self.is_held(queued)
+                && !holds.is_held(&queued.job, queued.since)
+                && admits(queued)
         };
         let chosen: Vec<bool> = self.queue.iter().map(may_join).collect();
+        drop(holds);
         self.take_chosen(chosen)
     }
 
@@ -155,12 +170,16 @@ impl JobQueue {
 
     /// Takes the jobs for one batch: those that are not held and use the same link as the first of them.
     pub(super) fn take_batch(&mut self) -> Vec<Queued> {
-        let mut held: Vec<bool> = self.queue.iter().map(|queued| self.is_held(queued)).collect();
-        self.separate_failing(&mut held);
+        let holds = self.holds();
+        let is_held = |queued: &Queued| holds.is_held(&queued.job, queued.since);
+        let mut held: Vec<bool> = self.queue.iter().map(is_held).collect();
+        drop(holds);
+        let is_failing = self.separate_failing(&mut held);
         let free = self.queue.iter().zip(&held).find(|(_, held)| !**held);
         let Some(link) = free.map(|(queued, _)| queued.connection.fingerprint.clone()) else {
             return Vec::new();
         };
+        self.was_failing = is_failing;
         let jobs = self.queue.iter().zip(held);
         let chosen = jobs.map(|(queued, held)| !held && queued.connection.fingerprint == link);
         self.take_chosen(chosen.collect())

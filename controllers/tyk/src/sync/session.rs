@@ -14,10 +14,10 @@ use parking_lot::Mutex;
 
 use super::{
     reload::{Witness, await_reload},
-    shared::{PROBE, Seams},
+    shared::Seams,
 };
 use crate::{
-    client::{TykClient, TykError, TykErrorClass},
+    client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID},
     verdict::Connection,
 };
 
@@ -30,6 +30,14 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) fn fenced_error() -> TykError {
     let message = "Tyk was not asked: this process does not hold the lease";
     TykError::new(TykErrorClass::Fenced, message)
+}
+
+/// The error of a job whose batch or actor panicked.
+pub(super) fn internal_error() -> TykError {
+    TykError::new(
+        TykErrorClass::Failing,
+        "an internal error; see the log of the operator",
+    )
 }
 
 /// Whether an error is about the connection and not about one document.
@@ -45,7 +53,7 @@ fn needs_probe(error: &TykError) -> bool {
 
 async fn answers_probe(api: &Arc<dyn TykClient>) -> bool {
     matches!(
-        tokio::time::timeout(PROBE_TIMEOUT, api.get(PROBE)).await,
+        tokio::time::timeout(PROBE_TIMEOUT, api.get(UNKNOWN_ID)).await,
         Ok(Ok(_))
     )
 }

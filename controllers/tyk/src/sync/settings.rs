@@ -15,7 +15,8 @@ pub struct SyncSettings {
     /// The longest wait of the first job of a batch. A gateway reloads once a second, so a job that misses the batch waits
     /// for the next reload.
     pub crowd: Duration,
-    /// The number of jobs with APIs from which a batch takes in further jobs before its reload.
+    /// The number of jobs with APIs from which a batch takes in further jobs before its reload. Also the most changes and
+    /// removals that such a batch takes in when its time is over.
     pub join_from: usize,
     /// Such a batch stays open for the first duration per job, and at most for the second, counted from its oldest job.
     pub join_for: (Duration, Duration),
@@ -28,7 +29,8 @@ pub struct SyncSettings {
     pub slow_reload: (Duration, Duration),
     /// The most that slow reloads add to the pause between batches.
     pub gather_most: Duration,
-    /// How long a write to the host and path of another API waits for a job that removes that API.
+    /// How long a job waits for the job of another route: one that frees its host and path, writes a document that it
+    /// names, or changes a document that names one of its removals.
     pub hold: Duration,
     /// The rate limit for drift checks of documents and certificates.
     pub checks_per_second: u32,
@@ -40,6 +42,8 @@ pub struct SyncSettings {
     pub parallel: usize,
     /// First and longest wait between two probes of a Tyk that is down.
     pub backoff: (Duration, Duration),
+    /// Limits the wait between two probes, but not the back-off of a document.
+    pub probe_every: Duration,
     /// The number of routes that are notified at once, and the pause after each such burst.
     pub burst: (usize, Duration),
     /// The waits between the reads of a document that Tyk does not show after a reload.
@@ -52,6 +56,8 @@ pub struct SyncSettings {
     /// Delay between a start and the sweep for documents of deleted routes, give or take a fifth. By then, routes that the
     /// user restores together with the operator are back, and their documents are known.
     pub sweep_after: Duration,
+    /// A sweep before this time spares the documents whose route is missing, and removes them then.
+    pub spare_until: Option<Instant>,
     /// An actor that has nothing to do and knows nothing ends after this.
     pub idle: Duration,
     /// Spreads checks and waits.
@@ -77,6 +83,7 @@ impl Default for SyncSettings {
             canary: Duration::from_secs(30),
             parallel: 8,
             backoff: (Duration::from_secs(1), Duration::from_secs(60)),
+            probe_every: Duration::MAX,
             burst: (50, Duration::from_millis(100)),
             settle: vec![
                 Duration::from_millis(300),
@@ -86,6 +93,7 @@ impl Default for SyncSettings {
             recheck: Duration::from_secs(2),
             proof: Duration::from_secs(2),
             sweep_after: Duration::from_secs(300),
+            spare_until: None,
             idle: Duration::from_secs(60),
             jitter: Arc::new(Jitter::random()),
             meter: TykMeter::default(),
@@ -96,6 +104,11 @@ impl Default for SyncSettings {
 impl SyncSettings {
     pub(super) fn next_check_at(&self) -> Instant {
         Instant::now() + self.jitter.around(self.check_every, 0.2)
+    }
+
+    /// Returns how much longer a document without a route is spared.
+    pub(super) fn spare_for(&self, now: Instant) -> Option<Duration> {
+        self.spare_until.filter(|at| *at > now).map(|at| at - now)
     }
 
     /// Returns the jittered wait after `failures` earlier failures.

@@ -14,13 +14,10 @@ use tracing::{info, warn};
 
 use super::{Connector, Drifted, LinkListener, Routes, SyncSettings, state::SyncState};
 use crate::{
-    client::{TykClient, TykError, TykErrorClass, http::MayWrite},
+    client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID, http::MayWrite},
     objects::{Fingerprint, Key},
     verdict::{Connection, Mode},
 };
-
-/// No API has this id: real ids are digests.
-pub(super) const PROBE: &str = "gwapi-00000000000000000000";
 
 /// The dependencies of all actors of a pool.
 pub(super) struct Seams {
@@ -33,7 +30,7 @@ pub(super) struct Seams {
 }
 
 impl Seams {
-    fn announce_link(&self, connection: &Connection, is_up: bool) {
+    pub(super) fn announce_link(&self, connection: &Connection, is_up: bool) {
         if let Some(listener) = self.link_listener.get() {
             listener(connection, is_up);
         }
@@ -57,7 +54,7 @@ impl Seams {
     /// Reads the credential again, and returns a new client if Tyk answers it.
     pub(super) async fn probe(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let api = self.connect(connection).await?;
-        api.get(PROBE).await?;
+        api.get(UNKNOWN_ID).await?;
         Ok(api)
     }
 }

@@ -10,6 +10,10 @@ use crate::{
 /// Path key of the operations: every path in every mode of the gateway, also one with an encoded newline.
 pub const EVERY_PATH: &str = "/(?s).*";
 
+/// The same as a template, which sorts behind a definition's paths. Once a path with a parameter has validation or a mock, Tyk
+/// switches both off wherever a key without parameters matches.
+pub(super) const EVERY_PATH_TEMPLATE: &str = "/{rw}|";
+
 /// The extension of an OpenAPI document that makes it an API of Tyk.
 pub const EXTENSION: &str = "x-tyk-api-gateway";
 

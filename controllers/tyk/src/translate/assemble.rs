@@ -4,8 +4,8 @@ use serde_json::{Map, Value, json};
 
 use super::{
     api::{
-        EVERY_PATH, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, certificate_id, identity,
-        object,
+        EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal,
+        certificate_id, identity, object,
     },
     base,
     middleware::{self, Middleware, override_forbidden, transform},
@@ -44,7 +44,7 @@ pub fn translate(plan: &ApiPlan, _settings: &Settings) -> Result<OasApi, Refusal
         return Err(Refusal::Token { place, token });
     }
     if let (Some(ranked), Some(root)) = (&plan.ranked, document.as_object_mut()) {
-        role::apply_role(object(root, EXTENSION)?, plan, ranked, &id)?;
+        role::apply_role(root, plan, ranked, &id)?;
     }
     Ok(OasApi { id, document })
 }
@@ -72,13 +72,7 @@ fn join(
     info.insert("title".to_owned(), id.into());
     info.entry("version").or_insert_with(|| "1.0.0".into());
 
-    let item = object(object(&mut root, "paths")?, EVERY_PATH)?;
-    for (method, _) in &own.operations {
-        item.insert(
-            method.as_str().to_owned(),
-            json!({"operationId": method.as_str(), "responses": {"default": {"description": ""}}}),
-        );
-    }
+    add_operations(&mut root, own)?;
 
     let extension = object(&mut root, EXTENSION)?;
     set_routing(extension, plan, id)?;
@@ -103,6 +97,31 @@ fn join(
         override_forbidden(extension)?;
     }
     Ok(root)
+}
+
+/// Adds the route's operations to the paths of a document.
+fn add_operations(root: &mut Map<String, Value>, own: &Middleware) -> Result<(), Refusal> {
+    let needs_template = base::judges_parameters(root);
+    for (method, operation) in &own.operations {
+        // A mock on a template would be switched off on the definition's paths without parameters.
+        let is_template = needs_template && operation.mock.is_none();
+        let key = if is_template {
+            EVERY_PATH_TEMPLATE
+        } else {
+            EVERY_PATH
+        };
+        let item = object(object(root, "paths")?, key)?;
+        item.insert(
+            method.as_str().to_owned(),
+            json!({"operationId": method.as_str(), "responses": {"default": {"description": ""}}}),
+        );
+        if is_template {
+            let parameter =
+                json!({"name": "rw", "in": "path", "required": true, "schema": {"type": "string"}});
+            item.insert("parameters".to_owned(), json!([parameter]));
+        }
+    }
+    Ok(())
 }
 
 /// Sets the identity, listen path, domain, tags and upstream of an API.

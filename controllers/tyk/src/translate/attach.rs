@@ -7,7 +7,7 @@
 use serde_json::{Map, Value};
 
 use super::{
-    api::{EVERY_PATH, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
+    api::{EVERY_PATH, EVERY_PATH_TEMPLATE, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
     base,
     middleware::{self, Middleware},
 };
@@ -51,7 +51,7 @@ fn collisions(plan: &ApiPlan, theirs: &Map<String, Value>) -> Result<Vec<String>
     let operations = base::operations(theirs);
     for operation in &operations {
         let place = format!("{} {}", operation.method.as_str().to_uppercase(), operation.path);
-        if operation.path == EVERY_PATH {
+        if [EVERY_PATH, EVERY_PATH_TEMPLATE].contains(&operation.path) {
             found.push(format!("{place} is the operation of the route itself"));
             continue;
         }

@@ -94,34 +94,10 @@ pub fn check(document: &Value) -> Result<(), Vec<String>> {
     if faults.is_empty() { Ok(()) } else { Err(faults) }
 }
 
-/// Middleware for which Tyk finds the operation by the request's URL. Behind an internal hop that URL begins with the id of
-/// the API, so Tyk finds no operation and lets the request pass.
-const LOST_BEHIND_A_HOP: [&str; 2] = ["scopeCheck", "exchange"];
-
-/// Lists the field paths of the settings that Tyk would not enforce behind an internal hop.
-pub(crate) fn list_lost_behind_a_hop(document: &Value) -> Vec<String> {
-    let operations = document.as_object().and_then(entries).into_iter().flatten();
-    let mut found = Vec::new();
-    for (id, settings) in operations {
-        for name in LOST_BEHIND_A_HOP {
-            let mut fields = settings
-                .get(name)
-                .and_then(Value::as_object)
-                .into_iter()
-                .flatten();
-            // Tyk reads the key in any case.
-            if fields.any(|(key, value)| key.eq_ignore_ascii_case("enabled") && *value == true) {
-                found.push(format!("{EXTENSION}.middleware.operations.{id}.{name}"));
-            }
-        }
-    }
-    found
-}
-
 /// Where the rule for methods that no rule matches goes.
 pub(super) const FORBIDDEN: &str = "x-tyk-api-gateway.errorOverrides.value.403";
 
-fn pointer<'a>(map: &'a Map<String, Value>, path: &[&str]) -> Option<&'a Value> {
+pub(super) fn pointer<'a>(map: &'a Map<String, Value>, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;
     rest.iter()
         .try_fold(map.get(*first)?, |value, key| value.get(*key))
@@ -180,6 +156,13 @@ pub(super) fn entries(root: &Map<String, Value>) -> Option<&Map<String, Value>> 
 /// Whether a document allows some operations, and thereby forbids all others.
 pub(super) fn has_allow_list(root: &Map<String, Value>) -> bool {
     operations(root).iter().any(|operation| operation.has("allow"))
+}
+
+/// Whether a document validates or mocks an operation whose path has a parameter.
+pub(super) fn judges_parameters(root: &Map<String, Value>) -> bool {
+    operations(root).iter().any(|operation| {
+        operation.path.contains('{') && (operation.has("validateRequest") || operation.has("mockResponse"))
+    })
 }
 
 /// The header changes that a document makes for all operations: entries of `add`, entries of `remove`.

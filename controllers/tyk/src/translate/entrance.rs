@@ -3,12 +3,14 @@
 //! Tyk tries its APIs from the longest listen path to the shortest, and counts the names of template variables too. So the
 //! length of a variable's name encodes Gateway API's precedence. The length follows from the API's own host and path alone.
 
+use regex_syntax::escape;
 use serde_json::{Map, Value, json};
 
-use super::api::ID;
+use super::{api::ID, selector};
 use crate::{
     ranked::{
-        Entrance, ID_HOSTS, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi, Role, count_segments,
+        Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi,
+        Role, count_segments,
     },
     verdict::ApiPlan,
 };
@@ -29,14 +31,15 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
     let verbatim = |path: String| json!({"value": path, "strip": false});
     match ranked.entrance {
         Entrance::Public(public) => {
-            let is_selector = matches!(ranked.role, Role::Selector(..));
+            let above_leaf = match &ranked.role {
+                Role::Selector(selector) => 1 + usize::from(selector.paths.is_some()),
+                _ => 0,
+            };
             // With the lowest rank, the guard for ids does no harm in a Tyk that ignores domains.
             let host = plan.host.as_deref().filter(|host| *host != ID_HOSTS);
-            let length = rank(host, &plan.path, public.path, is_selector);
-            set(
-                "listenPath",
-                verbatim(pad_listen_path(&plan.path, public.path, id, length)),
-            );
+            let length = rank(host, &plan.path, public.path, above_leaf);
+            let template = choose_template(plan, public.path, &ranked.role);
+            set("listenPath", verbatim(pad_listen_path(&template, id, length)));
             if let Some(port) = public.port {
                 set("port", port.number.into());
                 set("protocol", if port.is_secure { "https" } else { "http" }.into());
@@ -49,9 +52,14 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
                 "customDomain",
                 json!({"enabled": true, "name": format!("{id}.invalid")}),
             );
-            if !matches!(&ranked.role, Role::Leaf(leaf) if !leaf.keeps_path) {
-                set("listenPath", verbatim("/".to_owned()));
-            }
+            let path = match &ranked.role {
+                Role::Leaf(leaf) if !leaf.keeps_path => return,
+                // The paths of a definition lie below the listen path, whether or not Tyk strips it.
+                Role::Leaf(_) if plan.base.is_some() => &plan.path,
+                Role::Dispatcher(_) => selector::DISPATCHER_PATH,
+                _ => "/",
+            };
+            set("listenPath", verbatim(path.to_owned()));
         }
         Entrance::Hop(port, ref path) => {
             set("listenPath", json!({"value": path, "strip": true}));
@@ -78,19 +86,47 @@ fn set_any_case(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicE
 
 /// Returns the length that a listen path must have. Two matches of one request differ in the number of labels or segments,
 /// so counting those is enough.
-fn rank(host: Option<&str>, path: &str, kind: PathKind, is_selector: bool) -> usize {
+fn rank(host: Option<&str>, path: &str, kind: PathKind, above_leaf: usize) -> usize {
     let labels = host.map_or(0, |host| host.split('.').filter(|label| *label != "*").count());
     let of_path = match kind {
         PathKind::Rest => 0,
         PathKind::Prefix => PER_SEGMENT * count_segments(path) + 1,
+        // The selector of a regular expression has the rank of an exact path, and can match its folder with the slash.
+        PathKind::Exact if path.ends_with('/') && count_segments(path) < MAX_SEGMENTS => {
+            PER_SEGMENT * (count_segments(path) + 1) + 1
+        }
         PathKind::Exact => PER_SEGMENT * count_segments(path) + 3,
     };
-    FLOOR + PER_LABEL * labels + of_path + usize::from(is_selector)
+    FLOOR + PER_LABEL * labels + of_path + above_leaf
 }
 
-/// Builds a template of this length for Tyk. The id in the variable's name keeps Tyk from seeing a collision.
-fn pad_listen_path(path: &str, kind: PathKind, id: &str, length: usize) -> String {
-    // Tyk counts nothing for a piece between slashes that is one pair of braces, so no piece may look like that.
+/// The literal beginning of a listen path, and the pattern of its variable. Tyk counts nothing for a piece between slashes that
+/// is one pair of braces, so no piece may look like that.
+type Template = (String, String);
+
+fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
+    let root = |pattern: String| ("/".to_owned(), pattern);
+    let folder = escape(plan.path.trim_start_matches('/'));
+    match role {
+        // Tyk fails to pass a request on if a `%` of its decoded path lies behind the listen path, before or after the rewrite.
+        Role::Selector(selector)
+            if kind == PathKind::Prefix
+                && (selector.paths.is_some() || folder.len() <= MAX_LISTEN_PATTERN) =>
+        {
+            let rewritten = format!("{}(?s:.*%)", selector::name_mark(plan));
+            root(match (&selector.paths, folder.is_empty()) {
+                (Some(paths), _) => format!("a^/|{rewritten}|(?s:{paths})$"),
+                (None, true) => "a^/|(?s:.*%)?".to_owned(),
+                (None, false) => format!("{rewritten}|{folder}(?:/(?s:.*%)?|$)"),
+            })
+        }
+        // A version in the path begins behind the listen path.
+        Role::Forwarder(_) if kind == PathKind::Prefix && folder.is_empty() => root("a^/|".to_owned()),
+        _ => match_path(&plan.path, kind),
+    }
+}
+
+fn match_path(path: &str, kind: PathKind) -> Template {
     let (literal, pattern) = match (kind, path.strip_suffix('/')) {
         (PathKind::Exact, Some("")) => ("/", "$|a^/"),
         (PathKind::Exact, Some(folder)) => (folder, "/$"),
@@ -98,6 +134,11 @@ fn pad_listen_path(path: &str, kind: PathKind, id: &str, length: usize) -> Strin
         (_, Some(_)) => ("/", "/|$|[^/]"),
         (_, None) => (path, "/|$"),
     };
+    (literal.to_owned(), pattern.to_owned())
+}
+
+/// Builds a listen path of this length for Tyk. The id in the variable's name keeps Tyk from seeing a collision.
+fn pad_listen_path((literal, pattern): &Template, id: &str, length: usize) -> String {
     let name = format!("p{}", id.trim_start_matches(ID));
     let width = length.saturating_sub(literal.len() + pattern.len() + "{:}".len());
     format!("{literal}{{{name:x<width$}:{pattern}}}")
@@ -119,8 +160,8 @@ mod tests {
                 } else {
                     "/a/b"
                 };
-                let length = rank(None, path, kind, false);
-                let value = pad_listen_path(path, kind, SOME_ID, length);
+                let length = rank(None, path, kind, 0);
+                let value = pad_listen_path(&match_path(path, kind), SOME_ID, length);
                 assert_eq!(value.len(), length, "{value}");
                 let is_skipped = |piece: &str| piece.starts_with('{') && piece.ends_with('}');
                 assert!(!value.split('/').any(is_skipped), "{value}");
@@ -133,13 +174,17 @@ mod tests {
         let deepest = "/a".repeat(MAX_SEGMENTS);
         let mut ranks = Vec::new();
         for host in [None, Some("*.c"), Some("*.b.c"), Some("a.b.c")] {
-            ranks.push(rank(host, "/", PathKind::Rest, false));
+            ranks.push(rank(host, "/", PathKind::Rest, 0));
             for path in ["/", "/long-segment", "/a/b", &deepest] {
-                for kind in [PathKind::Prefix, PathKind::Exact] {
-                    ranks.extend([false, true].map(|is_selector| rank(host, path, kind, is_selector)));
+                let kinds = [PathKind::Prefix, PathKind::Exact];
+                for kind in kinds.into_iter().take(if path == "/" { 1 } else { 2 }) {
+                    ranks.extend([0, 1].map(|above_leaf| rank(host, path, kind, above_leaf)));
                 }
             }
         }
         assert!(ranks.is_sorted_by(|a, b| a < b), "{ranks:?}");
+        for (folder, with_slash) in [("/", "/"), ("/a", "/a/")] {
+            assert!(rank(None, folder, PathKind::Prefix, 2) < rank(None, with_slash, PathKind::Exact, 0));
+        }
     }
 }

@@ -2,22 +2,29 @@
 //!
 //! `assemble` builds an `api` from its `upstream` and `middleware` (with `rewrite` and `token_free` for paths), on top of an
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
-//! With extensions, `role` adapts the result, helped by `entrance` and `selector`. `stamp` adds the owner.
+//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors` and `redirect`.
+//! `needs` tells the model what a definition rules out. `stamp` adds the owner.
 
 mod api;
 mod assemble;
 pub mod attach;
 pub mod base;
 mod certain;
+mod cors;
+mod edit;
 mod entrance;
 mod middleware;
+pub(crate) mod needs;
+mod redirect;
 mod rewrite;
 mod role;
 mod selector;
 mod spelling;
 pub mod stamp;
 mod token_free;
+mod triggers;
 mod upstream;
+mod ways;
 
 pub(crate) use api::canonical;
 pub use api::{EVERY_PATH, EXTENSION, ID, OasApi, Refusal, certificate_id, identity, identity_of};

@@ -45,7 +45,7 @@ pub(super) fn upstream_path(plan: &ApiPlan) -> &str {
     without_root(plan.prefix.as_deref().unwrap_or(&plan.path))
 }
 
-fn without_root(path: &str) -> &str {
+pub(super) fn without_root(path: &str) -> &str {
     if path == "/" { "" } else { path }
 }
 
@@ -63,18 +63,10 @@ pub(super) fn rewrite(plan: &ApiPlan, operation: &OperationPlan) -> Result<Optio
         // Stripping the listen path already gives the backend's path.
         (None, Some("/")) => return Ok(None),
         (None, None) if listen.is_empty() => return Ok(None),
-        (None, None) => (format!("{ABSOLUTE}({}).*$", *TOKEN_FREE), ""),
+        (None, None) => (match_url(), ""),
         (None, Some(prefix)) => {
             path(prefix, "the replacement of the prefix")?;
-            let rest = if ends_in_part(prefix) {
-                // The client's path must not complete a token that the prefix begins.
-                format!("(?:[/?]{})?", *TOKEN_FREE)
-            } else {
-                TOKEN_FREE.clone()
-            };
-            // An API is also reached under its id, where the path is another one.
-            let pattern = format!("{ABSOLUTE}(?:{}({rest}).*|.*)$", encoded(listen));
-            (pattern, prefix)
+            (match_rest(listen, prefix), prefix)
         }
     };
     if has_group_reference(listen) {
@@ -86,6 +78,23 @@ pub(super) fn rewrite(plan: &ApiPlan, operation: &OperationPlan) -> Result<Optio
         pattern,
         to: format!("{listen}{replacement}$1"),
     }))
+}
+
+/// Returns a pattern that captures the URL behind the listen path, for a rewrite that puts `prefix` in front of it.
+pub(super) fn match_rest(listen: &str, prefix: &str) -> String {
+    let rest = if ends_in_part(prefix) {
+        // The client's path must not complete a token that the prefix begins.
+        format!("(?:[/?]{})?", *TOKEN_FREE)
+    } else {
+        TOKEN_FREE.clone()
+    };
+    // An API is also reached under its id, where the path is another one.
+    format!("{ABSOLUTE}(?:{}({rest}).*|.*)$", encoded(listen))
+}
+
+/// Returns a pattern that captures the whole URL.
+pub(super) fn match_url() -> String {
+    format!("{ABSOLUTE}({}).*$", *TOKEN_FREE)
 }
 
 fn path(value: &str, place: &'static str) -> Result<(), Refusal> {

@@ -1,101 +1,154 @@
 //! Adapts the document of an API to its role among the APIs of a route with extensions.
 //!
-//! This runs after the check for substitution tokens, and is the only place that writes Tyk's own variables. Every text of a
-//! user that goes in here was checked when its route was decoded.
+//! This runs after the check for substitution tokens, and only what it calls writes Tyk's own variables. Every text of a user
+//! that goes in here was checked when its route was decoded.
 
-use regex_syntax::escape;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{
-    api::{RESPONSE_HEADERS, Refusal, object},
+    api::{EXTENSION, REQUEST_HEADERS, Refusal, object},
+    base, cors,
+    edit::{JsonMap, build_versioning, find_global, find_operation, refuse_other_methods, set_header},
     entrance::set_entrance,
-    middleware::{not_found, override_forbidden},
-    rewrite::ABSOLUTE,
-    selector::{self, match_variable, name_header_variable},
-    token_free::TOKEN_FREE,
+    middleware::not_found,
+    needs, redirect, selector, ways,
 };
 use crate::{
-    objects::route::{Method, PathRewrite},
-    ranked::{Entrance, Leaf, Location, RankedApi, Role},
+    objects::route::Method,
+    ranked::{Entrance, Forwarder, Leaf, Preflights, RankedApi, Role},
     verdict::ApiPlan,
 };
 
-/// Adapts `extension`, which holds what the plan means without extensions.
+const FORWARDED_PROTO: &str = "X-Forwarded-Proto";
+
+/// Adapts a document that holds what the plan means without extensions.
 pub(super) fn apply_role(
-    extension: &mut Map<String, Value>,
+    root: &mut JsonMap,
     plan: &ApiPlan,
     ranked: &RankedApi,
     id: &str,
 ) -> Result<(), Refusal> {
+    if needs::has_scopes(root) {
+        selector::add_servers(root, plan)?;
+    }
+    let extension = object(root, EXTENSION)?;
     set_entrance(object(extension, "server")?, plan, ranked, id);
-    if ranked.entrance == Entrance::Internal {
-        object(object(extension, "info")?, "state")?.insert("internal".to_owned(), true.into());
+    match ranked.entrance {
+        Entrance::Internal => {
+            object(object(extension, "info")?, "state")?.insert("internal".to_owned(), true.into());
+        }
+        Entrance::Hop(..) => keep_client_address(extension)?,
+        Entrance::Public(_) => {}
     }
     match &ranked.role {
-        Role::Leaf(leaf) => apply_leaf(extension, plan, leaf)?,
-        Role::Forwarder(target) => forward(extension, target)?,
-        Role::QueryCarrier(target) => {
-            forward(extension, target)?;
+        Role::Leaf(leaf) => {
+            let is_public = matches!(ranked.entrance, Entrance::Public(_));
+            divert_preflights(extension, leaf.preflight.as_ref().filter(|_| is_public))?;
+            apply_leaf(root, plan, leaf)
+        }
+        Role::Forwarder(forwarder) => {
+            set_versioning(extension, build_forwarding(forwarder))?;
+            answer_not_found(extension, plan)
+        }
+        Role::QueryCarrier(target, preflights) => {
+            divert_preflights(extension, preflights.as_ref())?;
             for method in Method::ALL {
-                find_operation(extension, method)?.insert("urlRewrite".to_owned(), carry_query());
+                find_operation(extension, method)?.insert("urlRewrite".to_owned(), redirect::carry_query());
             }
+            set_upstream(extension, target)
         }
-        Role::Selector(dispatcher, branches) => {
-            forward(extension, dispatcher)?;
-            enable_variables(extension)?;
-            // Other methods would skip the rewrite, and could name any leaf in their path. The allow list stops them.
-            override_forbidden(extension)?;
-            for method in Method::ALL {
-                let operation = find_operation(extension, method)?;
-                operation.insert("allow".to_owned(), json!({"enabled": true}));
-                operation.insert("urlRewrite".to_owned(), selector::build_rewrite(branches, method));
-            }
+        Role::Selector(selector) => {
+            selector::apply_selector(extension, plan, selector)?;
+            set_upstream(extension, &selector.dispatcher)
         }
-        Role::Dispatcher(ids) => {
-            object(extension, "info")?.insert("versioning".to_owned(), selector::build_versioning(ids));
-            answer_not_found(extension, plan)?;
+        Role::Dispatcher(selector) => {
+            set_versioning(extension, selector::build_versions(plan, selector))?;
+            answer_not_found(extension, plan)
         }
-        Role::Guard => answer_not_found(extension, plan)?,
+        Role::Preflight(filter, leaf) => {
+            cors::apply_preflight(extension, filter, leaf.is_some())?;
+            leaf.as_ref().map_or(Ok(()), |leaf| set_upstream(extension, leaf))
+        }
+        Role::Guard => answer_not_found(extension, plan),
     }
-    Ok(())
 }
 
-fn forward(extension: &mut Map<String, Value>, id: &str) -> Result<(), Refusal> {
+fn set_upstream(extension: &mut JsonMap, id: &str) -> Result<(), Refusal> {
     object(extension, "upstream")?.insert("url".to_owned(), format!("tyk://{id}").into());
     Ok(())
 }
 
+fn set_versioning(extension: &mut JsonMap, versioning: Value) -> Result<(), Refusal> {
+    object(extension, "info")?.insert("versioning".to_owned(), versioning);
+    Ok(())
+}
+
+fn divert_preflights(extension: &mut JsonMap, preflights: Option<&Preflights>) -> Result<(), Refusal> {
+    let Some((settings, versions)) = preflights.map(|preflights| cors::divert(preflights, "self")) else {
+        return Ok(());
+    };
+    set_versioning(extension, build_versioning(settings, versions))
+}
+
+/// Makes the leaf the default version. An upstream `tyk://` would hide the request's URL from the check of scopes, and fail on
+/// a `%25` in the path.
+fn build_forwarding(forwarder: &Forwarder) -> Value {
+    const LEAF: &str = "rw-leaf";
+    let (mut settings, mut versions) = match (&forwarder.preflight, &forwarder.versioning) {
+        (Some(preflights), _) => cors::divert(preflights, LEAF),
+        (None, Some(theirs)) => (serde_json::from_str(theirs).unwrap_or_default(), Vec::new()),
+        // No header has a colon in its name.
+        (None, None) => (json!({"location": "header", "key": "rw:none"}), Vec::new()),
+    };
+    if let Some(settings) = settings.as_object_mut() {
+        settings.insert("name".to_owned(), "rw-self".into());
+        settings.insert("default".to_owned(), LEAF.into());
+        settings.insert("fallbackToDefault".to_owned(), true.into());
+    }
+    versions.push((LEAF.to_owned(), &forwarder.leaf));
+    build_versioning(settings, versions)
+}
+
 /// Answers the plan's methods with 404. The plan's allow list does the same for all other methods.
-fn answer_not_found(extension: &mut Map<String, Value>, plan: &ApiPlan) -> Result<(), Refusal> {
+fn answer_not_found(extension: &mut JsonMap, plan: &ApiPlan) -> Result<(), Refusal> {
     for method in plan.operations.keys() {
         find_operation(extension, *method)?.extend(not_found().settings());
     }
     Ok(())
 }
 
-fn find_operation(
-    extension: &mut Map<String, Value>,
-    method: Method,
-) -> Result<&mut Map<String, Value>, Refusal> {
-    object(
-        object(object(extension, "middleware")?, "operations")?,
-        method.as_str(),
-    )
+/// Keeps a hop from appending the gateway's own address to `X-Forwarded-For`. Tyk leaves the header alone if a disabled
+/// middleware would remove it, so the hop's own changes move to the operations.
+fn keep_client_address(extension: &mut JsonMap) -> Result<(), Refusal> {
+    let disabled = JsonMap::from_iter([
+        ("enabled".to_owned(), false.into()),
+        ("remove".to_owned(), json!(["X-Forwarded-For"])),
+    ]);
+    let own = std::mem::replace(find_global(extension, REQUEST_HEADERS)?, disabled);
+    if own.is_empty() {
+        return Ok(());
+    }
+    for method in Method::ALL {
+        find_operation(extension, method)?.insert(REQUEST_HEADERS.to_owned(), own.clone().into());
+    }
+    refuse_other_methods(extension)
 }
 
-fn find_global<'a>(
-    extension: &'a mut Map<String, Value>,
-    name: &str,
-) -> Result<&'a mut Map<String, Value>, Refusal> {
-    object(object(object(extension, "middleware")?, "global")?, name)
-}
-
-fn enable_variables(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
-    find_global(extension, "contextVariables")?.insert("enabled".to_owned(), true.into());
-    Ok(())
-}
-
-fn apply_leaf(extension: &mut Map<String, Value>, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Refusal> {
+fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Refusal> {
+    if let Some(location) = &leaf.location {
+        redirect::apply_location(root, plan, location)?;
+    }
+    let (add, remove) = base::global(root, REQUEST_HEADERS);
+    let mut edited = add.iter().chain(&remove).filter_map(base::header);
+    let is_edited = edited.any(|name| name.eq_ignore_ascii_case(FORWARDED_PROTO));
+    let extension = object(root, EXTENSION)?;
+    if let Some(protocol) = leaf.protocol.filter(|_| !is_edited) {
+        set_header(
+            find_global(extension, REQUEST_HEADERS)?,
+            FORWARDED_PROTO,
+            protocol,
+        );
+    }
     let upstream = object(extension, "upstream")?;
     if let Some(timeout) = leaf.timeout {
         let limit = json!({"enabled": true, "duration": format_duration(timeout)});
@@ -106,76 +159,10 @@ fn apply_leaf(extension: &mut Map<String, Value>, plan: &ApiPlan, leaf: &Leaf) -
         upstream.insert("proxy".to_owned(), proxy);
         upstream.insert("preserveHostHeader".to_owned(), json!({"enabled": false}));
     }
-    if let Some(location) = &leaf.location {
-        enable_variables(extension)?;
-        for method in plan.operations.keys() {
-            set_location(find_operation(extension, *method)?, &plan.path, location)?;
-        }
+    if let Some(filter) = &leaf.cors {
+        cors::apply_to_leaf(extension, plan, filter)?;
     }
-    for (name, source) in &leaf.echoes {
-        enable_variables(extension)?;
-        let value = format!("$tyk_context.{}", name_header_variable(source));
-        set_header(find_global(extension, RESPONSE_HEADERS)?, name, &value);
-    }
-    Ok(())
-}
-
-/// Makes a header middleware set one more header, in place of any other value for the name.
-fn set_header(transform: &mut Map<String, Value>, name: &str, value: &str) {
-    if transform.get("enabled") != Some(&Value::Bool(true)) {
-        transform.clear();
-        transform.insert("enabled".to_owned(), true.into());
-    }
-    let mut headers = match transform.remove("add") {
-        Some(Value::Array(headers)) => headers,
-        _ => Vec::new(),
-    };
-    headers
-        .retain(|header| !super::base::header(header).is_some_and(|other| other.eq_ignore_ascii_case(name)));
-    headers.push(json!({"name": name, "value": value}));
-    transform.insert("add".to_owned(), headers.into());
-}
-
-/// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go
-/// along. A second `?` would cut it, and a `$` could form a token. The third group is replaced last, so its `$` stays as it is.
-fn carry_query() -> Value {
-    let pattern = format!(r"{ABSOLUTE}(?:([^?$]*)\?([^%$#?]+)|({}).*)$", *TOKEN_FREE);
-    json!({"enabled": true, "pattern": pattern, "rewriteTo": "/rw$1%3F$2$3"})
-}
-
-/// Replaces the fixed location of a mock, whose request comes from [`carry_query`]. A trigger captures the parts of the request; its rewrite has no effect.
-fn set_location(
-    operation: &mut Map<String, Value>,
-    prefix: &str,
-    location: &Location,
-) -> Result<(), Refusal> {
-    const REST: &str = "$tyk_context.trigger-0-path-0";
-    const HOST: &str = "$tyk_context.trigger-0-headers_Host-0";
-    let prefix = escape(prefix.trim_end_matches('/'));
-    // Browsers read `//name` and `/\name` as another host, and skip control characters.
-    let from_root = |prefix: &str| (format!(r"{prefix}[/\\\x00-\x20]*"), "/");
-    let (dropped, new) = match &location.path {
-        None => from_root(""),
-        Some(PathRewrite::Prefix(new)) if new == "/" => from_root(&prefix),
-        Some(PathRewrite::Prefix(new)) => (prefix, new.as_str()),
-        Some(PathRewrite::Full(new)) => ("[^?]*".to_owned(), new.as_str()),
-    };
-    let (pattern, path) = (format!(r"(?s)^/rw\??{dropped}(.*)$"), format!("{new}{REST}"));
-    let origin = location.scheme.as_ref().map(|scheme| {
-        let port = location.port.map(|port| format!(":{port}")).unwrap_or_default();
-        format!("{scheme}://{}{port}", location.host.as_deref().unwrap_or(HOST))
-    });
-    let rules = [
-        match_variable("headers_Host", r"^(\[[^\]]*\]|[^:]*)"),
-        match_variable("path", &pattern),
-    ];
-    let trigger = json!({"condition": "all", "rules": rules, "rewriteTo": "/"});
-    let capture = json!({"enabled": true, "pattern": "^.*$", "rewriteTo": "/", "triggers": [trigger]});
-    operation.insert("urlRewrite".to_owned(), capture);
-    object(operation, "mockResponse")?.remove("headers");
-    let value = origin.unwrap_or_default() + &path;
-    set_header(object(operation, RESPONSE_HEADERS)?, "Location", &value);
-    Ok(())
+    ways::apply_ways(extension, plan, leaf)
 }
 
 /// Formats milliseconds. Tyk's schema has no hours.

@@ -3,155 +3,107 @@
 //! A rewrite to `tyk://` would re-encode the query and obey a client's `?method=`. So the selector only puts the leaf's name in
 //! front of the path, and the dispatcher's versioning takes the name off again.
 
-use regex_syntax::escape;
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
-use super::{api::ID, rewrite::ABSOLUTE, token_free::TOKEN_FREE};
+use super::{
+    api::{ID, Refusal, object},
+    edit::{JsonMap, build_versioning, enable_variables, find_operation},
+    rewrite::{ABSOLUTE, match_url},
+    token_free::{TOKEN_FREE, TOKEN_FREE_PATH},
+    triggers,
+};
 use crate::{
-    objects::route::{Method, ValueMatch},
-    ranked::{Branch, PathKind, RequestCheck},
+    digest::hash_fields,
+    objects::route::Method,
+    ranked::{RequestCheck, Scopes, Selector},
+    verdict::ApiPlan,
 };
 
-/// Begins the name of every version.
-const MARK: &str = "rw-";
+/// The listen path of a dispatcher. It takes the whole of a path that no selector has rewritten, so such a request names no
+/// version and gets the default one.
+pub(super) const DISPATCHER_PATH: &str = "/{rest:(?:[^r]|r[^w]|rw[^-])(?s:.*)|rw?$}";
 
-fn name_version(id: &str) -> String {
-    format!("{MARK}{}", id.trim_start_matches(ID))
+/// Returns the beginning of the name of every version. A method outside OpenAPI skips the rewrite and could name a leaf in its
+/// own path, so the mark depends on the credential for Tyk.
+pub(super) fn name_mark(plan: &ApiPlan) -> String {
+    format!(
+        "rw-{}",
+        hash_fields([plan.connection.fingerprint.0.as_str(), "selector"], 8)
+    )
 }
 
-/// Returns the context variable that holds the first value of a request header.
-pub(super) fn name_header_variable(header: &str) -> String {
-    format!("headers_{}", header.replace('-', "_"))
+fn name_version(mark: &str, id: &str) -> String {
+    format!("{mark}{}", id.trim_start_matches(ID))
 }
 
-/// Builds a rule of a trigger that tests a context variable.
-pub(super) fn match_variable(name: &str, pattern: &str) -> Value {
-    json!({"in": "requestContext", "name": name, "pattern": pattern})
+pub(super) fn apply_selector(
+    extension: &mut JsonMap,
+    plan: &ApiPlan,
+    selector: &Selector,
+) -> Result<(), Refusal> {
+    let mut checks = selector.branches.iter().flat_map(|branch| &branch.checks);
+    if checks.any(RequestCheck::needs_variables) {
+        enable_variables(extension)?;
+    }
+    let mark = name_mark(plan);
+    for method in Method::ALL {
+        let rewrite = build_rewrite(selector, &mark, method);
+        find_operation(extension, method)?.insert("urlRewrite".to_owned(), rewrite);
+    }
+    Ok(())
 }
 
-/// Builds the `urlRewrite` of one method.
-pub(super) fn build_rewrite(branches: &[Branch], method: Method) -> Value {
-    let (mut triggers, mut fallback) = (Vec::new(), format!("/{MARK}none$1"));
-    for branch in branches
-        .iter()
-        .filter(|branch| branch.method.is_none_or(|only| only == method))
-    {
-        let target = format!("/{}$1", name_version(&branch.target));
+fn build_rewrite(selector: &Selector, mark: &str, method: Method) -> Value {
+    let (mut entries, mut fallback) = (Vec::new(), format!("/{mark}$1"));
+    let branches = selector.branches.iter();
+    for branch in branches.filter(|branch| branch.method.is_none_or(|only| only == method)) {
+        let target = match branch.scopes {
+            Scopes::None => format!("/{}$1", name_version(mark, &branch.target)),
+            // The second group spoils the name. Tyk replaces it first, so a `$2` in the URL stays.
+            Scopes::Checked => format!("/{}$2$1", name_version(mark, &branch.target)),
+            Scopes::Ambiguous => format!("/{mark}$1"),
+        };
         if branch.checks.is_empty() {
             fallback = target;
             break;
         }
-        let mut rules: Vec<Value> = branch.checks.iter().flat_map(build_rules).collect();
-        // Tyk shows the rules in this order.
-        rules.sort_by_cached_key(|rule| ["in", "name"].map(|key| rule.get(key).map(Value::to_string)));
-        triggers.push(json!({"condition": "all", "rules": rules, "rewriteTo": target}));
+        entries.push((branch.checks.as_slice(), target));
     }
-    let pattern = format!("{ABSOLUTE}({}).*$", *TOKEN_FREE);
-    json!({"enabled": true, "pattern": pattern, "rewriteTo": fallback, "triggers": triggers})
-}
-
-/// Builds `info.versioning` of a dispatcher.
-pub(super) fn build_versioning(ids: &[String]) -> Value {
-    // Tyk also finds an API by its name in any case. With the id itself, deleting a leaf would make Tyk write the
-    // dispatcher's file again from memory, even if the dispatcher was just deleted or belongs to another route.
-    let version = |id: &String| json!({"name": name_version(id), "id": id.to_uppercase()});
-    json!({
-        "enabled": true, "name": format!("{MARK}self"), "default": "self", "fallbackToDefault": true,
-        "location": "url", "urlVersioningPattern": format!("^{MARK}"), "stripVersioningData": true,
-        "versions": ids.iter().map(version).collect::<Vec<_>>(),
-    })
-}
-
-fn build_rules(check: &RequestCheck) -> Vec<Value> {
-    let (name, pattern) = match check {
-        RequestCheck::Path(PathKind::Exact, path) => ("path".to_owned(), format!("^{}$", escape(path))),
-        RequestCheck::Path(_, path) => (
-            "path".to_owned(),
-            format!("^{}(?:/|$)", escape(path.trim_end_matches('/'))),
-        ),
-        RequestCheck::PathRegex(regex) => ("path".to_owned(), match_whole(regex)),
-        RequestCheck::Header(one) => (name_header_variable(&one.name), match_value(one)),
-        RequestCheck::Query(one) => {
-            // The query alone accepts any of several values, and the variable alone accepts a form's body.
-            let (first, pattern) = (
-                format!("request_data_{}", one.name.replace('-', "_")),
-                match_value(one),
-            );
-            let any = json!({"in": "query", "name": one.name, "pattern": pattern});
-            return vec![any, match_variable(&first, &pattern)];
-        }
-        RequestCheck::Origin(origins) => {
-            let each: Vec<String> = origins.iter().map(|origin| match_origin(origin)).collect();
-            (
-                name_header_variable("Origin"),
-                format!("(?i)^(?:{})$", each.join("|")),
-            )
-        }
-        RequestCheck::Preflight => (
-            name_header_variable("Access-Control-Request-Method"),
-            ".".to_owned(),
-        ),
-        RequestCheck::SliceBelow(bound) => ("request_id".to_owned(), match_below(*bound)),
+    let pattern = match selector.branches.iter().any(|one| one.scopes == Scopes::Checked) {
+        true => format!("{ABSOLUTE}((?:{}%(2)[5Ff])?{}).*$", *TOKEN_FREE_PATH, *TOKEN_FREE),
+        false => match_url(),
     };
-    vec![match_variable(&name, &pattern)]
+    triggers::build_rewrite(&pattern, &entries, &fallback)
 }
 
-/// A dot also matches a newline, or `%0A` in a path would step around a rule and its authentication.
-fn match_whole(regex: &str) -> String {
-    format!("(?s)^(?:{regex})$")
-}
-
-fn match_value(one: &ValueMatch) -> String {
-    match one.is_regex {
-        true => match_whole(&one.value),
-        false => format!("^{}$", escape(&one.value)),
-    }
-}
-
-fn match_origin(origin: &str) -> String {
-    match origin {
-        "*" => ".+".to_owned(),
-        _ => escape(origin).replace(r"\*", "[^/:]+"),
-    }
-}
-
-/// Matches a random id whose first three hexadecimal digits are below `bound`, which is from 1 to 4 095.
-fn match_below(bound: u32) -> String {
-    const DIGITS: &str = "0123456789abcdef";
-    let bound = format!("{bound:03x}");
-    let ways = bound.char_indices().filter_map(|(index, digit)| {
-        let (smaller, _) = DIGITS.split_once(digit)?;
-        (!smaller.is_empty()).then(|| format!("{}[{smaller}]", bound.get(..index).unwrap_or_default()))
+/// Builds `info.versioning` of a dispatcher. It has no fallback: the requests of a missing leaf must reach no other one.
+pub(super) fn build_versions(plan: &ApiPlan, selector: &Selector) -> Value {
+    let mark = name_mark(plan);
+    let default = selector
+        .find_default()
+        .map_or_else(|| "self".to_owned(), |branch| name_version(&mark, &branch.target));
+    let settings = json!({
+        "name": mark, "default": default, "location": "url", "urlVersioningPattern": format!("^{mark}"),
+        "stripVersioningData": true,
     });
-    format!("^(?:{})", ways.collect::<Vec<_>>().join("|"))
+    let ids: BTreeSet<&str> = selector.branches.iter().map(|branch| &*branch.target).collect();
+    build_versioning(settings, ids.into_iter().map(|id| (name_version(&mark, id), id)))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ranked::SLICES;
-
-    #[test]
-    fn a_slice_pattern_matches_exactly_the_ids_below_its_bound() {
-        for bound in [1, 15, 16, 0x100, 0xa0b, SLICES - 1] {
-            let pattern = regex::Regex::new(&match_below(bound)).unwrap();
-            let matching = (0..SLICES).filter(|slice| pattern.is_match(&format!("{slice:03x}0-1")));
-            assert!(matching.eq(0..bound), "{bound}");
+/// Lets Tyk find the operations of a definition behind a selector too, where it looks under `/<dispatcher>/<version>/<path>`.
+pub(super) fn add_servers(root: &mut JsonMap, plan: &ApiPlan) -> Result<(), Refusal> {
+    let path = plan.path.trim_end_matches('/');
+    let variables = json!({"dispatcher": {"default": "0"}, "leaf": {"default": "0"}});
+    let behind = |mark: &str| json!({"url": format!("/{ID}{{dispatcher}}/{mark}{{leaf}}{path}"), "variables": variables});
+    // A listen path for `/` that takes the first letter along makes the last form.
+    let servers = json!([{"url": plan.path}, behind("rw-"), behind("w-")]);
+    let items = object(root, "paths")?.iter_mut();
+    for (_, item) in items.filter(|(key, _)| key.starts_with('/')) {
+        if let Some(item) = item.as_object_mut() {
+            item.insert("servers".to_owned(), servers.clone());
         }
     }
-
-    #[test]
-    fn a_wildcard_origin_matches_subdomains_only() {
-        let pattern = regex::Regex::new(&format!("^{}$", match_origin("https://*.b.c"))).unwrap();
-        assert!(pattern.is_match("https://x.y.b.c"));
-        for other in [
-            "https://b.c",
-            "http://x.b.c",
-            "https://x.bxc",
-            "https://x.b.c.evil",
-            "https://x.b.c:1",
-        ] {
-            assert!(!pattern.is_match(other), "{other}");
-        }
-    }
+    Ok(())
 }

@@ -16,6 +16,9 @@ use crate::objects::text::TOKENS;
 /// rewritten URL begins with a slash.
 pub(super) static TOKEN_FREE: LazyLock<String> = LazyLock::new(|| pattern(&tokens()));
 
+/// Like [`TOKEN_FREE`], for a text that ends before the query.
+pub(super) static TOKEN_FREE_PATH: LazyLock<String> = LazyLock::new(|| TOKEN_FREE.replace("[^#$", "[^?#$"));
+
 /// Tokens that Tyk replaces in a URL. None holds a second `$`: the pattern is built on that.
 fn tokens() -> Vec<&'static str> {
     TOKENS

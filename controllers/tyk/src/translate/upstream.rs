@@ -31,11 +31,7 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     } else {
         rewrite::upstream_path(plan)
     };
-    let scheme = if is_h2c { "h2c" } else { "http" };
-    let url = |target: &Target| match &target.authority {
-        Some(authority) => format!("{scheme}://{authority}{path}"),
-        None => UNRESOLVED.to_owned(),
-    };
+    let url = |target: &Target| format_url(target, is_h2c, path);
     let mut targets: Vec<&Target> = plan.targets.iter().collect();
     targets.sort_by_key(|target| (target.authority.is_none(), *target));
     let mut upstream = Map::new();
@@ -43,7 +39,8 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     if targets.len() > 1 && targets.iter().any(|t| t.authority.is_some()) {
         let list: Vec<Value> = take_turns(&targets, if interleaves { MAX_TURNS } else { 0 })
             .into_iter()
-            .map(|(target, weight)| json!({"url": url(target), "weight": weight}))
+            // Tyk turns a target's `h2c://` into `http://`, but only in lower case.
+            .map(|(target, weight)| json!({"url": url(target).replacen("h2c://", "H2C://", 1), "weight": weight}))
             .collect();
         upstream.insert(
             "loadBalancing".to_owned(),
@@ -53,6 +50,15 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     upstream.insert("url".to_owned(), Value::String(first));
     upstream.insert("preserveHostHeader".to_owned(), json!({"enabled": true}));
     upstream
+}
+
+/// Formats the URL of a target. The first request decides the protocol of a whole API, so an unresolved target has it too.
+pub(super) fn format_url(target: &Target, is_h2c: bool, path: &str) -> String {
+    let scheme = if is_h2c { "h2c" } else { "http" };
+    match &target.authority {
+        Some(authority) => format!("{scheme}://{authority}{path}"),
+        None => UNRESOLVED.replacen("http", scheme, 1),
+    }
 }
 
 /// Spreads each weight over as many rounds as fit in `entries`, but at least one. Tyk serves an entry's weight in a row.

@@ -29,6 +29,7 @@ pub(crate) fn plan() -> ApiPlan {
             mode: Mode::OpenSource,
             context: Key::new("infra", "tyk"),
             fingerprint: Fingerprint("f".to_owned()),
+            fleet: Default::default(),
         }),
         host: None,
         path: "/orders".to_owned(),

@@ -40,7 +40,7 @@ x-tyk-api-gateway:
 }
 
 /// Creates a key for the APIs of `red/shop` that authenticate.
-fn create_key(site: &Site) -> String {
+pub(crate) fn create_key(site: &Site) -> String {
     let plans = site
         .cluster
         .verdict("red/shop")
@@ -127,7 +127,7 @@ fn authentication_applies_on_every_way_to_a_leaf() {
             (answer.name_backend(), answer.target()),
             ("b".to_owned(), "/orders/beta/x?q".to_owned())
         );
-        // The stand-in validates no requests.
+        // The stand-in validates no query.
         if site.is_real {
             let cases = [
                 ("GET shop.test/orders/items?n=x", "422"),
@@ -144,7 +144,11 @@ fn a_broken_definition_keeps_its_route_closed_and_does_not_freeze_a_neighbour() 
         site.cluster.set(with_key());
         apply_shop_and_neighbour(site, "x-old");
         site.cluster.delete(Kind::ConfigMap, "red/access");
-        assert_eq!(site.apply([]), 0);
+        assert_eq!(
+            site.apply([]),
+            2,
+            "both selectors now take the leaves for ones that check scopes"
+        );
         assert!(
             site.cluster
                 .conditions("red/shop")

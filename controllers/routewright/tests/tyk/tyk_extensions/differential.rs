@@ -119,14 +119,28 @@ fn find_rule<'a>(
         let Some(of_host) = of_host.filter(|_| section.is_null() || *section == listener["name"]) else {
             continue;
         };
+        // Among equal matches, a hostname that the listener has narrowed comes last.
+        let as_written = if names[0].is_null() {
+            of_listener
+        } else {
+            of_host.min(of_listener)
+        };
         let age = route["metadata"]["creationTimestamp"].as_str();
         for (index, rule) in list(&spec["rules"]).iter().enumerate() {
             let ranks = list(&rule["matches"])
                 .iter()
                 .filter_map(|one| rank_match(one, request));
-            candidates.extend(
-                ranks.map(|rank| ((of_host.max(of_listener), rank, Reverse((age, key, index))), rule)),
-            );
+            candidates.extend(ranks.map(|rank| {
+                (
+                    (
+                        of_host.max(of_listener),
+                        rank,
+                        as_written,
+                        Reverse((age, key, index)),
+                    ),
+                    rule,
+                )
+            }));
         }
     }
     candidates

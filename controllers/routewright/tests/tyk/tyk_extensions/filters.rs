@@ -5,10 +5,10 @@ use std::net::TcpListener;
 use routewright_tyk::translate::translate;
 use serde_json::{Value, json};
 
-use super::site::{Cluster, object, on_each_gateway, route, service, yaml};
+use super::site::{Cluster, Site, context, object, on_each_gateway, route, service, yaml};
 
 /// Builds the route `red/r`. A rule gets the backend `a` unless it has backends or redirects.
-fn with_rules(rules: &str) -> Value {
+pub(crate) fn with_rules(rules: &str) -> Value {
     let mut rules = yaml(rules);
     for rule in rules.as_array_mut().unwrap() {
         if rule["backendRefs"].is_null() && !rule.to_string().contains("RequestRedirect") {
@@ -239,12 +239,16 @@ fn cors_answers_preflights_and_marks_answers_for_allowed_origins_only() {
             "204; allow-credentials: true; allow-headers: x-a, x-b; allow-methods: GET, PUT; \
              allow-origin: https://a.shop.test; expose-headers: X-Old; max-age: 60"
         );
-        for method in ["GET", "OPTIONS"] {
+        for (method, answer) in [("GET", "a"), ("PROPFIND", "a"), ("OPTIONS", "200")] {
             assert_eq!(
                 cors(&format!("{method} h/x"), &[("Origin", "http://other.test:81")]),
-                "a; allow-credentials: true; allow-origin: http://other.test:81; expose-headers: X-Old"
+                format!(
+                    "{answer}; allow-credentials: true; allow-origin: http://other.test:81; expose-headers: X-Old"
+                )
             );
         }
+        assert_eq!(site.cluster.limits("red/r"), ["OptionsRequests"]);
+        assert_eq!(site.ask("GET h/", &[]).header("vary"), Some("Origin"));
         assert_eq!(
             site.ask("GET h/", &[("Origin", "http://other.test:81")])
                 .header("vary"),
@@ -258,6 +262,13 @@ fn cors_answers_preflights_and_marks_answers_for_allowed_origins_only() {
             "204; "
         );
         assert_eq!(cors("GET h/x", &[]), "a; ");
+        assert_eq!(
+            cors(
+                "GET h/x",
+                &[&[("Origin", "http://other.test:81")], &asking[..]].concat()
+            ),
+            "a; allow-credentials: true; allow-origin: http://other.test:81; expose-headers: X-Old"
+        );
     });
 }
 
@@ -306,4 +317,33 @@ fn an_h2c_backend_never_shares_an_api_with_another_backend() {
         urls.is_empty() && conditions.contains("enable the extension backend-protocols"),
         "{conditions}"
     );
+}
+
+#[test]
+fn tyk_stores_a_scripted_redirect_whole_and_no_text_of_the_route_is_in_its_script() {
+    on_each_gateway("redirect-path", |site| {
+        site.cluster
+            .set([context(json!({"gateway": {"javascript": true}}))]);
+        let find_script = |site: &Site| {
+            let plans = &site.cluster.verdict("red/r").apis;
+            assert_eq!(plans.len(), 2, "the leaf, and the guard for ids");
+            let document = translate(&plans[0], &site.cluster.settings).unwrap().document;
+            document["x-tyk-api-gateway"]["middleware"]["operations"]["script"]["virtualEndpoint"]["body"]
+                .clone()
+        };
+        let scripts = [
+            "{scheme: https}",
+            "{path: {type: ReplaceFullPath, replaceFullPath: \"/');x('\"}}",
+        ]
+        .map(|to| {
+            site.apply([with_rules(&format!(
+                "[{{filters: [{{type: RequestRedirect, requestRedirect: {to}}}]}}]"
+            ))]);
+            find_script(site)
+        });
+        assert!(scripts[0].is_string() && scripts[0] == scripts[1]);
+        assert_eq!(site.cluster.limits("red/r"), [""; 0]);
+        // These gateways run no scripts.
+        site.expect(&[], &[("GET h/", "500")]);
+    });
 }

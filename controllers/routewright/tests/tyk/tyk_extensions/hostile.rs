@@ -213,6 +213,11 @@ fn a_wide_match_of_another_team_adds_a_bounded_size_to_a_route() {
             .map(|plan| translate(plan, &cluster.settings).unwrap().canonical().len())
             .sum()
     };
+    cluster.set([route(
+        "blue/wide",
+        2,
+        spec(&["*.test"], &[("a", "{headers: [{name: x, value: z}]}")]),
+    )]);
     let before = measure(&cluster);
     for dots in [1_200, 3_900] {
         let heavy = format!("{{headers: [{{name: x, value: '{}'}}]}}", ".".repeat(dots));
@@ -222,6 +227,7 @@ fn a_wide_match_of_another_team_adds_a_bounded_size_to_a_route() {
                 .conditions("blue/wide")
                 .starts_with("Accepted=Accepted: 1 match")
         );
-        assert!(measure(&cluster) - before <= 2 << 20, "{dots}");
+        let after = measure(&cluster);
+        assert!(after <= before + (2 << 20), "{dots}: from {before} to {after}");
     }
 }

@@ -40,11 +40,12 @@ fn exact_paths_and_regular_expressions_rank_above_their_prefix() {
 fn a_canary_of_another_team_leaves_the_first_teams_documents_alone() {
     on_each_gateway("header-match", |site| {
         site.apply([route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")]))]);
-        let before = site.cluster.verdict("red/shop").clone();
+        let before = site.cluster.verdict("red/shop").apis.clone();
         let canary = "{headers: [{name: x-canary, value: 'a.b'}]}";
         let changed = site.apply([route("blue/canary", 2, spec(&["shop.test"], &[("b", canary)]))]);
         assert_eq!(changed, 3, "a leaf, a selector and a dispatcher");
-        assert_eq!(*site.cluster.verdict("red/shop"), before);
+        assert_eq!(site.cluster.verdict("red/shop").apis, before);
+        assert_eq!(site.cluster.limits("red/shop"), ["TokensInUrl"]);
         site.expect(
             &[("X-Canary", "a.b")],
             &[("GET shop.test/x", "b"), ("POST shop.test/", "b")],
@@ -64,7 +65,7 @@ fn a_canary_of_another_team_leaves_the_first_teams_documents_alone() {
         site.apply([]);
         site.expect(&[], &[("GET shop.test/x", "404")]);
         site.cluster.delete(Kind::HttpRoute, "blue/canary");
-        assert_eq!(site.apply([]), 3);
+        assert_eq!(site.apply([]), 1, "alone, the canary needed no selector");
     });
 }
 

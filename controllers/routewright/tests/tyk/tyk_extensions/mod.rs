@@ -6,12 +6,14 @@ mod attached;
 mod differential;
 mod filters;
 mod hostile;
+mod listeners;
 mod matching;
 mod pages;
 mod pages_beyond_routes;
 mod platform;
 mod refusals;
 mod scopes;
+mod sharing;
 mod site;
 
 use crate::tyk_gateway::wire;

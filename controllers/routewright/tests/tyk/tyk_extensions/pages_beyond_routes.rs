@@ -173,5 +173,19 @@ fn the_page_about_websockets_upgrades_a_connection() {
                 assert_eq!(reader.lines().next().unwrap().unwrap(), "ping");
             }
         }
+        // The page's filter serves a client that sends a list.
+        assert!(page.contains("`set: [{name: Connection, value: Upgrade}]`"));
+        let spec = "{parentRefs: [{name: public, namespace: tyk}], hostnames: [shop.example.com], rules: [{
+            backendRefs: [{name: chat, port: 80}],
+            filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Connection, value: Upgrade}]}}]}]}";
+        site.apply([super::site::route("shop/chat", 1, super::site::yaml(spec))]);
+        let mut stream = TcpStream::connect(site.gateway.address()).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        let head = "GET /chat HTTP/1.1\r\nHost: shop.example.com\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n\r\n";
+        stream.write_all(head.as_bytes()).unwrap();
+        assert_eq!(
+            read_head(&mut BufReader::new(stream))[0].split(' ').nth(1),
+            Some("101")
+        );
     });
 }

@@ -6,7 +6,7 @@ use hyper::{Response, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 
-use super::site::{Site, edge, object, on_each_gateway, route, spec, yaml};
+use super::site::{Cluster, Site, edge, object, on_each_gateway, route, service, spec, yaml};
 
 /// Builds the Gateway `infra/edge` with one more field in its spec.
 fn edge_with(field: &str, value: &str) -> Value {
@@ -83,6 +83,38 @@ fn start_h2c_backend(runtime: &tokio::runtime::Runtime) -> u16 {
         }
     });
     port
+}
+
+#[test]
+fn the_case_of_an_app_protocol_does_not_matter() {
+    let mut cluster = Cluster::new("");
+    let service = yaml("{clusterIP: 10.0.0.2, ports: [{port: 80, appProtocol: HTTP}]}");
+    cluster.set([
+        object("v1", "Service", "red/a", 0, service),
+        route("red/r", 1, spec(&[], &[("a", "{}")])),
+    ]);
+    assert_eq!(cluster.list_troubles(), [""; 0]);
+}
+
+#[test]
+fn the_pods_of_a_headless_h2c_service_share_its_requests() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let port = start_h2c_backend(&runtime);
+    on_each_gateway("backend-protocols", |site| {
+        let [mut headless, slice] = service("red/h2", &format!("127.0.0.1:{port}"));
+        headless["spec"]["ports"][0]["appProtocol"] = json!("kubernetes.io/h2c");
+        let mut second = slice.clone();
+        second["metadata"]["name"] = json!("second");
+        second["ports"][0]["port"] = json!(start_h2c_backend(&runtime));
+        site.apply([
+            headless,
+            slice,
+            second,
+            route("red/r", 1, spec(&["shop.test"], &[("h2", "{}")])),
+        ]);
+        assert_eq!(site.cluster.verdict("red/r").apis[0].targets.len(), 2);
+        site.expect(&[], &[("GET shop.test/", "202"); 2]);
+    });
 }
 
 #[test]

@@ -140,20 +140,12 @@ fn bad_input_drops_its_rule_and_names_the_field() {
         ),
         (&heavy, "matches[0]: its conditions exceed 16 KiB"),
         (
-            "{matches: [{headers: [{name: a_b, value: c}]}]}",
-            "matches[0].headers[0].name: must not hold _",
-        ),
-        (
             "{matches: [{headers: [{name: a, value: 'env://HOME'}]}]}",
             "matches[0].headers[0].value: must not hold",
         ),
         (
             "{matches: [{headers: [{name: a, value: b, type: Glob}]}]}",
             "matches[0].headers[0].type: Glob is not supported",
-        ),
-        (
-            "{matches: [{queryParams: [{name: a-b, value: c}, {name: a_b, value: c}]}]}",
-            "matches[0].queryParams: must not hold two names",
         ),
         (
             "{timeouts: {request: 1d}}",

@@ -1,14 +1,17 @@
-//! The scopes of an attached definition hold, or its requests reach no backend.
+//! The scopes of an attached definition hold on every way to its leaf.
 
 use k8s_openapi::ByteString;
 use rcgen::{KeyPair, PKCS_RSA_SHA256};
-use routewright_tyk::{objects::Key, translate::identity};
+use routewright_tyk::{
+    objects::{Key, Kind},
+    translate::identity,
+};
 use serde_json::{Value, json};
 
 use super::{
     attached::with_key,
     pages_beyond_routes::sign_token,
-    site::{Cluster, Site, on_a_real_gateway, on_each_gateway, route, spec, yaml},
+    site::{Cluster, Site, on_each_gateway, route, spec, yaml},
 };
 
 /// Any valid token may read, and `DELETE /{id}` needs the scope `admin`.
@@ -65,7 +68,7 @@ fn build_shop(matched: &str) -> Value {
 
 /// Asserts what a DELETE gets without and with the scope `admin`.
 #[track_caller]
-fn expect_deletions(site: &Site, key: &KeyPair, wanted: [&str; 2]) {
+fn expect_deletions(site: &Site, key: &KeyPair, path: &str, wanted: [&str; 2]) {
     if site.is_real {
         let ids = site.cluster.verdict("red/shop").apis.iter().map(identity);
         let rights = ids.map(|id| (id.clone(), json!({"api_id": id, "versions": ["Default"]})));
@@ -84,13 +87,18 @@ fn expect_deletions(site: &Site, key: &KeyPair, wanted: [&str; 2]) {
         );
         site.expect(
             &[("Authorization", &token)],
-            &[("DELETE shop.test/orders/7", wanted)],
+            &[(&format!("DELETE shop.test{path}"), wanted)],
         );
     }
 }
 
+fn build_canary(path: &str) -> Value {
+    let matched = format!("{{path: {{value: {path}}}, headers: [{{name: x-beta, value: '1'}}]}}");
+    route("blue/canary", 3, spec(&["shop.test"], &[("c", &matched)]))
+}
+
 #[test]
-fn with_extensions_the_scopes_of_an_operation_close_the_route() {
+fn with_extensions_the_scopes_of_an_operation_hold_on_every_way() {
     let key = generate_key();
     let mut host_rewrite = build_shop("{path: {value: /orders}}");
     host_rewrite["spec"]["rules"][0]["filters"] =
@@ -98,27 +106,19 @@ fn with_extensions_the_scopes_of_an_operation_close_the_route() {
     let shops = [
         build_shop("{path: {value: /orders}}"),
         build_shop("{path: {value: /orders}, method: DELETE}"),
-        build_shop("{path: {type: Exact, value: /orders/7}}"),
+        build_shop("{path: {type: RegularExpression, value: '/orders/.*'}}"),
         host_rewrite,
     ];
-    let open = route("blue/open", 2, spec(&["shop.test"], &[("b", "{}")]));
-    let canary = spec(
-        &["shop.test"],
-        &[(
-            "c",
-            "{path: {value: /orders}, headers: [{name: x-beta, value: '1'}]}",
-        )],
-    );
     on_each_gateway("all", |site| {
-        // Given APIs that serve, and an open route to which their requests could fall through
-        site.apply([open.clone(), shops[0].clone()]);
-        site.expect(&[], &[("DELETE shop.test/orders/7", "a")]);
+        // Given an open route to which requests could fall through
+        site.cluster
+            .set([route("blue/open", 2, spec(&["shop.test"], &[("b", "{}")]))]);
         site.cluster.set(attach(&build_document(&key)));
-        for neighbour in [None, Some(route("blue/canary", 3, canary.clone()))] {
+        for neighbour in [None, Some(build_canary("/orders"))] {
             for shop in &shops {
                 site.apply(neighbour.iter().chain([shop]).cloned());
                 println!("{shop}");
-                expect_deletions(site, &key, ["500", "500"]);
+                expect_deletions(site, &key, "/orders/7", ["403", "a"]);
                 site.expect(&[], &[("GET shop.test/other", "b")]);
             }
         }
@@ -127,50 +127,100 @@ fn with_extensions_the_scopes_of_an_operation_close_the_route() {
 }
 
 #[test]
-fn the_refusal_of_scopes_names_the_field_and_the_remedy() {
+fn behind_a_selector_a_path_that_would_hide_its_operation_is_refused() {
+    let key = generate_key();
+    on_each_gateway("all", |site| {
+        site.cluster.set(attach(&build_document(&key)));
+        for prefix in ["/orders", "/"] {
+            let paths = ["a%2Fb", "a%2fb", "7%25", "$a%2Fb"]
+                .map(|id| format!("{}/{id}", prefix.trim_end_matches('/')));
+            site.cluster.delete(Kind::HttpRoute, "blue/canary");
+            site.apply([build_shop(&format!("{{path: {{value: {prefix}}}}}"))]);
+            assert_eq!(site.cluster.limits("red/shop"), [""; 0]);
+            expect_deletions(site, &key, &paths[0], ["403", "a"]);
+            site.apply([build_canary(prefix)]);
+            assert_eq!(site.cluster.limits("red/shop"), ["TokensInUrl", "EncodedSlash"]);
+            for path in &paths {
+                expect_deletions(site, &key, path, ["404", "404"]);
+            }
+            let with_query = format!("{}/a%20b?next=%2F%25", prefix.trim_end_matches('/'));
+            expect_deletions(site, &key, &with_query, ["403", "a"]);
+        }
+    });
+}
+
+#[test]
+fn the_header_of_a_preflight_opens_no_way_around_the_scopes() {
+    let key = generate_key();
+    let mut shop = build_shop("{path: {value: /orders}}");
+    shop["spec"]["rules"][0]["filters"] = yaml("[{type: CORS, cors: {allowOrigins: ['*']}}]");
+    on_each_gateway("all", |site| {
+        site.apply(attach(&build_document(&key)).into_iter().chain([shop.clone()]));
+        expect_deletions(site, &key, "/orders/7", ["403", "a"]);
+        let token = sign_token(
+            &key,
+            &json!({"sub": "read", "scope": "read", "exp": 4_000_000_000_u64}),
+        );
+        let headers = [
+            ("Authorization", token.as_str()),
+            ("Access-Control-Request-Method", "PUT"),
+        ];
+        site.expect(&headers, &[("DELETE shop.test/orders/7", "404")]);
+    });
+}
+
+#[test]
+fn parameters_that_would_take_a_selectors_segments_close_the_way_through_it() {
+    let key = generate_key();
+    let mut document = build_document(&key);
+    let parameter =
+        |name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string"}});
+    document["paths"]["/{a}/{b}/{c}"] = json!({
+        "parameters": [parameter("a"), parameter("b"), parameter("c")],
+        "delete": {"operationId": "open", "responses": {"default": {"description": ""}}},
+    });
+    on_each_gateway("all", |site| {
+        site.apply(attach(&document).into_iter().chain([build_shop("{}")]));
+        expect_deletions(site, &key, "/7", ["403", "a"]);
+        site.apply([build_canary("/")]);
+        expect_deletions(site, &key, "/7", ["404", "404"]);
+        assert!(site.cluster.limits("red/shop").contains(&"AmbiguousScopes"));
+    });
+}
+
+#[test]
+fn with_extensions_tyks_own_oauth_server_is_refused_with_field_and_remedy() {
     let mut document = build_document(&generate_key());
-    for (extensions, settings, field) in [
-        ("cors", "{scopeCheck: {enabled: true}}", Some("scopeCheck")),
-        ("cors", "{scopeCheck: {Enabled: true}}", Some("scopeCheck")),
-        ("precedence", "{exchange: {enabled: true}}", Some("exchange")),
-        ("all", "{scopeCheck: {enabled: false}}", None),
-        ("", "{scopeCheck: {enabled: true}}", None),
+    let schemes = "/x-tyk-api-gateway/server/authentication/securitySchemes";
+    *document.pointer_mut(schemes).unwrap() = yaml("{scopes: {enabled: true, header: {enabled: true}}}");
+    for (extensions, of_route, of_definition) in [
+        ("", "Accepted", "Attached"),
+        ("cors", "BaseDocumentInvalid", "DocumentInvalid"),
     ] {
-        set_operation(&mut document, settings);
         let mut cluster = Cluster::new(extensions);
         cluster.set(attach(&document).into_iter().chain([build_shop("{}")]));
-        let of_route = cluster.conditions("red/shop");
-        let definition = cluster.model.definition(&Key::new("red", "access"));
-        let of_definition = &definition.unwrap().condition;
-        let Some(field) = field else {
-            assert!(of_route.starts_with("Accepted=Accepted"), "{of_route}");
-            assert_eq!(of_definition.reason, "Attached");
-            continue;
-        };
-        assert!(of_route.starts_with("Accepted=BaseDocumentInvalid"), "{of_route}");
-        assert_eq!(of_definition.reason, "DocumentInvalid");
-        for message in [&of_route, &of_definition.message] {
-            assert!(
-                message.contains(&format!("middleware.operations.remove.{field}: ")),
-                "{message}"
-            );
-            assert!(
-                message.contains("top-level security, or disable all extensions"),
-                "{message}"
-            );
+        let conditions = cluster.conditions("red/shop");
+        assert!(
+            conditions.starts_with(&format!("Accepted={of_route}")),
+            "{conditions}"
+        );
+        let definition = cluster.model.definition(&Key::new("red", "access")).unwrap();
+        assert_eq!(definition.condition.reason, of_definition);
+        for part in ["securitySchemes.scopes: ", "disable all extensions"] {
+            assert_eq!(conditions.contains(part), !extensions.is_empty(), "{conditions}");
         }
     }
 }
 
-/// Asserts that only the scope `admin` deletes. The stand-in verifies no token.
+/// Asserts that only the scope `admin` deletes.
 fn assert_enforced(extensions: &str, key: &KeyPair, document: &Value) {
-    on_a_real_gateway(extensions, |site| {
+    on_each_gateway(extensions, |site| {
         site.apply(
             attach(document)
                 .into_iter()
                 .chain([build_shop("{path: {value: /orders}}")]),
         );
-        expect_deletions(site, key, ["403", "a"]);
+        expect_deletions(site, key, "/orders/7", ["403", "a"]);
     });
 }
 

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 
 use routewright_tyk::{
     Settings,
-    model::Model,
+    model::{LIMITED, Model},
     objects::{Event, Key, Kind, Object},
     translate::{identity, translate},
     verdict::RouteVerdict,
@@ -124,11 +124,22 @@ impl Cluster {
         self.model.route(&parse_key(route)).unwrap()
     }
 
-    /// Returns `type=reason: message` for each condition of a route's first parent, one per line.
+    /// Returns `type=reason: message` for each condition of a route's first parent but its limits, one per line.
     pub(crate) fn conditions(&self, route: &str) -> String {
         let conditions = self.verdict(route).parents[0].conditions.iter();
+        let conditions = conditions.filter(|one| one.type_ != LIMITED);
         let lines = conditions.map(|one| format!("{}={}: {}", one.type_, one.reason, one.message));
         lines.collect::<Vec<_>>().join("\n")
+    }
+
+    /// Lists the names of the limits that a route's first parent declares.
+    pub(crate) fn limits(&self, route: &str) -> Vec<&str> {
+        let conditions = self.verdict(route).parents[0].conditions.iter();
+        let messages = conditions.filter(|one| one.type_ == LIMITED);
+        let sentences = messages.flat_map(|one| one.message.split("; "));
+        sentences
+            .map(|sentence| sentence.split_once(':').unwrap().0)
+            .collect()
     }
 
     /// Lists the conditions of all routes that are not served in full.

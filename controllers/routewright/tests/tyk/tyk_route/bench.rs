@@ -218,6 +218,7 @@ impl Bench {
                 context["metadata"]["name"].as_str()?,
             ),
             fingerprint: Fingerprint("today".into()),
+            fleet: Default::default(),
         })
     }
 
@@ -301,6 +302,7 @@ impl Bench {
             },
             context: Key::default(),
             fingerprint: Fingerprint(String::new()),
+            fleet: Default::default(),
         }
         .digest();
         (!short.is_empty()).then(|| format!("tyk/main@{tyk}={}", short.join(",")))

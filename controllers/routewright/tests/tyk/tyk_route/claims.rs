@@ -34,6 +34,7 @@ fn connection(url: &str) -> Connection {
         mode: Mode::OpenSource,
         context: Key::new("tyk", "main"),
         fingerprint: Fingerprint("f".into()),
+        fleet: Default::default(),
     }
 }
 

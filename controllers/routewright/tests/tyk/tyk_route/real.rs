@@ -337,6 +337,34 @@ async fn a_route_lives_in_both_kinds_of_tyk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_route_stays_accepted_when_tyk_drops_fields_of_its_definition() {
+    let document = json!({"openapi": "3.0.3", "info": {"title": "base", "version": "1", "description": "attached"}, "paths": {},
+        "x-tyk-api-gateway": {"unheardOf": 1, "server": {"detailedTracing": {"enabled": false}},
+            "upstream": {"unheardOf": {"enabled": true}, "rateLimit": {"enabled": true, "rate": 9, "per": "60s"}}}});
+    let metadata = json!({"namespace": "shop", "name": "base"});
+    for kind in Kind::all() {
+        let mut real = Real::begin(&kind, [route(&["/a"])]).await;
+        let data = json!({"oas.json": document.to_string()});
+        real.server
+            .create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}));
+        real.server.create(
+            json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition", "metadata": metadata,
+            "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
+                     "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "r"}]}}),
+        );
+        let is_attached = |real: &Real| real.tyk.loaded()[&id("/a")]["info"]["description"] == "attached";
+        real.until("the definition", is_attached).await;
+        real.quiet().await;
+        assert!(
+            real.accepted().starts_with("Accepted: 1 API"),
+            "{kind:?}: {}",
+            real.accepted()
+        );
+        real.kill();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whatever_happens_to_tyk_it_heals() {
     type Harm = (&'static str, fn(&Real), fn(&Real));
     let nothing: fn(&Real) = |_| {};

@@ -316,3 +316,48 @@ async fn a_chain_that_cannot_be_replaced_is_told_and_tried_again() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_404_for_a_failed_deletion_does_not_count_as_a_new_chain() {
+    let stage = Stage::new(Mode::Dashboard).await;
+    let pair = pair("one");
+    stage.clean(secured(&stage, &pair)).await;
+    let other = rechained(&pair, "one");
+    stage
+        .tyk()
+        .inject(Fault::on("DELETE", "/api/certs").status(404, "Could not delete certificate."));
+    let done = stage.submit(secured(&stage, &other)).await;
+    assert!(
+        done.certificates[&stored(&pair)]
+            .message
+            .ends_with("is still there"),
+        "{done:?}"
+    );
+    // The same answer for a certificate that is gone is no failure.
+    stage.tyk().lose_certificates();
+    stage.clean(secured(&stage, &other)).await;
+    assert_eq!(stage.tyk().counts().uploads, 2);
+}
+
+#[tokio::test]
+async fn a_dashboard_context_without_org_serves_apis_and_its_certificates_name_org() {
+    let mut stage = Stage::new(Mode::Dashboard).await;
+    std::sync::Arc::make_mut(&mut stage.connection).org.clear();
+    let pair = pair("one");
+    let done = stage.submit(secured(&stage, &pair)).await;
+    let error = &done.certificates[&pair.used.certificate.leaf.0];
+    assert!(error.message.contains("set org (TYK_ORG)"), "{error}");
+    assert_eq!((done.troubled.len(), stage.tyk().loaded().len()), (0, 1));
+}
+
+#[tokio::test]
+async fn a_404_for_a_refused_certificate_is_not_blamed_on_the_url() {
+    let stage = Stage::new(Mode::Dashboard).await;
+    let pair = pair("one");
+    let refusal = Fault::on("POST", "/api/certs").status(404, "Could not create certificate.Unusual words");
+    stage.tyk().inject(refusal);
+    let done = stage.submit(secured(&stage, &pair)).await;
+    let error = &done.certificates[&stored(&pair)];
+    assert_eq!(error.class, routewright_tyk::client::TykErrorClass::Refused);
+    assert!(error.message.contains("check tls.crt"), "{error}");
+}

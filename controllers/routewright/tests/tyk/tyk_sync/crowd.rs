@@ -5,7 +5,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -16,12 +16,13 @@ use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
     sync::{ActorPool, Connector, SyncSettings, Syncing as _},
+    translate::OasApi,
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::stage::{api, id, job, removal};
+use super::stage::{api, id, job, name_versions, removal, version, with_timeout};
 
 /// A gateway that loads what it was given at the next tick of a second, as Tyk does.
 #[derive(Default)]
@@ -38,6 +39,12 @@ struct Ticking {
     is_edited: Mutex<bool>,
     /// If set: a call for a reload fails with this class after this time, and loads nothing.
     refusal: Mutex<Option<(TykErrorClass, Duration)>>,
+    /// Reads of these ids get no answer for 30 s.
+    hanging: Mutex<Vec<String>>,
+    /// Drops `upstream.enforceTimeout` from each written document, as Tyk 5.13 does.
+    drops_timeouts: AtomicBool,
+    /// The time that a new client takes.
+    connect_time: Mutex<Duration>,
 }
 
 #[async_trait]
@@ -46,6 +53,10 @@ impl TykClient for Ticking {
         Mode::OpenSource
     }
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
+        if self.hanging.lock().unwrap().iter().any(|other| other == id) {
+            sleep(Duration::from_secs(30)).await;
+            return Err(TykError::new(TykErrorClass::Unreachable, "no answer"));
+        }
         let is_due = |at: &mut Instant| *at <= Instant::now();
         if self.loads_at.lock().unwrap().as_mut().is_some_and(is_due) {
             *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
@@ -59,7 +70,12 @@ impl TykClient for Ticking {
         if !self.write_time.is_zero() {
             sleep(self.write_time).await;
         }
-        self.files.lock().unwrap().insert(id.to_owned(), document.clone());
+        let mut document = document.clone();
+        if self.drops_timeouts.load(Ordering::SeqCst) {
+            let upstream = document["x-tyk-api-gateway"]["upstream"].as_object_mut();
+            upstream.unwrap().remove("enforceTimeout");
+        }
+        self.files.lock().unwrap().insert(id.to_owned(), document);
         Ok(())
     }
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
@@ -104,6 +120,10 @@ struct Reached(Arc<Ticking>);
 #[async_trait]
 impl Connector for Reached {
     async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        let time = *self.0.connect_time.lock().unwrap();
+        if !time.is_zero() {
+            sleep(time).await;
+        }
         Ok(Arc::clone(&self.0) as Arc<dyn TykClient>)
     }
     async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
@@ -118,6 +138,7 @@ fn connection() -> Arc<Connection> {
         mode: Mode::OpenSource,
         context: Key::new("tyk", "main"),
         fingerprint: Fingerprint("f".into()),
+        fleet: Default::default(),
     })
 }
 
@@ -282,6 +303,130 @@ async fn a_burst_of_new_routes_does_not_keep_a_deleted_or_changed_api_served() {
         };
         tokio::join!(burst, changing, checking);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_that_arrives_during_long_writes_shares_their_reload() {
+    let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+    let removing = async {
+        sleep(Duration::from_millis(2_500)).await;
+        let done = actors.submit(&connection(), removal("first", &[0])).await;
+        assert!(done.is_clean(), "{done:?}");
+        assert!(!tyk.loaded.lock().unwrap().contains_key(&id(0)));
+        tyk.reloads.load(Ordering::SeqCst)
+    };
+    let ((), reloads) = tokio::join!(submit_burst(&actors), removing);
+    assert_eq!(reloads, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_documents_delay_another_route_by_one_batch() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.hanging.lock().unwrap() = vec![id(1), id(2)];
+    // given two routes whose reads hang in turns, and that retry as a controller does
+    let retry = async |n: u32| {
+        sleep(Duration::from_secs(5) * n).await;
+        for failures in 0..8 {
+            let job = job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]);
+            assert!(!actors.submit(&connection(), job).await.is_clean());
+            sleep(Duration::from_secs(1 << failures)).await;
+        }
+    };
+    // when a third route is deleted while one of them hangs
+    let removing = async {
+        sleep(Duration::from_secs(70)).await;
+        let began = Instant::now();
+        let done = actors.submit(&connection(), removal("first", &[0])).await;
+        assert!(done.is_clean(), "{done:?}");
+        began.elapsed()
+    };
+    let ((), (), took) = tokio::join!(retry(1), retry(2), removing);
+    assert!(took < Duration::from_secs(35), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_that_is_abandoned_while_its_batch_connects_is_not_written() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    let before = tyk.files.lock().unwrap().clone();
+    // given a new credential that takes long to read, and a reconcile that gives up meanwhile
+    *tyk.connect_time.lock().unwrap() = Duration::from_secs(20);
+    let rotated = Arc::new(Connection {
+        fingerprint: Fingerprint("g".into()),
+        ..(*connection()).clone()
+    });
+    let submit = |n| actors.submit(&rotated, job("first", vec![version(0, "/first", n)]));
+    tokio::time::timeout(Duration::from_secs(5), submit(2))
+        .await
+        .unwrap_err();
+    // when the user reverts the route, then Tyk keeps that version
+    assert!(submit(1).await.is_clean());
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(*tyk.files.lock().unwrap(), before);
+}
+
+/// Returns API `n`, which names the APIs `targets` as a dispatcher does.
+fn dispatch_to(n: u32, targets: &[u32]) -> OasApi {
+    name_versions(api(n, &format!("/p{n}")), targets)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_api_and_the_neighbour_that_names_it_change_in_one_reload() {
+    let jobs = [
+        removal("first", &[0]),
+        job("second", vec![api(1, "/second")]),
+        job("neighbour", vec![dispatch_to(9, &[1])]),
+    ];
+    // Each case gives the seconds after which these jobs arrive. The new API alone may come early.
+    for arrivals in [[0, 1, 2], [0, 2, 1], [1, 2, 0], [2, 0, 1], [0, 2, 0]] {
+        let (tyk, actors) = start_serving(Duration::ZERO).await;
+        let submit = async |job| assert!(actors.submit(&connection(), job).await.is_clean());
+        submit(job("neighbour", vec![dispatch_to(9, &[0])])).await;
+        join_all(jobs.iter().zip(arrivals).map(async |(job, seconds)| {
+            sleep(Duration::from_secs(seconds)).await;
+            submit(job.clone()).await;
+            let loaded = tyk.loaded.lock().unwrap();
+            let named = loaded[&id(9)].pointer("/x-tyk-api-gateway/info/versioning/versions/0/id");
+            let named = named.unwrap().as_str().unwrap().to_lowercase();
+            assert!(loaded.contains_key(&named), "{arrivals:?}: {named}");
+        }))
+        .await;
+        assert!(!tyk.loaded.lock().unwrap().contains_key(&id(0)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_neighbour_that_never_changes_keeps_a_deleted_api_for_seconds_only() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    let submit = async |job| assert!(actors.submit(&connection(), job).await.is_clean());
+    submit(job("neighbour", vec![dispatch_to(9, &[0])])).await;
+    let began = Instant::now();
+    submit(removal("first", &[0])).await;
+    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    assert!(!tyk.loaded.lock().unwrap().contains_key(&id(0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_field_is_written_again_after_ten_minutes() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    let submit = async || {
+        actors
+            .submit(&connection(), job("r", vec![with_timeout(api(1, "/a"))]))
+            .await
+    };
+    tyk.drops_timeouts.store(true, Ordering::SeqCst);
+    assert!(!submit().await.is_clean());
+    // when Tyk is upgraded
+    tyk.drops_timeouts.store(false, Ordering::SeqCst);
+    sleep(Duration::from_secs(590)).await;
+    assert!(!submit().await.is_clean());
+    sleep(Duration::from_secs(10)).await;
+    assert!(submit().await.is_clean());
+    assert!(
+        tyk.loaded.lock().unwrap()[&id(1)]
+            .to_string()
+            .contains("enforceTimeout")
+    );
+    assert!(submit().await.is_clean());
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use routewright_tyk::{
     sync::{Syncing as _, Trouble},
     verdict::{Connection, Mode},
 };
-use routewright_tyk_double::Fault;
+use routewright_tyk_double::{Fault, Side};
 use serde_json::json;
 
 use super::stage::{BOTH, SECRET, Stage, api, id, job, owner, removal, version};
@@ -217,6 +217,10 @@ async fn a_credential_that_was_rotated_is_read_again() {
         stage
             .tyk()
             .inject(Fault::on("", &asked).status(denied.0, denied.1));
+        let search = format!("/api/apis?q={}", id(2));
+        stage
+            .tyk()
+            .inject(Fault::on("", &search).status(denied.0, denied.1));
         let done = stage
             .actors
             .submit(&connection, job("b", vec![api(2, "/b")]))
@@ -294,6 +298,38 @@ async fn a_waiter_that_goes_away_cancels_nothing_that_was_sent() {
     stage.clean(job("a", vec![api(1, "/a")])).await;
     assert_eq!(stage.tyk().counts().writes, 1);
     assert!(!stage.told().contains(&Key::new("shop", "a")));
+}
+
+#[tokio::test]
+async fn a_route_whose_result_cannot_be_delivered_is_notified() {
+    let stage = Stage::new(Mode::Dashboard).await;
+    let mut pause = stage.tyk().pause_at(1, Side::Before);
+    tokio::select! {
+        done = stage.submit(job("a", vec![api(1, "/a")])) => panic!("{done:?}"),
+        () = pause.reached() => {}
+    }
+    pause.release();
+    stage
+        .eventually("told", || stage.told() == [owner("a").route])
+        .await;
+    assert_eq!(stage.tyk().loaded().len(), 1);
+}
+
+#[tokio::test]
+async fn only_a_gateway_that_is_loading_is_not_ready() {
+    let stage = Stage::new(Mode::OpenSource).await;
+    let client = routewright_tyk::sync::Connector::connect(&*stage.given, &stage.connection)
+        .await
+        .unwrap();
+    for (message, is_ready) in [
+        ("A successful API reload did not happen", false),
+        ("Redis connection not available", true),
+    ] {
+        stage
+            .tyk()
+            .inject(Fault::on("GET", "/ready").status(503, message));
+        assert_eq!(client.ready().await, is_ready, "{message}");
+    }
 }
 
 #[tokio::test]

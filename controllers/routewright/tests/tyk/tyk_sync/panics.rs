@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, Done, Syncing as _, Trouble},
+    sync::{ActorPool, Connector, Done, SyncSettings, Syncing as _, Trouble},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -203,4 +203,36 @@ async fn a_panic_on_one_way_is_an_error_there_and_nothing_elsewhere() {
             assert_eq!((frail.tyk().loaded().len(), sound.tyk().loaded().len()), (1, 2));
         }
     }
+}
+
+#[tokio::test]
+async fn an_actor_that_panics_starts_over_and_notifies_all_its_routes() {
+    let stage = Stage::new(Mode::Dashboard).await;
+    let (told, breaks) = (Arc::clone(&stage.drifted), AtomicBool::new(true));
+    let drifted = Arc::new(move |route: &Key| {
+        assert!(!breaks.swap(false, Ordering::SeqCst), "a defect of the program");
+        told.lock().unwrap().push(route.clone());
+    });
+    let watchful = SyncSettings {
+        check_every: std::time::Duration::from_millis(50),
+        ..settings()
+    };
+    let actors = ActorPool::new(stage.given.clone(), drifted, Arc::new(|| true), watchful);
+    let submit_both = async || {
+        for (route, n) in [("a", 1), ("b", 2)] {
+            let done = actors
+                .submit(&stage.connection, job(route, vec![api(n, &format!("/{route}"))]))
+                .await;
+            assert!(done.is_clean(), "{done:?}");
+        }
+    };
+    submit_both().await;
+    // when the notification of a drift panics
+    stage.tyk().remove(&id(1));
+    stage.eventually("both told", || stage.told().len() == 2).await;
+    // then jobs succeed, and checks go on
+    submit_both().await;
+    assert_eq!(stage.tyk().loaded().len(), 2);
+    stage.tyk().remove(&id(2));
+    stage.eventually("told again", || stage.told().len() == 3).await;
 }

@@ -177,6 +177,7 @@ async fn a_credential_that_may_not_be_read_is_asked_for_ever_more_rarely() {
             mode,
             context: Key::new("tyk", "context"),
             fingerprint: Fingerprint("one".to_owned()),
+            fleet: Default::default(),
         });
         let done = actors.submit(&connection, trusted("r", vec![api(1, "/a")])).await;
         assert!(done.is_clean(), "{:?} of {}", done, id(1));

@@ -5,12 +5,15 @@ use std::sync::Arc;
 
 use routewright_tyk::{
     client::TykClient,
-    sync::{Connector as _, SyncSettings, Trouble},
+    sync::{Connector as _, PackedApi, SyncSettings, Trouble},
     translate::stamp,
     verdict::Mode,
 };
+use serde_json::json;
 
-use super::stage::{SECRET, Stage, api, document, id, job, owner, removal, trusted, version};
+use super::stage::{
+    SECRET, Stage, api, document, id, job, name_versions, owner, removal, trusted, version, with_timeout,
+};
 use crate::tyk_gateway::{Given, Switches, TykGateway};
 
 async fn served(client: &Arc<dyn TykClient>, n: u32) -> Option<String> {
@@ -85,8 +88,44 @@ async fn a_life_in_a_real_gateway() {
     fourth.clean(job("d", vec![api(5, "/p")])).await;
     // a certificate without its key is replaced
     crate::tyk_sync::certificates::bare_then_whole(&fourth, &client).await;
+    // fields that the gateway omits or respells, and an unknown one of an attached definition
+    let mut odd = with_timeout(api(6, "/odd"));
+    let upstream = &mut odd.document["x-tyk-api-gateway"]["upstream"];
+    upstream["enforceTimeout"]["duration"] = json!("1500ms");
+    upstream["preserveHostHeader"] = json!({"enabled": false});
+    upstream["unheardOf"] = json!({"enabled": true});
+    let attached = json!({"x-tyk-api-gateway": {"upstream": {"unheardOf": {"enabled": true}}}});
+    let mut with_definition = job("e", Vec::new());
+    with_definition.apis = vec![Arc::new(
+        PackedApi::from(odd.clone()).with_attached(Some(attached.into())),
+    )];
+    fourth.clean(with_definition).await;
+    // the same field as a setting of the route
+    odd.document["info"]["version"] = json!("2");
+    let done = fourth.submit(job("e", vec![odd])).await;
+    assert!(
+        format!("{done:?}").contains("without x-tyk-api-gateway.upstream.unheardOf"),
+        "{done:?}"
+    );
+    assert_eq!(served(&client, 6).await.as_deref(), Some("/odd"));
+    // a leaf is replaced under its dispatcher, and deleted after the writes
+    fourth
+        .clean(job("f", vec![name_versions(api(7, "/d"), &[8]), api(8, "/old")]))
+        .await;
+    let mut replaced = job("f", vec![name_versions(api(7, "/d"), &[9]), api(9, "/new")]);
+    replaced.remove = vec![id(8)];
+    fourth.clean(replaced).await;
+    assert_eq!(
+        (served(&client, 8).await, served(&client, 9).await.as_deref()),
+        (None, Some("/new"))
+    );
     // all gone
-    for (route, ids) in [("a", vec![1, 2, 3]), ("d", vec![5])] {
+    for (route, ids) in [
+        ("a", vec![1, 2, 3]),
+        ("d", vec![5]),
+        ("e", vec![6]),
+        ("f", vec![7, 9]),
+    ] {
         fourth.clean(removal(route, &ids)).await;
         for n in ids {
             assert_eq!(served(&client, n).await, None);

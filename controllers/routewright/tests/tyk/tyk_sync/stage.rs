@@ -149,6 +149,16 @@ impl Stage {
         Self::process_within(Self::tyk_of(mode).await, mode, settings(), impatient())
     }
 
+    /// A process before a stand-in with settings of its own.
+    pub(crate) async fn of(double: Double) -> Self {
+        let tyk = double.secret(SECRET).start().await.unwrap();
+        let mode = match tyk.mode() {
+            routewright_tyk_double::Mode::Gateway => Mode::OpenSource,
+            routewright_tyk_double::Mode::Dashboard => Mode::Dashboard,
+        };
+        Self::process(Arc::new(tyk), mode, settings())
+    }
+
     async fn tyk_of(mode: Mode) -> Arc<Running> {
         let double = match mode {
             Mode::OpenSource => Double::gateway(),
@@ -195,6 +205,7 @@ impl Stage {
             mode,
             context: Key::new("tyk", "context"),
             fingerprint: Fingerprint("one".to_owned()),
+            fleet: Default::default(),
         });
         Self {
             tyk,
@@ -307,6 +318,23 @@ pub(crate) fn version(n: u32, path: &str, version: u32) -> Api {
         document: document(&id, "shop.example.com", path, &upstream),
         id,
     }
+}
+
+/// Names other APIs as versions, in upper case.
+pub(crate) fn name_versions(mut api: Api, targets: &[u32]) -> Api {
+    let versions = targets
+        .iter()
+        .map(|n| json!({"name": format!("rw-{n}"), "id": id(*n).to_uppercase()}));
+    api.document["x-tyk-api-gateway"]["info"]["versioning"] = json!({
+        "enabled": true, "name": "rw-self", "default": "self", "location": "url", "versions": Value::from_iter(versions),
+    });
+    api
+}
+
+pub(crate) fn with_timeout(mut api: Api) -> Api {
+    api.document["x-tyk-api-gateway"]["upstream"]["enforceTimeout"] =
+        json!({"enabled": true, "duration": "1s"});
+    api
 }
 
 pub(crate) fn job(route: &str, apis: Vec<Api>) -> Job {

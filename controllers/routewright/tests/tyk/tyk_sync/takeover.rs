@@ -363,6 +363,7 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
         mode: Mode::OpenSource,
         context: Key::new("tyk", "main"),
         fingerprint: Fingerprint("f".into()),
+        fleet: Default::default(),
     });
     for n in 0..30 {
         let job = job(&format!("r{n}"), vec![api(n, &format!("/{n}"))]);

@@ -106,7 +106,7 @@ impl Site {
             let lease = context.leadership.clone();
             let may_write = Arc::new(move || lease.may_act());
             build_reach(
-                &context.client,
+                (&context.client, &context.hub, "cluster.local"),
                 pools.clone(),
                 may_write,
                 drifted,

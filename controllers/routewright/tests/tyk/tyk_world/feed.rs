@@ -303,3 +303,45 @@ async fn a_read_that_is_due_while_a_watch_is_not_complete_waits_for_it() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_panic_the_index_answers_only_when_it_has_every_object_again() {
+    let server = ready();
+    for name in ["a", "b"] {
+        server.create(route(name));
+    }
+    let fed = Fed::from(&server, None).await;
+    let before = fed.route("a");
+    assert!(matches!(before, Answer::Known(_)));
+    // Given a panic in the feed, while Services cannot be listed
+    let breaks = std::sync::atomic::AtomicBool::new(true);
+    fed.world.listen(Box::new(move |_| {
+        assert!(
+            !breaks.swap(false, std::sync::atomic::Ordering::SeqCst),
+            "a defect of the program"
+        );
+    }));
+    let unlisted = server.fault(
+        Matcher::verb(Verb::List).resource("services"),
+        Fault::Status(503),
+        Times::Always,
+    );
+    server.delete("HTTPRoute", "web", "b");
+    support::eventually(&server, "the panic", || {
+        fed.world.exists(&Key::new("web", "a")).is_none().then_some(())
+    })
+    .await;
+    fed.told.lock().unwrap().clear();
+    // when the supervisor starts it again, then no route loses its backend
+    let feeding = fed.feeding.clone();
+    let _again = AbortOnDropHandle::new(tokio::spawn(async move {
+        feeding.run(CancellationToken::new(), || ()).await;
+    }));
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert!(matches!(fed.route("a"), Answer::Pending(..)));
+    // and with the last list, the answers are back and their routes are notified
+    server.unfault(unlisted);
+    fed.world.ready().await;
+    assert_eq!((fed.route("a"), fed.route("b")), (before, Answer::None));
+    assert!(fed.told.lock().unwrap()[0].routes.contains(&Key::new("web", "a")));
+}

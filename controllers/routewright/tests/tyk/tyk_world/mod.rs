@@ -9,6 +9,7 @@ mod definitions;
 mod feed;
 mod gateways;
 mod listener_sets;
+mod managed;
 mod presence;
 mod statuses;
 mod world;

@@ -26,7 +26,12 @@ use crate::{
 /// The status fields that this controller owns. The list of parents is atomic, and other controllers write it too.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-httproute",
-    conditions: &["Accepted", "ResolvedRefs", "PartiallyInvalid"],
+    conditions: &[
+        "Accepted",
+        "ResolvedRefs",
+        "PartiallyInvalid",
+        crate::model::LIMITED,
+    ],
     fields: &[FIELD],
     mode: StatusMode::Patch,
 };

@@ -9,7 +9,7 @@ use std::{
 
 use futures::FutureExt as _;
 use reconcile_kit::{
-    Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
+    Effects, ErrorClass, Outcome, OwnerPatch, PerObject, ReconcileError, Request, Undone,
     events::{EventSink, reference},
     slot::Slot,
 };
@@ -19,7 +19,7 @@ use super::{
     budget::WaitingRoom,
     context_cache::ContextCache,
     controller::{RouteController, RouteDone, RoutePlan},
-    jobs::{build_removal_job, build_task_job, create_span, fail_task, redact_errors},
+    jobs::{build_removal_job, build_task_job, create_span, fail_task, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
     sync_plan::{Leftover, SyncPlan, WantedApi, plan_sync},
@@ -50,6 +50,8 @@ pub struct RouteEffects {
     index: Index,
     events: Arc<dyn EventSink>,
     room: WaitingRoom,
+    /// The routes whose last jobs removed APIs. The cache may still show a status that vouches for those APIs.
+    removals: PerObject<()>,
 }
 
 impl RouteEffects {
@@ -69,6 +71,7 @@ impl RouteEffects {
             index,
             events,
             room: WaitingRoom::new(),
+            removals: PerObject::default(),
         }
     }
 
@@ -96,6 +99,9 @@ impl RouteEffects {
                 continue;
             }
             let context = &connection.context;
+            if self.index.is_plane_gone(context, &there) {
+                continue;
+            }
             let current = match apis.iter().any(is_there) {
                 true => Ok(connection),
                 false => self.contexts.resolve_context(context, &self.index).await,
@@ -134,8 +140,8 @@ impl RouteEffects {
         unreached
     }
 
-    /// Plans the work and records the contexts that it uses. Also returns the skipped tasks, and whether the route had ids.
-    async fn prepare_tasks(&self, plan: &RoutePlan) -> (SyncPlan, Unreached, bool) {
+    /// Plans the work and records the contexts that it uses. Also returns the skipped tasks, and the ids that the route had.
+    async fn prepare_tasks(&self, plan: &RoutePlan) -> (SyncPlan, Unreached, RecordedIds) {
         let known = self.recall_ids(plan).await;
         let mut sync_plan = plan_sync(&plan.wanted, known.clone());
         let unreached = self
@@ -146,7 +152,22 @@ impl RouteEffects {
                 self.contexts.record.add(&task.connection).await;
             }
         }
-        (sync_plan, unreached, !known.is_empty())
+        self.sync.keep(list_untouched(plan, &sync_plan)).await;
+        (sync_plan, unreached, known)
+    }
+
+    /// Fails if a sweep has found further APIs of the route since the plan. They must go before the status or the finalizer
+    /// says that the work is done.
+    async fn check_finds(&self, plan: &RoutePlan, known: &RecordedIds) -> Result<(), ReconcileError> {
+        let now = self.recall_ids(plan).await;
+        let mut places = now.places();
+        match places.all(|(place, ids)| ids.iter().all(|id| known.has_at_tyk(&place.tyk, id))) {
+            true => Ok(()),
+            false => Err(ReconcileError::new(
+                ErrorClass::NotReady,
+                "a replica of Tyk has further APIs of this route",
+            )),
+        }
     }
 
     /// Limits the work to the APIs that the annotation lists or that this process knows to exist.
@@ -190,6 +211,18 @@ impl RouteEffects {
         Err(errors)
     }
 
+    /// Records whether this plan removes APIs. Returns whether the route's previous jobs did.
+    fn track_removals(&self, plan: &RoutePlan, sync_plan: &SyncPlan) -> bool {
+        let (route, uid) = (&plan.owner.route, &plan.owner.uid);
+        let had_removals = self.removals.with(&route.namespace, &route.name, uid, |()| ());
+        if !sync_plan.leftovers.is_empty() || sync_plan.tasks.iter().any(|task| !task.remove.is_empty()) {
+            self.removals.insert(&route.namespace, &route.name, uid, ());
+        } else if !sync_plan.tasks.is_empty() {
+            self.removals.remove(&route.namespace, &route.name);
+        }
+        had_removals.is_some()
+    }
+
     /// Runs the tasks concurrently, and then removes the leftovers one by one.
     async fn run_jobs(
         &self,
@@ -199,12 +232,14 @@ impl RouteEffects {
         unreached: &Unreached,
         digest: &str,
     ) -> SyncResult {
+        let follows_removal = self.track_removals(plan, sync_plan);
         let tasks = sync_plan.tasks.iter().enumerate();
         let tasks = tasks.map(async |(number, task)| match unreached.get(&number) {
             Some(error) => fail_task(task, error),
             None => {
-                self.submit_job(&task.connection, build_task_job(plan, sync_plan, task, digest))
-                    .await
+                let mut job = build_task_job(plan, sync_plan, task, digest);
+                job.trusted &= !follows_removal;
+                self.submit_job(&task.connection, job).await
             }
         });
         let size = (sync_plan.before.len(), plan.wanted.bytes());
@@ -233,6 +268,11 @@ impl RouteEffects {
         leftover: &Leftover,
         result: &mut SyncResult,
     ) {
+        let is_gone = |context| self.index.is_plane_gone(context, &leftover.tyk);
+        if leftover.contexts.iter().any(is_gone) {
+            // The APIs end with the Pods, and no Tyk will confirm that.
+            return result.record_leftover(leftover, &leftover.remove, &Done::default());
+        }
         // An API that moves stays in the old Tyk until the new Tyk serves it.
         let asked: BTreeSet<String> = leftover.remove.difference(&result.troubled).cloned().collect();
         if asked.is_empty() {
@@ -298,6 +338,7 @@ impl Effects<RouteController> for RouteEffects {
     fn on_gone(&self, namespace: &str, name: &str) {
         let route = Key::new(namespace, name);
         self.sync.forget(&route);
+        self.removals.remove(namespace, name);
         self.index.report_failing(&route, BTreeSet::new());
         self.contexts.set_blockers(&route, &BTreeSet::new());
     }
@@ -311,7 +352,7 @@ impl Effects<RouteController> for RouteEffects {
         let route = &plan.owner.route;
         let digest = plan.wanted.digest(&plan.owner);
         // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
-        let (mut sync_plan, unreached, had_ids) = Box::pin(self.prepare_tasks(plan)).await;
+        let (mut sync_plan, unreached, known) = Box::pin(self.prepare_tasks(plan)).await;
         let mut metadata = RouteMetadata::new(&request.object, plan, owner);
         let mut refusal = None;
         if !request.deleting
@@ -335,6 +376,7 @@ impl Effects<RouteController> for RouteEffects {
         if let Some(error) = refusal {
             return Err(*error);
         }
+        Box::pin(self.check_finds(plan, &known)).await?;
         let failing = result.failing_gateways();
         // The framework removes the finalizer of a released route.
         if !(request.deleting && result.recorded.is_empty()) {
@@ -343,7 +385,7 @@ impl Effects<RouteController> for RouteEffects {
             let digest = is_synced.then_some(digest).or_else(|| metadata.digest.clone());
             Box::pin(metadata.write_ids(&result.recorded, digest)).await?;
         }
-        if result.recorded.is_empty() && had_ids {
+        if result.recorded.is_empty() && !known.is_empty() {
             self.sync.forget(route);
         }
         self.index.report_failing(route, failing);

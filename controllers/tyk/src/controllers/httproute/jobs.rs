@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     client::{TykError, TykErrorClass},
-    sync::{Done, Job, Trouble},
+    sync::{Done, Job, Trouble, Untouched},
     translate::certificate_id,
     verdict::Connection,
 };
@@ -49,6 +49,38 @@ pub(super) fn build_removal_job(plan: &RoutePlan, tyk: &str, mut remove: BTreeSe
         remove: remove.into_iter().collect(),
         certificates: Vec::new(),
         trusted: false,
+    }
+}
+
+/// Lists the recorded APIs that stay as they are, and the Tyks that get a job.
+pub(super) fn list_untouched(plan: &RoutePlan, sync_plan: &SyncPlan) -> Untouched {
+    let is_refused = |id: &String| {
+        plan.wanted
+            .apis
+            .iter()
+            .any(|api| api.id == *id && api.document.is_err())
+    };
+    let is_written = |id: &String| {
+        plan.wanted
+            .apis
+            .iter()
+            .any(|api| api.id == *id && api.document.is_ok())
+    };
+    let mut kept = Vec::new();
+    if !(plan.wanted.keep.is_empty() && sync_plan.refused.is_empty()) {
+        for (place, ids) in sync_plan.before.places() {
+            let ids = ids
+                .iter()
+                .filter(|id| (plan.wanted.keep.contains(*id) || is_refused(id)) && !is_written(id));
+            kept.extend(ids.map(|id| (place.tyk.clone(), id.clone())));
+        }
+    }
+    let tasks = sync_plan.tasks.iter().map(|task| &task.place.tyk);
+    let leftovers = sync_plan.leftovers.iter().map(|leftover| &leftover.tyk);
+    Untouched {
+        owner: plan.owner.clone(),
+        kept,
+        busy: tasks.chain(leftovers).cloned().collect(),
     }
 }
 

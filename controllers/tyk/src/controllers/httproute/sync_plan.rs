@@ -107,7 +107,10 @@ fn translate_api(plan: &ApiPlan, settings: &Settings) -> WantedApi {
             message,
         }),
         Ok(None) | Err(_) => translate::translate(plan, settings)
-            .map(|api| Arc::new(api.into()))
+            .map(|api| {
+                let attached = plan.base.as_ref().map(|base| base.document.clone());
+                Arc::new(PackedApi::from(api).with_attached(attached))
+            })
             .map_err(|refusal| Refused {
                 reason: "TranslationFailed",
                 message: refusal.to_string(),
@@ -328,6 +331,7 @@ mod tests {
             mode: Mode::OpenSource,
             context: Key::new("tyk", context),
             fingerprint: Fingerprint("f".into()),
+            fleet: Default::default(),
         })
     }
 

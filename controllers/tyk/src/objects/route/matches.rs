@@ -27,7 +27,6 @@ pub(super) fn read_match(at: Field<'_>, needs: &Needs) -> Option<Match> {
         let why = "matching by query parameter is not supported; match by path and method";
         needs.record(Extension::QueryMatch, at.field("queryParams"), why);
         refinement.query = read_values(at, "queryParams", check_parameter_name);
-        refuse_confusable_parameters(&refinement.query, at.field("queryParams"));
     }
     let path = read_path(
         written.path.unwrap_or_default(),
@@ -117,9 +116,6 @@ fn read_values(
 }
 
 fn check_header_name(name: &str) -> Result<String, &'static str> {
-    if name.contains('_') {
-        return Err("must not hold _, because Tyk cannot tell it from -");
-    }
     text::header_name(name).ok_or("is no name of a header")
 }
 
@@ -127,13 +123,4 @@ fn check_parameter_name(name: &str) -> Result<String, &'static str> {
     // The CRD allows the same characters as in a header's name, but case matters.
     let checked = text::header_name(name).map(|_| name.to_owned());
     checked.ok_or("is no name of a query parameter")
-}
-
-fn refuse_confusable_parameters(query: &[ValueMatch], at: Field<'_>) {
-    let mut names: Vec<String> = query.iter().map(|one| one.name.replace('-', "_")).collect();
-    names.sort();
-    names.dedup();
-    if names.len() < query.len() {
-        at.refuse("must not hold two names that differ only in - and _, because Tyk cannot tell them apart");
-    }
 }

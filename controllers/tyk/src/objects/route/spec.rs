@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use gateway_api::httproutes::HttpRouteParentRefs;
 use serde_json::Value;
 
-use super::{HttpRoute, ParentRef, rule::read_rule};
+use super::{HttpRoute, ParentRef, Rule, rule::read_rule};
 use crate::markers::PAUSE;
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, Meta, Scope,
@@ -30,10 +30,12 @@ impl HttpRoute {
         route.is_paused = has_annotation(value, PAUSE);
         if route.meta.deleting {
             route.held_by = Field::root(value, "metadata").field("finalizers").decode();
+        }
+        ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
+        if route.meta.deleting || route.rules.iter().any(Rule::may_split) {
             route.marks = own_annotations(value).into_iter().collect();
             route.marks.shrink_to_fit();
         }
-        ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
         Ok(route)
     }
 

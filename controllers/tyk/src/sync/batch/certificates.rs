@@ -6,7 +6,7 @@ use tracing::info;
 
 use super::Batch;
 use crate::{
-    client::{TykError, TykErrorClass},
+    client::{ORG_REMEDY, TykError, TykErrorClass},
     sync::state::DueCertificate,
     verdict::CertificateUse,
 };
@@ -65,7 +65,7 @@ impl Batch<'_> {
             .await?;
         if got != id {
             let message = format!(
-                "certificate of Secret {}: Tyk gave it the id {got} instead of {id}",
+                "certificate of Secret {}: Tyk gave it the id {got} instead of {id}; {ORG_REMEDY}",
                 used.secret
             );
             return Err(TykError::new(TykErrorClass::Refused, message));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Batch,
+    order::Going,
     read::{Occupant, SummaryResult},
 };
 use crate::{
@@ -43,10 +44,11 @@ impl Batch<'_> {
     }
 
     /// Returns the removals to send.
-    pub(super) async fn inspect_removals(&mut self, removals: Vec<Removal>) -> Vec<Removal> {
+    pub(super) async fn inspect_removals(&mut self, removals: Vec<Removal>) -> Vec<Going> {
         let mut going = Vec::new();
         let answers = self.read_ids(removals, |removal| &removal.id).await;
-        for (removal, answer) in self.reread_missing(answers).await {
+        let answers = self.reread_missing(answers).await;
+        for (removal, answer) in self.confirm_missing(answers).await {
             match Occupant::of(answer, &removal.owner) {
                 Err(error) => self.fail_removal(&removal, error),
                 Ok(Occupant::Foreign(owner)) => self.report_remaining(&removal, Trouble::Foreign { owner }),
@@ -58,13 +60,15 @@ impl Batch<'_> {
                     self.shared.state().record_gone(&removal.id, &removal.owner);
                 }
                 Ok(found) => {
-                    if let Occupant::Own(document) = &found {
-                        self.shared.state().record_alias(document);
-                    }
                     let touched = DocumentState::Touched { lost: false };
                     let mut state = self.shared.state();
                     state.documents.record_own(&removal.id, &removal.owner, touched);
-                    going.push(removal);
+                    if let Occupant::Own(document) = found {
+                        state.record_alias(&document);
+                        going.push((removal, Some(document)));
+                    } else {
+                        going.push((removal, None));
+                    }
                 }
             }
         }

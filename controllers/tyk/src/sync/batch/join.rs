@@ -18,12 +18,13 @@ impl Batch<'_> {
     /// Adds the jobs that have arrived, or that arrive in a moment. Returns `false` if the batch must reload now.
     pub(super) async fn admit_jobs(&mut self) -> bool {
         let now = Instant::now();
-        let is_open = |end: &Instant| now < *end && self.session.broken().is_none();
-        let Some(end) = self.closes_at().filter(is_open) else {
+        let is_open = !self.is_closed && self.session.broken().is_none();
+        let Some(end) = self.closes_at().filter(|_| is_open) else {
             return false;
         };
+        self.is_closed = now >= end;
         let mut joining = self.take_joining();
-        if joining.is_empty() {
+        if joining.is_empty() && !self.is_closed {
             sleep_until(end.min(now + self.settings.join_quiet)).await;
             joining = self.take_joining();
         }
@@ -59,6 +60,7 @@ impl Batch<'_> {
         joined.chain(queued).chain(orphans).min()
     }
 
+    /// A closed batch takes a few urgent jobs: they may have arrived during its last writes, and cost little.
     fn take_joining(&self) -> Vec<Queued> {
         if self.shared.is_outdated.load(Ordering::SeqCst) {
             return Vec::new();
@@ -67,6 +69,8 @@ impl Batch<'_> {
         let jobs = self.jobs.iter().map(|queued| &queued.job).chain(orphans);
         let routes: HashSet<&Key> = jobs.map(|job| &job.owner.route).collect();
         let link = &self.session.connection.fingerprint;
-        self.queue.lock().take_joining(link, &routes)
+        let mut room = 0..self.settings.join_from;
+        let admits = |queued: &Queued| !self.is_closed || (queued.is_urgent && room.next().is_some());
+        self.queue.lock().take_joining(link, &routes, admits)
     }
 }

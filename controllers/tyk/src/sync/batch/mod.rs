@@ -1,4 +1,4 @@
-//! One batch: certificates, all deletions, all writes, one reload, then a read of each document. The order keeps it safe: the
+//! One batch: certificates, deletions and writes in their `order`, one reload, then a read of each document. The order keeps it safe: the
 //! batch reads an id before it changes the id, deletes the old API of a path before it writes the new one, and counts nothing
 //! as done before Tyk shows it.
 //!
@@ -15,6 +15,7 @@ use tracing::info;
 use super::{
     Done, Job, SyncSettings, Trouble,
     document::Summary,
+    dropped,
     queue::{JobQueue, Queued},
     reload::Witness,
     session::{Session, is_link_error},
@@ -30,11 +31,14 @@ use crate::{
 mod certificates;
 mod inspect;
 mod join;
+mod marker;
+mod order;
 mod read;
 mod remove;
 mod run;
 mod write;
 
+pub(super) use marker::{GUARD_ID, MARKER_ID};
 pub(super) use run::{BatchOutcome, fail_jobs, run_batch};
 
 struct Batch<'a> {
@@ -49,6 +53,8 @@ struct Batch<'a> {
     /// The jobs that no reconcile waits for.
     orphans: &'a [(Job, OrphanOrigin)],
     done: Vec<Done>,
+    /// The time for joining is over.
+    is_closed: bool,
     /// The batch has changed a document since its last reload.
     wrote: bool,
     /// The batch has reloaded the gateway, so a document that Tyk does not show does not exist.
@@ -135,10 +141,20 @@ impl Batch<'_> {
         }
     }
 
-    fn record_served(&self, write: &Write, document: &Summary) {
+    fn record_served(&mut self, write: &Write, document: &Summary) {
         let next = self.settings.next_check_at();
         let mut state = self.shared.state();
         state.record_served(&write.id, &write.wanted, document.digest, next);
+        if let Some(field) = &document.dropped {
+            state
+                .documents
+                .record_dropped(&write.id, field, Instant::now() + dropped::RETRY);
+            if let Some(done) = self.done.get_mut(write.job) {
+                done.repaired.remove(&*write.id);
+                done.troubled
+                    .insert(write.id.to_string(), dropped::explain(field));
+            }
+        }
     }
 
     async fn reload(&mut self) -> Result<(), TykError> {

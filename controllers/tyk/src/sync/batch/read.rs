@@ -11,9 +11,11 @@ use crate::{
     sync::{
         compare,
         document::{self, Summary},
-        state::Write,
+        dropped,
+        state::{Removal, Write},
     },
     translate::Owner,
+    verdict::Mode,
 };
 
 /// Tyk's answer about one id.
@@ -42,17 +44,50 @@ impl Batch<'_> {
         items: Vec<T>,
         id: fn(&T) -> &Arc<str>,
     ) -> Vec<(T, SummaryResult)> {
-        self.read_summaries(items, id, |_, _| false).await
+        self.read_summaries(items, id, |_, document| Summary::of(document))
+            .await
+    }
+
+    /// Makes sure of the ids that a Dashboard did not show: their routes are about to forget them.
+    pub(super) async fn confirm_missing(
+        &self,
+        answers: Vec<(Removal, SummaryResult)>,
+    ) -> Vec<(Removal, SummaryResult)> {
+        if self.mode != Mode::Dashboard {
+            return answers;
+        }
+        stream::iter(answers)
+            .map(|(removal, answer)| async move {
+                let id = &*removal.id;
+                let answer = match answer {
+                    Ok(None) => {
+                        let confirmed = self
+                            .session
+                            .call(|api| async move { api.confirm_absent(id).await });
+                        confirmed.await.map(|()| None)
+                    }
+                    answer => answer,
+                };
+                (removal, answer)
+            })
+            .buffer_unordered(self.settings.parallel)
+            .collect()
+            .await
     }
 
     /// Reads the documents under the ids of writes, and compares each with its write.
     pub(super) async fn read_and_compare(&self, writes: Vec<Write>) -> Vec<(Write, SummaryResult)> {
-        let is_as_sent = |write: &Write, document: &Value| {
+        let compare = |write: &Write, document: &Value| {
             let nonce = document::nonce(document);
             let sent = document::render(&write.api, &write.owner, &self.shared.here, nonce);
-            compare::contains_sent(document, &sent)
+            let mut summary = Summary::of(document);
+            summary.is_as_sent = compare::contains_sent(document, &sent);
+            if !summary.is_as_sent {
+                summary.dropped = dropped::find_dropped(document, &sent, &write.api.read_attached());
+            }
+            summary
         };
-        self.read_summaries(writes, |write| &write.id, is_as_sent).await
+        self.read_summaries(writes, |write| &write.id, compare).await
     }
 
     /// Reads a few documents at a time and drops each at once: together they may not fit in memory.
@@ -60,7 +95,7 @@ impl Batch<'_> {
         &self,
         items: Vec<T>,
         id: fn(&T) -> &Arc<str>,
-        is_as_sent: impl Fn(&T, &Value) -> bool + Copy,
+        summarise: impl Fn(&T, &Value) -> Summary + Copy,
     ) -> Vec<(T, SummaryResult)> {
         stream::iter(items)
             .map(|item| async move {
@@ -69,8 +104,7 @@ impl Batch<'_> {
                 if let Ok(Some(_)) = &answer {
                     self.shared.state().loading.record_shown();
                 }
-                let summarise = |document| Summary::of(&document, is_as_sent(&item, &document));
-                let answer = answer.map(|document| document.map(summarise));
+                let answer = answer.map(|found| found.map(|document| summarise(&item, &document)));
                 (item, answer)
             })
             .buffer_unordered(self.settings.parallel)

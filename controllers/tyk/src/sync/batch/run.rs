@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Batch, remove::SentRemoval};
+use super::{Batch, order, remove::SentRemoval};
 use crate::{
     client::{TykClient, TykError, TykErrorClass},
     sync::{
@@ -71,6 +71,7 @@ pub(in crate::sync) async fn run_batch(
                 jobs: &mut jobs,
                 orphans: &orphans,
                 done: Vec::new(),
+                is_closed: false,
                 wrote: false,
                 loaded: false,
                 is_dirty,
@@ -114,7 +115,10 @@ pub(in crate::sync) fn fail_jobs(shared: &Shared, org: &str, jobs: &[Queued], er
     let now = Instant::now();
     let mut state = shared.state();
     jobs.iter()
-        .map(|Queued { job, .. }| {
+        .map(|Queued { job, reply, .. }| {
+            if reply.is_closed() {
+                return Done::default();
+            }
             let due = state.plan_job(job, org, None, now);
             if !due.is_empty() {
                 state.notifications.wait_for_link(&job.owner.route);
@@ -131,9 +135,14 @@ impl Batch<'_> {
         let (planned, count) = (self.done.len(), self.orphans.len() + self.jobs.len());
         self.done.resize_with(count, Done::default);
         let mut plans = Vec::new();
-        for index in planned..count {
-            if let Some(job) = self.find_job(index) {
-                plans.push((index, self.shared.state().plan_job(job, org, Some(index), now)));
+        for (index, queued) in (self.orphans.len()..)
+            .zip(self.jobs.iter())
+            .filter(|(index, _)| *index >= planned)
+        {
+            let mut state = self.shared.state();
+            // The next reconcile of an abandoned job may have its answer from the state already.
+            if !queued.reply.is_closed() {
+                plans.push((index, state.plan_job(&queued.job, org, Some(index), now)));
             }
         }
         for (index, (job, _)) in self.orphans.iter().enumerate().skip(planned) {
@@ -164,14 +173,28 @@ impl Batch<'_> {
             return false;
         }
         accepted.has_uploaded |= self.store_certificates(certificates).await;
-        let writes = self.inspect_writes(writes).await;
+        let mut writes = self.inspect_writes(writes).await;
+        let marker = self.set_marker_aside(&mut writes);
         let removals = self.inspect_removals(removals).await;
-        let (deleted, going) = self.delete_documents(removals).await;
-        accepted.deleted.extend(deleted);
-        accepted.going.extend(going);
-        let written = self.write_documents(writes, &accepted.going).await;
-        accepted.writes.extend(written);
+        let (before, after) = order::split_removals(removals, &writes, self.mode, &self.shared.state());
+        self.send_removals(before, accepted).await;
+        for layer in order::layer_writes(writes) {
+            let written = self.write_documents(layer, &accepted.going).await;
+            accepted.writes.extend(written);
+        }
+        self.send_removals(after, accepted).await;
+        if let Some(marker) = marker {
+            accepted.writes.extend(self.write_marker(marker).await);
+        }
         true
+    }
+
+    async fn send_removals(&mut self, removals: Vec<order::Going>, accepted: &mut Accepted) {
+        for layer in order::layer_removals(removals) {
+            let (deleted, going) = self.delete_documents(layer).await;
+            accepted.deleted.extend(deleted);
+            accepted.going.extend(going);
+        }
     }
 
     async fn run(mut self) -> Vec<Done> {

@@ -110,7 +110,7 @@ impl Batch<'_> {
     }
 
     /// Writes altered documents once more. Later checks compare with the first read after a write, so an edit by another client
-    /// right before that read would stay. A difference that comes back is Tyk's own spelling.
+    /// right before that read would stay. A difference that comes back is Tyk's own spelling, or a `dropped` field.
     pub(super) async fn rewrite_altered(&mut self, going: &BTreeSet<Arc<str>>) {
         let altered = self.altered.take().unwrap_or_default();
         let written = self.write_documents(altered, going).await;

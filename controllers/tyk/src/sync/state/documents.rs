@@ -69,6 +69,8 @@ pub(crate) struct DocumentRecord {
     pub(crate) normal: u64,
     /// Set while drift is suspected.
     pub(crate) last_served: Option<Box<LastServed>>,
+    /// A field that Tyk dropped from this version, and the time for the next write.
+    pub(crate) dropped: Option<Box<(String, Instant)>>,
     /// The first of the consecutive checks that did not find the document.
     missed: Option<Instant>,
     pub(crate) nonce: u32,
@@ -87,6 +89,7 @@ impl DocumentRecord {
             place: Placement::default(),
             normal: 0,
             last_served: None,
+            dropped: None,
             missed: None,
             nonce: 0,
             edits: 0,
@@ -149,6 +152,8 @@ pub(crate) struct Documents {
     records: HashMap<Arc<str>, Box<DocumentRecord>>,
     by_route: HashMap<Key, IdSet>,
     by_slot: HashMap<u64, IdSet>,
+    /// The documents that name an id.
+    by_target: HashMap<Arc<str>, IdSet>,
     failures: BTreeMap<Arc<str>, DocumentFailure>,
     version: u64,
 }
@@ -217,7 +222,12 @@ impl Documents {
             }
             self.by_slot.entry(slot).or_default().insert(id);
         }
-        self.records.insert(Arc::clone(id), Box::new(record));
+        if let Some(old) = self.records.insert(Arc::clone(id), Box::new(record)) {
+            self.leave_targets(&old.place, id);
+        }
+        for target in &wanted.place.targets {
+            self.by_target.entry(Arc::clone(target)).or_default().insert(id);
+        }
     }
 
     /// Records an id of which only the owner is known. Returns `false` and changes nothing if the id has a record.
@@ -243,10 +253,16 @@ impl Documents {
         if let Some(record) = self.records.get_mut(id) {
             (record.hash, record.nonce) = (wanted.hash, wanted.nonce);
             if matches!(state, DocumentState::Served(_)) {
-                record.last_served = None;
+                (record.last_served, record.dropped) = (None, None);
             }
         }
         self.set_state(id, state);
+    }
+
+    pub(crate) fn record_dropped(&mut self, id: &str, field: &str, again: Instant) {
+        if let Some(record) = self.records.get_mut(id) {
+            record.dropped = Some(Box::new((field.to_owned(), again)));
+        }
     }
 
     pub(super) fn record_checked(&mut self, id: &str, digest: u128) {
@@ -295,6 +311,7 @@ impl Documents {
         self.clear_failure(id);
         if let Some(record) = self.records.remove(id) {
             self.leave_slot(record.place.slot, id);
+            self.leave_targets(&record.place, id);
             self.detach(id, &record.owner.route);
         }
     }
@@ -306,6 +323,26 @@ impl Documents {
                 self.by_slot.remove(&slot);
             }
         }
+    }
+
+    fn leave_targets(&mut self, place: &Placement, id: &str) {
+        for target in &place.targets {
+            if let Some(ids) = self.by_target.get_mut(target) {
+                ids.remove(id);
+                if ids.0.is_empty() {
+                    self.by_target.remove(target);
+                }
+            }
+        }
+    }
+
+    /// Returns the id and the route of each served document that names `target`.
+    pub(crate) fn find_sources(&self, target: &str) -> impl Iterator<Item = (&str, &Key)> {
+        let ids = self.by_target.get(target).into_iter().flat_map(|ids| &ids.0);
+        ids.filter_map(|id| {
+            let record = self.get(id).filter(|record| record.is_served())?;
+            Some((&**id, &record.owner.route))
+        })
     }
 
     /// Returns the id and the route of another API that holds the place and is not being removed.
@@ -338,6 +375,10 @@ impl Documents {
             }
         }
         waiting
+    }
+
+    pub(super) fn routes(&self) -> impl Iterator<Item = &Key> {
+        self.by_route.keys()
     }
 
     pub(super) fn attach(&mut self, id: &Arc<str>, route: &Key) {

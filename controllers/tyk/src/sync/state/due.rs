@@ -14,6 +14,7 @@ use crate::{
     sync::{
         Done, Job, Trouble, compare,
         document::{self, PackedApi, WantedVersion},
+        dropped,
     },
     translate::{Owner, certificate_id},
     verdict::CertificateUse,
@@ -138,7 +139,16 @@ impl SyncState {
                 exists: false,
             };
             match old.map(|old| (&old.state, old.hash == write.wanted.hash)) {
-                Some((DocumentState::Served(_) | DocumentState::Trusted, true)) => continue,
+                Some((DocumentState::Served(_) | DocumentState::Trusted, true)) => {
+                    match old.and_then(|old| old.dropped.as_deref()) {
+                        Some((field, again)) if now < *again => {
+                            due.done.troubled.insert(api.id.clone(), dropped::explain(field));
+                            continue;
+                        }
+                        Some(_) => {}
+                        None => continue,
+                    }
+                }
                 None if job.trusted => {
                     let normal = compare::normal_digest(&document);
                     self.documents

@@ -46,6 +46,19 @@ impl Links {
         Some(Arc::clone(&self.0.get(link)?.connection))
     }
 
+    /// Returns `Ok` if any link is up, or else the first error; `None` if no link is known.
+    pub(crate) fn summarise(&self) -> Option<Result<(), TykError>> {
+        let best = self.0.values().min_by_key(|health| health.error.is_some())?;
+        Some(best.error.clone().map_or(Ok(()), Err))
+    }
+
+    /// Brings the scheduled probes forward.
+    pub(super) fn hasten(&mut self, now: Instant) {
+        for at in self.0.values_mut().filter_map(|health| health.probe_at.as_mut()) {
+            *at = now;
+        }
+    }
+
     pub(super) fn failures(&self, link: &Fingerprint) -> u32 {
         self.0.get(link).map_or(0, |health| health.failures)
     }
@@ -66,7 +79,8 @@ impl Links {
         let health = self.0.entry(connection.fingerprint.clone());
         let health = health.or_insert_with(|| LinkHealth::up(connection));
         health.connection = Arc::clone(connection);
-        health.probe_at = Some(Instant::now() + settings.retry_wait(settings.backoff, health.failures));
+        let wait = settings.retry_wait(settings.backoff, health.failures);
+        health.probe_at = Some(Instant::now() + wait.min(settings.probe_every));
         health.failures = health.failures.saturating_add(1);
         let was_up = health.error.is_none();
         health.error.get_or_insert_with(|| error.clone());

@@ -42,6 +42,8 @@ pub(super) struct SyncState {
     here: String,
     /// Other names (URLs) of this Tyk, as documents of this operator name them.
     aliases: BTreeSet<String>,
+    /// How often all documents were doubted.
+    doubts: u64,
     pub(super) documents: documents::Documents,
     pub(super) certificates: certificates::CertificateRecords,
     pub(super) links: links::Links,
@@ -60,6 +62,14 @@ impl SyncState {
         }
     }
 
+    /// Forgets everything, and notifies every known route: their jobs fill the state again.
+    pub(super) fn start_over(&mut self) {
+        let old = std::mem::replace(self, Self::new(self.here.clone()));
+        for route in old.documents.routes().chain(old.notifications.routes()) {
+            self.notifications.enqueue_route(route);
+        }
+    }
+
     /// Whether the state tracks nothing and has no waiting route or pending sweep.
     pub(super) fn is_empty(&self) -> bool {
         self.documents.is_empty()
@@ -67,6 +77,38 @@ impl SyncState {
             && self.certificates.is_empty()
             && self.orphans.is_empty()
             && self.sweep.is_idle()
+    }
+
+    /// Whether a removal is pending, or Tyk may hold an API of a route that `counts`.
+    pub(super) fn has_apis_of(&self, counts: fn(&Key) -> bool) -> bool {
+        let has_apis = |route: &Key| counts(route) && self.documents.known_ids(route).next().is_some();
+        !self.orphans.is_empty() || self.documents.routes().any(has_apis)
+    }
+
+    /// Whether no sweep and no removal is due or under way. A failed one backs off, and does not count meanwhile.
+    pub(super) fn is_tidy(&self, now: Instant) -> bool {
+        (self.sweep.is_idle() || self.sweep.due_at().is_some_and(|at| at > now))
+            && self.orphans.next_at().is_none_or(|at| at > now)
+    }
+
+    /// Looks at Tyk at once: it may have come back, or have lost everything.
+    pub(super) fn doubt(&mut self, now: Instant) {
+        self.links.hasten(now);
+        self.schedule.check_early();
+    }
+
+    /// Stops believing that any document is served. Notifies no route.
+    pub(super) fn doubt_documents(&mut self) {
+        self.doubts += 1;
+        for id in Vec::from_iter(self.documents.served_ids().cloned()) {
+            self.schedule.cancel_api(&id);
+            self.documents
+                .set_state(&id, DocumentState::Unsure { lost: false });
+        }
+    }
+
+    pub(super) fn count_doubts(&self) -> u64 {
+        self.doubts
     }
 
     /// Notes by which name of this Tyk the operator wrote a document.

@@ -25,6 +25,11 @@ impl Notifications {
         self.awaiting_link.is_empty() && self.queue.is_empty()
     }
 
+    /// Returns the routes that are queued or wait for a link.
+    pub(super) fn routes(&self) -> impl Iterator<Item = &Key> {
+        self.queue.iter().chain(self.awaiting_link.keys())
+    }
+
     pub(crate) fn has_queued(&self) -> bool {
         !self.queue.is_empty()
     }

@@ -47,17 +47,38 @@ impl SyncState {
         any
     }
 
+    /// Leaves a removal that has failed to the background. The route may forget the id before this Tyk answers again.
+    pub(crate) fn defer_removal(&mut self, id: &str, owner: &Owner, next: Instant) {
+        if !self.orphans.contains(id) {
+            let owner = Arc::new(owner.clone());
+            self.orphans
+                .insert(&id.into(), owner, OrphanOrigin::Forgotten, next);
+        }
+    }
+
     /// Records a document of this installation that a sweep found and no job has named.
     pub(crate) fn record_swept(&mut self, id: &Arc<str>, owner: Owner, route_exists: bool, now: Instant) {
-        if !route_exists {
-            if self.documents.record_unread(id, &owner, DocumentState::Leaving) {
-                self.orphans.insert(id, Arc::new(owner), OrphanOrigin::Swept, now);
-            }
-        } else if self.documents.record_unread(id, &owner, DocumentState::Found) {
-            // The route decides: it is notified and finds the id through `known`.
-            self.documents.attach(id, &owner.route);
-            self.notifications.enqueue_route(&owner.route);
+        if !self.documents.record_unread(id, &owner, DocumentState::Found) {
+            return;
         }
+        // The route decides, also one that comes before the removal: it finds the id through `known`.
+        self.documents.attach(id, &owner.route);
+        match route_exists {
+            true => self.notifications.enqueue_route(&owner.route),
+            false => self.orphans.insert(id, Arc::new(owner), OrphanOrigin::Swept, now),
+        }
+    }
+
+    /// Whether a sweep has found documents that wait for this route's decision.
+    pub(crate) fn has_finds(&self, route: &Key) -> bool {
+        let is_found = |id: &str| self.documents.state(id) == Some(&DocumentState::Found);
+        let mut ids = self.documents.known_ids(route);
+        ids.any(|id| is_found(&id) && !self.orphans.contains(&id))
+    }
+
+    pub(crate) fn list_routes_with_finds(&self) -> Vec<Key> {
+        let routes = self.documents.routes();
+        routes.filter(|route| self.has_finds(route)).cloned().collect()
     }
 
     /// Builds the jobs for the due removals, each in the name of the document's owner.
@@ -67,11 +88,15 @@ impl SyncState {
         settings: &SyncSettings,
         now: Instant,
     ) -> Vec<(Job, OrphanOrigin)> {
-        self.orphans.due_jobs(routes, settings, now, |id, route| {
+        let jobs = self.orphans.due_jobs(routes, settings, now, |id, route| {
             self.documents.set_state(id, DocumentState::Found);
             self.documents.attach(id, route);
             self.notifications.enqueue_route(route);
-        })
+        });
+        for (job, _) in jobs.iter().filter(|(_, origin)| *origin == OrphanOrigin::Swept) {
+            self.documents.remove_route(&job.owner.route);
+        }
+        jobs
     }
 
     /// Records the result of an orphan job (`None` after a panic). Returns the ids that are given up, with the reason.

@@ -122,6 +122,7 @@ impl Orphans {
                     continue;
                 }
                 (OrphanOrigin::Swept, None) => Some(INDEX_WAIT),
+                (OrphanOrigin::Swept, Some(false)) => settings.spare_for(now),
                 // A new route has the same name and submits its job in a moment. Waiting avoids the removal of a document
                 // that the job would write again.
                 (OrphanOrigin::Forgotten, Some(true)) if now < orphan.since + settings.hold => {
@@ -194,7 +195,7 @@ pub(crate) struct SweepProgress {
 }
 
 impl SweepProgress {
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         matches!(self.phase, SweepPhase::Done | SweepPhase::GivenUp)
     }
 

@@ -167,7 +167,11 @@ async fn hold(server: ApiServer, options: &Options, rows: &[Row]) {
     let mut wrong = Vec::new();
     for row in rows {
         let status = row.at.status(&server);
-        let said = conditions(&status);
+        let mut said = conditions(&status);
+        // Nearly every prefix meets a limit, so only the row about limits names that condition.
+        said.retain(|one| {
+            !one.starts_with(routewright_tyk::model::LIMITED) || row.says.contains(&one.as_str())
+        });
         if said != row.says {
             wrong.push(format!("{status:#}\nsays {said:?}\nnot  {:?}", row.says));
             continue;

@@ -174,6 +174,12 @@ pub(super) fn routes() -> Vec<Row> {
             ],
         ),
         refused(
+            [route_to("r-limited", "public")],
+            "r-limited",
+            &[SERVED[0], SERVED[1], "routewright.dev/Limited True/TykLimit"],
+            &["TrailingSlash: /r-limited/", "enable the extension precedence"],
+        ),
+        refused(
             [partially],
             "r-partially",
             &[SERVED[0], SERVED[1], "PartiallyInvalid True/UnsupportedValue"],

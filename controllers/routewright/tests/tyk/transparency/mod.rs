@@ -1,0 +1,71 @@
+//! The transparency test: a request comes through Tyk unchanged, or the route's status says that it does not.
+//!
+//! The test is a black box. It takes documents and statuses from `routewright translate`, and its two oracles know only
+//! Gateway API and Tyk. docs/src/testing.md describes the outcomes and the variables.
+
+mod corpus;
+mod crossing;
+mod definitions;
+mod duplex;
+mod edits;
+mod judge;
+mod limits;
+mod oracle;
+mod ports;
+mod request;
+mod scenario;
+// For its builders of objects.
+#[allow(dead_code, clippy::duplicate_mod)]
+#[path = "../tyk_extensions/site.rs"]
+mod site;
+mod stage;
+mod tally;
+mod translation;
+
+use crate::tyk_gateway::wire;
+
+/// Declares every test for one kind of gateway.
+macro_rules! tests {
+    ($module:ident, $is_real:literal) => {
+        mod $module {
+            use super::{
+                crossing, edits, ports,
+                stage::{Mode, run},
+            };
+
+            #[test]
+            fn requests_without_extensions() {
+                run("requests", $is_real, &[Mode::Default], crossing::play);
+            }
+
+            #[test]
+            fn requests_with_a_bare_context() {
+                run("requests", $is_real, &[Mode::Bare], crossing::play);
+            }
+
+            #[test]
+            fn requests_with_all_settings() {
+                run("requests", $is_real, &[Mode::Full], crossing::play);
+            }
+
+            #[test]
+            fn edits_under_traffic() {
+                let modes = [Mode::Default, Mode::Full, Mode::Bare];
+                run(
+                    "edits",
+                    $is_real,
+                    &modes[..if $is_real { 3 } else { 2 }],
+                    edits::play,
+                );
+            }
+
+            #[test]
+            fn listeners_with_own_ports() {
+                run("ports", $is_real, &[Mode::OwnPorts], ports::play);
+            }
+        }
+    };
+}
+
+tests!(real, true);
+tests!(stand_in, false);

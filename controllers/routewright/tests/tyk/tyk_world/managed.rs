@@ -1,0 +1,216 @@
+//! Stories of managed data planes. The test plays the controller of Deployments, the kubelet and the load balancer.
+
+use std::time::Duration;
+
+use fake_apiserver::{ApiServer, ResourceDef, Schema};
+use routewright::app::Options;
+use serde_json::{Value, json};
+
+use super::world::{
+    Story, bare, class, context, gateway, install, install_listener_sets, route, service, with_extensions,
+};
+use crate::support;
+
+const KINDS: [&str; 6] = [
+    "OperatorContext",
+    "Secret",
+    "Service",
+    "NetworkPolicy",
+    "Deployment",
+    "PodDisruptionBudget",
+];
+
+fn managing() -> Options {
+    let mut options = with_extensions("all");
+    options.tyk.settings.manages_data_planes = true;
+    options
+}
+
+/// A managed class, its Gateway `public` and a route.
+fn cluster() -> ApiServer {
+    let server = bare();
+    install(&server);
+    install_listener_sets(&server);
+    let open = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    for (group, kind, plural) in [
+        ("apps", "Deployment", "deployments"),
+        ("policy", "PodDisruptionBudget", "poddisruptionbudgets"),
+        ("networking.k8s.io", "NetworkPolicy", "networkpolicies"),
+        ("", "Pod", "pods"),
+    ] {
+        server.serve(
+            ResourceDef::custom(group, "v1", kind, plural).with_schema(Schema::from_openapi(&open).open()),
+        );
+    }
+    let mut gateway = gateway();
+    gateway["spec"]["infrastructure"] = json!({"labels": {"team": "web"}});
+    for object in [
+        context("tyk", json!({"managed": {}})),
+        class(),
+        gateway,
+        service("backend"),
+        route("shop"),
+    ] {
+        support::put(&server, object);
+    }
+    server
+}
+
+async fn start_pods(story: &mut Story) {
+    for name in ["public-tyk", "public-tyk-redis"] {
+        story
+            .server
+            .set_status("Deployment", "web", name, json!({"readyReplicas": 1}));
+    }
+    let address = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}});
+    story.server.set_status("Service", "web", "public-tyk", address);
+    story
+        .says("Gateway", "public", "Programmed True/Programmed")
+        .await;
+    story.settle().await;
+}
+
+async fn serving() -> Story {
+    let mut story = Story::on(cluster(), managing()).await;
+    start_pods(&mut story).await;
+    story
+}
+
+fn programmed(story: &Story) -> String {
+    let gateway = story.get("Gateway", "public");
+    let mut conditions = gateway["status"]["conditions"].as_array().unwrap().iter();
+    let found = conditions.find(|c| c["type"] == "Programmed").unwrap();
+    format!(
+        "{} {}",
+        found["status"].as_str().unwrap(),
+        found["message"].as_str().unwrap()
+    )
+}
+
+fn count_children(story: &Story) -> usize {
+    let all = KINDS.iter().flat_map(|kind| story.server.list(kind, "web"));
+    all.filter(|object| object["metadata"]["ownerReferences"][0]["name"] == "public")
+        .count()
+}
+
+fn finalizers(story: &Story) -> Value {
+    story.get("HTTPRoute", "shop")["metadata"]["finalizers"].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_is_programmed_once_its_pods_are_ready_and_a_restart_writes_nothing() {
+    let mut story = Story::on(cluster(), managing()).await;
+    assert_eq!(count_children(&story), 10);
+    assert!(
+        programmed(&story).starts_with("False Deployment public-tyk has no ready Pod"),
+        "{}",
+        programmed(&story)
+    );
+    start_pods(&mut story).await;
+    assert_eq!(
+        story.get("Gateway", "public")["status"]["addresses"][0]["value"],
+        "192.0.2.7"
+    );
+    assert_eq!(
+        story.get("Service", "public-tyk")["metadata"]["labels"]["team"],
+        "web"
+    );
+    story.restart().await;
+    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    assert_eq!(
+        support::lines(&story.pass(Duration::from_secs(3600)).await),
+        [""; 0]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_gateway_leaves_no_child_and_holds_no_route() {
+    let mut story = serving().await;
+    assert_eq!(finalizers(&story), json!(["routewright.dev/tyk-httproute"]));
+    story.server.delete("Gateway", "web", "public");
+    story.settle().await;
+    assert_eq!((count_children(&story), finalizers(&story)), (0, Value::Null));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mistake_in_the_class_keeps_the_data_plane_and_another_class_removes_it() {
+    let mut story = serving().await;
+    story.server.delete("OperatorContext", "web", "tyk");
+    story.settle().await;
+    assert!(
+        programmed(&story).contains("web/tyk does not exist"),
+        "{}",
+        programmed(&story)
+    );
+    assert_eq!(count_children(&story), 10);
+    assert_eq!(finalizers(&story), json!(["routewright.dev/tyk-httproute"]));
+    story.edit(
+        "Gateway",
+        "public",
+        json!({"spec": {"gatewayClassName": "other"}}),
+    );
+    story.settle().await;
+    assert_eq!((count_children(&story), finalizers(&story)), (0, Value::Null));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_loop_is_named_while_it_lasts() {
+    let mut story = serving().await;
+    story.server.create(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {
+        "namespace": "web", "name": "new",
+        "labels": {"routewright.dev/data-plane": "public-tyk"}, "annotations": {"routewright.dev/gateway": "public"},
+    }}));
+    let container = json!({"name": "tyk", "image": "tyk", "imageID": "", "ready": false, "restartCount": 3,
+        "state": {"terminated": {"exitCode": 1, "reason": "Error"}}});
+    story
+        .server
+        .set_status("Pod", "web", "new", json!({"containerStatuses": [container]}));
+    story.settle().await;
+    assert!(
+        programmed(&story).contains("keeps ending with exit code 1"),
+        "{}",
+        programmed(&story)
+    );
+    story.server.delete("Pod", "web", "new");
+    story
+        .says("Gateway", "public", "Programmed True/Programmed")
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_foreign_deployment_is_left_alone_until_it_goes() {
+    let server = cluster();
+    let metadata = json!({"namespace": "web", "name": "public-tyk"});
+    let foreign = server
+        .create(json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": {}}));
+    let mut story = Story::on(server, managing()).await;
+    let said = programmed(&story);
+    assert!(
+        said.starts_with("False Deployment public-tyk exists") && said.contains("delete that object"),
+        "{said}"
+    );
+    assert_eq!(
+        (
+            story.get("Deployment", "public-tyk"),
+            story.get("Service", "public-tyk")
+        ),
+        (foreign, Value::Null)
+    );
+    story.server.delete("Deployment", "web", "public-tyk");
+    story.settle().await;
+    assert_eq!(count_children(&story), 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_flag_nothing_is_deployed_or_watched() {
+    let story = Story::on(cluster(), with_extensions("all")).await;
+    assert!(
+        programmed(&story).contains("needs --enable-tyk-managed"),
+        "{}",
+        programmed(&story)
+    );
+    assert_eq!(count_children(&story), 0);
+    let kinds = ["deployments", "pods", "networkpolicies", "poddisruptionbudgets"];
+    let calls = story.server.calls();
+    assert!(!calls.iter().any(|call| kinds.contains(&call.resource.as_str())));
+}

@@ -1,0 +1,175 @@
+//! Plans the objects of a data plane and their order. Pure.
+
+use reconcile_kit::{ApiKind, ChildPlan, Desired, Plan};
+use serde_json::{Value, json};
+
+use super::{
+    credentials::Credentials,
+    kinds::{BUDGETS, CONTEXTS, DEPLOYMENTS, POLICIES, SECRETS, SERVICES},
+    metadata::{Names, SharedMetadata, select_pods},
+    redis_run::RedisRuns,
+    workloads::{self, REDIS_PORT},
+};
+use crate::{
+    managed::{self, CONTROL_PORT},
+    objects::Key,
+    verdict::ManagedPlane,
+};
+
+/// Everything that decides the objects of one data plane.
+pub(super) struct Blueprint<'a> {
+    pub gateway: &'a Key,
+    pub plane: &'a ManagedPlane,
+    pub credentials: &'a Credentials,
+    pub redis_runs: RedisRuns,
+    /// The namespace whose Pods may call Tyk's API.
+    pub operator_namespace: Option<&'a str>,
+}
+
+impl Blueprint<'_> {
+    /// Adds the children to a plan. No Pod starts before its credentials and its NetworkPolicy are the Gateway's own, and no
+    /// load balancer is requested before Tyk's Deployment is.
+    pub(super) fn add_children<P>(&self, plan: Plan<P>) -> Plan<P> {
+        let shared = SharedMetadata::new(self.gateway, &self.plane.infrastructure);
+        let (names, settings) = (&shared.names, &self.plane.settings);
+        let of_tyk = |kind, body| shared.build_child(kind, &names.tyk.name, body);
+        let context = of_tyk(
+            CONTEXTS,
+            json!({"spec": managed::build_context_spec(&names.tyk, settings.runs_scripts)}),
+        );
+        let control = build_inner_service(&names.tyk.name, "control", CONTROL_PORT);
+        let mut plan = plan
+            .with(keep_whole(context, &["/spec"]))
+            .then()
+            .with(shared.build_child(SERVICES, &names.control, control))
+            .then()
+            .with(keep_whole(
+                of_tyk(SECRETS, self.credentials.build_body()),
+                &["/data"],
+            ))
+            .then()
+            .with(of_tyk(POLICIES, self.build_tyk_policy(names)))
+            .then();
+        if settings.redis_secret.is_none() {
+            let of_redis = |kind, body| shared.build_child(kind, &names.redis, body);
+            plan = plan
+                .with(of_redis(POLICIES, build_redis_policy(names)))
+                .then()
+                .with(of_redis(
+                    SERVICES,
+                    build_inner_service(&names.redis, "redis", REDIS_PORT),
+                ))
+                .then()
+                .with(of_redis(
+                    DEPLOYMENTS,
+                    workloads::build_redis(&shared, settings, self.credentials),
+                ));
+        }
+        let tyk = workloads::build_tyk(&shared, settings, self.credentials);
+        let budget = json!({"spec": {
+            "selector": {"matchLabels": select_pods(&names.tyk.name)},
+            "maxUnavailable": 1,
+            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+        }});
+        plan = plan
+            .with(self.redis_runs.record(of_tyk(DEPLOYMENTS, tyk)))
+            .then()
+            .with(of_tyk(SERVICES, self.build_service(names)))
+            .with(of_tyk(BUDGETS, budget));
+        if settings.redis_secret.is_some() {
+            plan.children.extend(remove_redis(names));
+        }
+        plan
+    }
+
+    fn build_service(&self, names: &Names) -> Value {
+        let ports = self.plane.ports.iter().map(|(port, (target, is_secure))| {
+            let scheme = if *is_secure { "https" } else { "http" };
+            json!({"name": format!("{scheme}-{port}"), "port": port, "targetPort": target, "protocol": "TCP"})
+        });
+        let type_ = self
+            .plane
+            .settings
+            .service_type
+            .as_deref()
+            .unwrap_or("LoadBalancer");
+        let spec = json!({
+            "type": type_,
+            "selector": select_pods(&names.tyk.name),
+            "ports": ports.collect::<Vec<_>>(),
+            "loadBalancerIP": self.plane.address.filter(|_| type_ == "LoadBalancer"),
+        });
+        json!({"spec": workloads::merge([spec])})
+    }
+
+    /// Opens the ports of the listeners to everyone, and Tyk's API to the operator. The hop port stays closed.
+    fn build_tyk_policy(&self, names: &Names) -> Value {
+        let listeners = self.plane.ports.values().map(|(target, _)| allow_port(*target));
+        let mut rules = vec![json!({"ports": listeners.collect::<Vec<_>>()})];
+        rules.extend(self.operator_namespace.map(|namespace| {
+            let peer =
+                json!({"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}});
+            json!({"from": [peer], "ports": [allow_port(CONTROL_PORT)]})
+        }));
+        build_policy(&names.tyk.name, rules)
+    }
+}
+
+/// Lists the removal of every object of a data plane.
+pub(super) fn remove_all(names: &Names) -> Vec<ChildPlan> {
+    let kinds = [SERVICES, DEPLOYMENTS, BUDGETS, POLICIES, SECRETS, CONTEXTS];
+    let of_tyk = kinds.map(|kind| remove(names, kind, &names.tyk.name));
+    let control = remove(names, SERVICES, &names.control);
+    of_tyk
+        .into_iter()
+        .chain([control])
+        .chain(remove_redis(names))
+        .collect()
+}
+
+fn remove_redis(names: &Names) -> [ChildPlan; 3] {
+    [DEPLOYMENTS, SERVICES, POLICIES].map(|kind| remove(names, kind, &names.redis))
+}
+
+fn remove(names: &Names, kind: ApiKind, name: &str) -> ChildPlan {
+    ChildPlan::Gone {
+        kind,
+        namespace: names.tyk.namespace.clone(),
+        name: name.to_owned(),
+        verify: false,
+    }
+}
+
+/// A further field here would change the connection.
+fn keep_whole(mut child: Desired, pointers: &'static [&'static str]) -> Desired {
+    child.options.whole = pointers;
+    child
+}
+
+fn build_inner_service(workload: &str, port_name: &str, port: u16) -> Value {
+    json!({"spec": {
+        "type": "ClusterIP",
+        "selector": select_pods(workload),
+        "ports": [{"name": port_name, "port": port, "targetPort": port, "protocol": "TCP"}],
+    }})
+}
+
+fn allow_port(port: u16) -> Value {
+    json!({"port": port, "protocol": "TCP"})
+}
+
+fn build_policy(workload: &str, rules: Vec<Value>) -> Value {
+    json!({"spec": {
+        "podSelector": {"matchLabels": select_pods(workload)},
+        "policyTypes": ["Ingress"],
+        "ingress": rules,
+    }})
+}
+
+fn build_redis_policy(names: &Names) -> Value {
+    let peer = json!({"podSelector": {"matchLabels": select_pods(&names.tyk.name)}});
+    build_policy(
+        &names.redis,
+        vec![json!({"from": [peer], "ports": [allow_port(REDIS_PORT)]})],
+    )
+}

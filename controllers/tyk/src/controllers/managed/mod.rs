@@ -1,0 +1,22 @@
+//! `tyk-managed`: runs a Tyk for each Gateway of a class whose context has `spec.managed`.
+//!
+//! The model decides which Gateways get one, and with which ports. `children` plans the objects, with the Deployments from
+//! `workloads` and the Secret from `credentials`. `readiness` turns their state and that of the `pods` into one condition
+//! of the Gateway, from which the model derives Programmed. The routes reach this Tyk as they reach any other.
+
+mod children;
+mod controller;
+mod credentials;
+mod kinds;
+mod metadata;
+#[cfg(test)]
+mod plan_tests;
+mod pods;
+mod readiness;
+mod redis_run;
+mod workloads;
+
+pub use controller::CONTRACT;
+pub(super) use controller::ManagedController;
+pub(super) use kinds::OWNED;
+pub(super) use pods::{find_gateway, watch_pods};

@@ -1,0 +1,189 @@
+//! The Deployments of Tyk and Redis. Both meet the restricted Pod Security Standard. No Pod template depends on a listener,
+//! so a new listener restarts no Pod.
+
+use serde_json::{Map, Value, json};
+
+use super::{
+    credentials::{CONFIG_KEY, Credentials, REDIS_KEY},
+    metadata::{Names, SharedMetadata, select_pods},
+};
+use crate::{
+    managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
+    objects::managed::{ContainerSettings, ManagedSettings},
+    sync::{MARKER_HOST, MARKER_PATH},
+};
+
+const TYK_IMAGE: &str = "docker.io/tykio/tyk-gateway:v5.14.0";
+const REDIS_IMAGE: &str = "docker.io/valkey/valkey:8.1-alpine";
+pub(super) const REDIS_PORT: u16 = 6379;
+/// The user and group of all containers.
+const NONROOT: u32 = 65532;
+/// How long a terminating Pod keeps serving, while proxies and load balancers learn that it goes.
+const DRAIN_SECONDS: u32 = 10;
+
+/// Every unprivileged port may get a listener later.
+const PORT_WHITELIST: &str =
+    r#"{"http":{"ranges":[{"from":1024,"to":65535}]},"https":{"ranges":[{"from":1024,"to":65535}]}}"#;
+
+/// Tyk's settings that are the same for every Gateway, without the prefix `TYK_GW_`.
+const TYK_SETTINGS: [(&str, &str); 14] = [
+    ("APPPATH", "/var/lib/tyk/apps"),
+    ("TEMPLATEPATH", "/opt/tyk-gateway/templates"),
+    ("PIDFILELOCATION", "/tmp/tyk.pid"),
+    ("PORTWHITELIST", PORT_WHITELIST),
+    ("ENABLECUSTOMDOMAINS", "true"),
+    ("IGNORECANONICALMIMEHEADERKEY", "true"),
+    ("HTTPSERVEROPTIONS_ENABLESTRICTROUTES", "true"),
+    ("HTTPSERVEROPTIONS_ENABLEPATHPREFIXMATCHING", "true"),
+    ("HTTPSERVEROPTIONS_ENABLEPATHSUFFIXMATCHING", "true"),
+    ("HTTPSERVEROPTIONS_ENABLEWEBSOCKETS", "true"),
+    ("HTTPSERVEROPTIONS_MINVERSION", "771"),
+    ("HASHKEYS", "true"),
+    ("MAXIDLECONNSPERHOST", "500"),
+    ("STORAGE_TYPE", "redis"),
+];
+
+/// Returns the Deployment of Tyk without its metadata.
+pub(super) fn build_tyk(
+    shared: &SharedMetadata,
+    settings: &ManagedSettings,
+    credentials: &Credentials,
+) -> Value {
+    let name = &shared.names.tyk.name;
+    let marker = json!({
+        "path": MARKER_PATH, "port": MAIN_PORT,
+        "httpHeaders": [{"name": "Host", "value": MARKER_HOST}],
+    });
+    let container = json!({
+        "name": "tyk",
+        "args": ["--conf", format!("/etc/tyk/{CONFIG_KEY}")],
+        "env": list_variables(&shared.names, settings),
+        "envFrom": settings.redis_secret.as_ref().map(|name| {
+            json!([{"prefix": "TYK_GW_STORAGE_", "secretRef": {"name": name}}])
+        }),
+        "ports": [{"name": "control", "containerPort": CONTROL_PORT, "protocol": "TCP"}],
+        "readinessProbe": {"httpGet": marker, "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 3},
+        "livenessProbe": {
+            "httpGet": {"path": "/hello", "port": CONTROL_PORT},
+            "periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 6,
+        },
+        "lifecycle": {"preStop": {"sleep": {"seconds": DRAIN_SECONDS}}},
+        "volumeMounts": [
+            {"name": "config", "mountPath": "/etc/tyk", "readOnly": true},
+            {"name": "apps", "mountPath": "/var/lib/tyk/apps"},
+            {"name": "tmp", "mountPath": "/tmp"},
+        ],
+    });
+    let defaults = (TYK_IMAGE, json!({"requests": {"cpu": "100m", "memory": "256Mi"}}));
+    let pod = json!({
+        // Tyk waits up to 30 s for open requests.
+        "terminationGracePeriodSeconds": DRAIN_SECONDS + 35,
+        "containers": [complete_container(container, &settings.tyk, defaults)],
+        "volumes": [
+            {"name": "config", "secret": {"secretName": name, "items": [{"key": CONFIG_KEY, "path": CONFIG_KEY}]}},
+            {"name": "apps", "emptyDir": {}},
+            {"name": "tmp", "emptyDir": {}},
+        ],
+    });
+    let spec = json!({
+        "replicas": settings.replicas,
+        "selector": {"matchLabels": select_pods(name)},
+        "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}},
+        "template": {
+            "metadata": shared.build_pod_metadata(name, &credentials.tyk_revision()),
+            "spec": complete_pod(pod, settings),
+        },
+    });
+    json!({"spec": merge([spec])})
+}
+
+/// Returns the Deployment of a Redis that keeps its data in memory only.
+pub(super) fn build_redis(
+    shared: &SharedMetadata,
+    settings: &ManagedSettings,
+    credentials: &Credentials,
+) -> Value {
+    let name = &shared.names.redis;
+    let container = json!({
+        "name": "redis",
+        // The images of Valkey and Redis both pass arguments that begin with a dash to their server.
+        "args": ["--save", "", "--appendonly", "no", "--requirepass", format!("$({REDIS_KEY})")],
+        "env": [refer_to_secret(REDIS_KEY, &shared.names, REDIS_KEY)],
+        "ports": [{"name": "redis", "containerPort": REDIS_PORT, "protocol": "TCP"}],
+        "readinessProbe": {"tcpSocket": {"port": REDIS_PORT}, "periodSeconds": 2},
+    });
+    let defaults = (REDIS_IMAGE, json!({"requests": {"cpu": "10m", "memory": "32Mi"}}));
+    let pod = json!({"containers": [complete_container(container, &settings.redis, defaults)]});
+    json!({"spec": {
+        "replicas": 1,
+        "selector": {"matchLabels": select_pods(name)},
+        // Two Pods would each hold a part of the keys.
+        "strategy": {"type": "Recreate"},
+        "template": {
+            "metadata": shared.build_pod_metadata(name, &credentials.redis_revision()),
+            "spec": complete_pod(pod, settings),
+        },
+    }})
+}
+
+fn refer_to_secret(variable: &str, names: &Names, key: &str) -> Value {
+    json!({"name": variable, "valueFrom": {"secretKeyRef": {"name": names.tyk.name, "key": key}}})
+}
+
+/// Lists Tyk's variables. Those of the context come last, and replace a default of the same name.
+fn list_variables(names: &Names, settings: &ManagedSettings) -> Vec<Value> {
+    let set = |name: &str, value: &str| json!({"name": format!("TYK_GW_{name}"), "value": value});
+    let mut variables = vec![
+        set("LISTENPORT", &MAIN_PORT.to_string()),
+        set("CONTROLAPIPORT", &CONTROL_PORT.to_string()),
+        set("ENABLEJSVM", &settings.runs_scripts.to_string()),
+        refer_to_secret("TYK_GW_SECRET", names, AUTH_KEY),
+    ];
+    variables.extend(TYK_SETTINGS.map(|(name, value)| set(name, value)));
+    if settings.redis_secret.is_none() {
+        let address = format!("{}.{}.svc:{REDIS_PORT}", names.redis, names.tyk.namespace);
+        variables.push(set("STORAGE_ADDRS", &address));
+        variables.push(refer_to_secret("TYK_GW_STORAGE_PASSWORD", names, REDIS_KEY));
+    }
+    variables.retain(|default| {
+        let name = default.get("name").and_then(Value::as_str);
+        !settings.env.iter().any(|(given, _)| Some(given.as_str()) == name)
+    });
+    variables.extend(settings.env.iter().map(|(_, variable)| variable.clone()));
+    variables
+}
+
+fn complete_container(own: Value, given: &ContainerSettings, (image, resources): (&str, Value)) -> Value {
+    let common = json!({
+        "image": given.image.as_deref().unwrap_or(image),
+        "resources": given.resources.as_ref().unwrap_or(&resources),
+        "securityContext": {
+            "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]},
+        },
+    });
+    merge([common, own])
+}
+
+fn complete_pod(own: Value, settings: &ManagedSettings) -> Value {
+    let common = json!({
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "securityContext": {
+            "runAsNonRoot": true, "runAsUser": NONROOT, "runAsGroup": NONROOT, "fsGroup": NONROOT,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+    });
+    merge([settings.pod.clone().into(), common, own])
+}
+
+/// Joins the fields of objects; a later one wins. Leaves out nulls and empty lists, which the API server does not store.
+pub(super) fn merge<const N: usize>(objects: [Value; N]) -> Value {
+    let mut merged = Map::new();
+    for object in objects {
+        if let Value::Object(fields) = object {
+            merged.extend(fields);
+        }
+    }
+    merged.retain(|_, value| !value.is_null() && !value.as_array().is_some_and(Vec::is_empty));
+    merged.into()
+}

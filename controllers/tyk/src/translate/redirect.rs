@@ -1,0 +1,101 @@
+//! Writes a redirect whose location depends on the request: by a script where the gateways run scripts, else by context variables.
+
+use k8s_openapi::ByteString;
+use regex_syntax::escape;
+use serde_json::{Value, json};
+
+use super::{
+    api::{EXTENSION, RESPONSE_HEADERS, Refusal, object},
+    edit::{JsonMap, enable_variables, find_global, find_operation, set_header},
+    rewrite::{ABSOLUTE, without_root},
+    token_free::TOKEN_FREE,
+    triggers::match_variable,
+};
+use crate::{objects::route::PathRewrite, ranked::Location, verdict::ApiPlan};
+
+const SCRIPT: &str = include_str!("redirect.js");
+
+/// Replaces the fixed location in the document of a leaf.
+pub(super) fn apply_location(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
+    if location.is_scripted {
+        return add_script(root, plan, location);
+    }
+    let extension = object(root, EXTENSION)?;
+    enable_variables(extension)?;
+    for method in plan.operations.keys() {
+        set_location(find_operation(extension, *method)?, &plan.path, location)?;
+    }
+    Ok(())
+}
+
+/// A plugin runs for every method. Tyk reads plugins from files only, but an API has one engine for all its scripts, so a
+/// virtual endpoint on a path that nothing matches defines it.
+fn add_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
+    let carrier = json!({"get": {"operationId": "script", "responses": {"default": {"description": ""}}}});
+    object(root, "paths")?.insert("/a^".to_owned(), carrier);
+    let extension = object(root, EXTENSION)?;
+    let mut status = 0;
+    for (method, operation) in plan.operations.iter() {
+        status = operation
+            .redirect
+            .as_ref()
+            .map_or(status, |redirect| redirect.status);
+        find_operation(extension, *method)?.remove("mockResponse");
+    }
+    let body = json!(ByteString(SCRIPT.into()));
+    let endpoint = json!({"virtualEndpoint": {"enabled": true, "functionName": "none", "body": body}});
+    object(object(extension, "middleware")?, "operations")?.insert("script".to_owned(), endpoint);
+    let (path, skip, is_whole) = match &location.path {
+        None => ("", 0, false),
+        Some(PathRewrite::Prefix(new)) => (without_root(new), without_root(&plan.path).len(), false),
+        Some(PathRewrite::Full(new)) => (new.as_str(), 0, true),
+    };
+    let data = json!({
+        "status": status, "scheme": location.scheme.unwrap_or_default(), "host": location.host.as_deref().unwrap_or_default(),
+        "port": location.port.unwrap_or_default(), "path": path, "skip": skip, "whole": is_whole,
+    });
+    let settings = find_global(extension, "pluginConfig")?;
+    settings.insert("driver".to_owned(), "otto".into());
+    settings.insert("data".to_owned(), json!({"enabled": true, "value": data}));
+    let plugins = json!([{"enabled": true, "functionName": "rw"}]);
+    object(object(extension, "middleware")?, "global")?.insert("postPlugins".to_owned(), plugins);
+    Ok(())
+}
+
+/// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go
+/// along. A second `?` would cut it, and a `$` could form a token. The third group is replaced last, so its `$` stays as it is.
+pub(super) fn carry_query() -> Value {
+    let pattern = format!(r"{ABSOLUTE}(?:([^?$]*)\?([^%$#?]+)|({}).*)$", *TOKEN_FREE);
+    json!({"enabled": true, "pattern": pattern, "rewriteTo": "/rw$1%3F$2$3"})
+}
+
+/// Replaces the fixed location of a mock, whose request comes from [`carry_query`]. A trigger captures the parts of the request; its rewrite has no effect.
+fn set_location(operation: &mut JsonMap, prefix: &str, location: &Location) -> Result<(), Refusal> {
+    const REST: &str = "$tyk_context.trigger-0-path-0";
+    const HOST: &str = "$tyk_context.trigger-0-headers_Host-0";
+    let prefix = escape(prefix.trim_end_matches('/'));
+    // Browsers read `//name` and `/\name` as another host, and skip control characters.
+    let from_root = |prefix: &str| (format!(r"{prefix}[/\\\x00-\x20]*"), "/");
+    let (dropped, new) = match &location.path {
+        None => from_root(""),
+        Some(PathRewrite::Prefix(new)) if new == "/" => from_root(&prefix),
+        Some(PathRewrite::Prefix(new)) => (prefix, new.as_str()),
+        Some(PathRewrite::Full(new)) => ("[^?]*".to_owned(), new.as_str()),
+    };
+    let (pattern, path) = (format!(r"(?s)^/rw\??{dropped}(.*)$"), format!("{new}{REST}"));
+    let origin = location.scheme.as_ref().map(|scheme| {
+        let port = location.port.map(|port| format!(":{port}")).unwrap_or_default();
+        format!("{scheme}://{}{port}", location.host.as_deref().unwrap_or(HOST))
+    });
+    let rules = [
+        match_variable("headers_Host", r"^(\[[^\]]*\]|[^:]*)"),
+        match_variable("path", &pattern),
+    ];
+    let trigger = json!({"condition": "all", "rules": rules, "rewriteTo": "/"});
+    let capture = json!({"enabled": true, "pattern": "^.*$", "rewriteTo": "/", "triggers": [trigger]});
+    operation.insert("urlRewrite".to_owned(), capture);
+    object(operation, "mockResponse")?.remove("headers");
+    let value = origin.unwrap_or_default() + &path;
+    set_header(object(operation, RESPONSE_HEADERS)?, "Location", &value);
+    Ok(())
+}

@@ -92,7 +92,7 @@ pub fn register(
     let meter = TykMeter::new(&context.metrics);
     let reach = match overrides.tyk {
         Some(reach) => reach,
-        None => tyk::connect_by_http(extra_ca, meter).map_err(to_invalid)?,
+        None => tyk::connect_by_http(extra_ca, &options.cluster_domain, meter).map_err(to_invalid)?,
     };
     Ok(tyk::register(operator, &options.tyk, reach))
 }

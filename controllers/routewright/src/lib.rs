@@ -1,4 +1,6 @@
 //! Routewright: website exposure for Garage buckets, and Gateway API on Tyk.
+//!
+//! This library serves the binary and its tests, and offers no stable API.
 
 pub mod app;
 pub mod cli;

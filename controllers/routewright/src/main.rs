@@ -9,6 +9,16 @@ use routewright::cli::{self, Command, Failure};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+/// jemalloc keeps one arena instead of one per thread, caches only small blocks, and returns freed pages after a second.
+/// `_RJEM_MALLOC_CONF` overrides this at run time. As a symbol, the settings hold however the binary is built.
+#[cfg(target_os = "linux")]
+#[allow(
+    unsafe_code,
+    reason = "replaces jemalloc's weak symbol, a pointer to a C string"
+)]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static ALLOCATOR_SETTINGS: &[u8; 46] = b"narenas:1,tcache_max:1024,dirty_decay_ms:1000\0";
+
 fn main() -> ExitCode {
     if cli::plugin::is_completer() {
         cli::print_plugin_completions();

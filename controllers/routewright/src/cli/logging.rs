@@ -261,6 +261,9 @@ mod tests {
             drop(logging);
             std::io::read_to_string(reader).unwrap()
         }
+        // While only one subscriber exists, a test that changes a level rebuilds the interest of every call site from its own
+        // thread, which has no subscriber.
+        let _second = tracing::Dispatch::new(tracing_subscriber::registry());
         for level in ["info", "info,kube_client=debug", "kube_client::client=trace"] {
             assert!(
                 log_read(parse_filter(level).unwrap()).await.contains("hunter2"),

@@ -10,6 +10,7 @@ mod failure;
 pub mod graph;
 pub mod logging;
 pub mod namespaces;
+mod nearest;
 pub mod output;
 pub mod plugin;
 pub mod probe;
@@ -45,7 +46,7 @@ pub struct Cli {
 pub enum Command {
     /// Show the operator, and the buckets and routes by reason.
     Status(status::StatusArgs),
-    /// Explain why an object does or does not serve traffic, and name the next step.
+    /// Explain why an object or a URL does or does not serve traffic, and name the next step.
     Why(why::WhyArgs),
     /// Check the cluster before (--pre) or after the installation.
     Check(check::CheckArgs),
@@ -94,7 +95,7 @@ pub fn parse(words: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli,
             .take_while(|line| !line.starts_with("Usage:") && !line.starts_with("For more"))
             .filter(|line| !line.is_empty())
             .collect();
-        let lines = lines.join(" ");
+        let lines = lines.join(" ").replace(" tip: ", "; ");
         Failure::usage(format!("{}; try --help", lines.trim_start_matches("error: ")))
     })
 }
@@ -131,10 +132,7 @@ pub fn print_plugin_completions() {
         .skip(1)
         .map(|word| word.to_string_lossy().into_owned())
         .collect();
-    let kinds: Vec<&str> = snapshot::kinds::DIAGNOSED
-        .iter()
-        .map(|(kind, _)| kind.name)
-        .collect();
+    let kinds: Vec<&str> = why::list_kinds().map(|(kind, _)| kind.name).collect();
     output::print(&plugin::complete(&Cli::command(), &kinds, &words));
 }
 
@@ -143,7 +141,7 @@ pub fn print_plugin_completions() {
 pub fn print_version() {
     println!("routewright {}", env!("CARGO_PKG_VERSION"));
     println!(
-        "garage.rajsingh.info: GarageBucket v1beta1, GarageCluster v1beta2, GarageReferenceGrant v1beta1"
+        "garage.rajsingh.info: GarageBucket v1beta1, GarageCluster v1beta2, GarageKey v1beta1, GarageReferenceGrant v1beta1"
     );
     println!("networking.k8s.io/v1 Ingress, gateway.networking.k8s.io/v1 HTTPRoute");
     println!("tyk.tyk.io: OperatorContext v1alpha1, TykOasApiDefinition v1alpha1");

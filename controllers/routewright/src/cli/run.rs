@@ -49,6 +49,11 @@ pub struct RunArgs {
     #[arg(long, env = "ENABLE_TYK_DEFINITIONS", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_missing_value = "true")]
     pub enable_tyk_definitions: Option<bool>,
 
+    /// Run a Tyk for each Gateway of a class whose OperatorContext has spec.managed. Needs --enable-tyk and the extension
+    /// data-planes. Off: no right on Deployments is needed, and existing data planes stay as they are.
+    #[arg(long, env = "ENABLE_TYK_MANAGED", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub enable_tyk_managed: bool,
+
     /// GatewayClasses with this controllerName are served by Tyk.
     #[arg(long, env = "TYK_CONTROLLER_NAME", value_name = "NAME", default_value = tyk::CONTROLLER_NAME)]
     pub tyk_controller_name: String,
@@ -250,6 +255,12 @@ impl RunArgs {
                 "--tyk-cluster-id {id:?}: must be at most 253 printable ASCII characters without blanks"
             )));
         }
+        let has_ports = self.tyk_extensions.has(tyk::extension::Extension::DataPlanes);
+        if self.enable_tyk_managed && !(self.enable_tyk && has_ports) {
+            return Err(Failure::usage(
+                "--enable-tyk-managed: needs --enable-tyk, and `all` or `data-planes` in --tyk-extensions",
+            ));
+        }
         Ok(controllers::Options {
             enabled: self.enable_tyk,
             definitions: self.enable_tyk_definitions.unwrap_or(self.enable_tyk),
@@ -257,6 +268,7 @@ impl RunArgs {
                 controller_name: name.clone(),
                 cluster_domain: self.cluster_domain.clone(),
                 extensions: self.tyk_extensions,
+                manages_data_planes: self.enable_tyk_managed,
             },
             cluster: cluster.map(str::to_owned),
             record: Some(Key::new(

@@ -77,6 +77,16 @@ pub fn endpoint(env: Env<'_>) -> Result<Option<String>, String> {
     Ok(Some(endpoint))
 }
 
+/// Whether the exporter uses TLS. Without a scheme it does, unless the variable `INSECURE` is true.
+fn is_encrypted(endpoint: &str, env: Env<'_>) -> bool {
+    match endpoint.split_once("://") {
+        Some((scheme, _)) => scheme.eq_ignore_ascii_case("https"),
+        None => !env("OTEL_EXPORTER_OTLP_TRACES_INSECURE")
+            .or_else(|| env("OTEL_EXPORTER_OTLP_INSECURE"))
+            .is_some_and(|value| value.eq_ignore_ascii_case("true")),
+    }
+}
+
 /// User and password of an address do not belong into a log.
 fn strip_user(endpoint: &str) -> String {
     let (scheme, rest) = endpoint
@@ -107,7 +117,7 @@ impl Traces {
         };
         let redacted = strip_user(&endpoint);
         let mut exporter = OtlpExporter::builder().with_tonic();
-        if endpoint.starts_with("https://") {
+        if is_encrypted(&endpoint, env) {
             exporter = exporter.with_tls_config(build_tls_config(env, extra_ca)?);
         }
         // Everything else that has a variable is read by the exporter itself.

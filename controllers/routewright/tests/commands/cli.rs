@@ -335,6 +335,26 @@ async fn without_an_api_server_it_stays_up_and_says_so() {
 }
 
 #[tokio::test]
+async fn an_untrusted_certificate_of_the_api_server_is_named() {
+    let folder = Folder::new();
+    let signed = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+    let tls = tokio_rustls::rustls::ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![signed.cert.der().clone()], signed.signing_key.into());
+    let tls = tokio_rustls::TlsAcceptor::from(std::sync::Arc::new(tls.unwrap()));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("https://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((connection, _)) = listener.accept().await {
+            tokio::spawn(tls.accept(connection));
+        }
+    });
+    let mut operator = Running::start(&folder, &address, &["--enable-ingress"]);
+    let cause = "list: the API server cannot be reached: client error (Connect): invalid peer certificate";
+    operator.tells(&[cause]).await;
+}
+
+#[tokio::test]
 async fn a_missing_crd_is_named_until_it_comes() {
     let folder = Folder::new();
     // given a cluster without the CRDs of Garage
@@ -376,4 +396,19 @@ async fn a_missing_right_is_named_until_it_is_given() {
     operator
         .tells(&["controller ingress-exposure: Running", "readyz: ok"])
         .await;
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_allocator_has_its_settings_without_any_help_of_the_build() {
+    let mut version = program(None, &["version"]);
+    let output = version
+        .env("_RJEM_MALLOC_CONF", "confirm_conf:true")
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        told.contains("global variable malloc_conf): \"narenas:1,tcache_max:1024,dirty_decay_ms:1000\""),
+        "{told}"
+    );
 }

@@ -1,36 +1,22 @@
-//! Checks that each Garage and each Tyk accepts its credential, and the settings of Tyk that routes depend on. Pure.
+//! Checks that each Garage and each Tyk accepts its credential. Pure.
 
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
+use super::tyk_settings::check_settings;
 use crate::cli::{
     diagnosis::{
         conditions::{explain_conditions, is_unreported},
         find_class_context,
         link::{Health, Link},
-        operator::{find_variable, format_selector, is_true},
         remedies::{CONNECTION, add_step},
     },
-    snapshot::{Fields, Gap, Query, Snapshot, kinds, parse_service_url},
+    snapshot::{Fields, Gap, Query, Snapshot, kinds},
 };
 
 /// Bounds the requests and the output.
 const MAX_OBJECTS: u32 = 50;
 const OLDEST_TYK: (u32, u32) = (5, 13);
-
-/// Each setting that must be true, its variable, and the consequence if it is not.
-const TYK_SETTINGS: [(&str, &str, &str); 2] = [
-    (
-        "enable_custom_domains",
-        "TYK_GW_ENABLECUSTOMDOMAINS",
-        "Tyk ignores the hostnames of routes",
-    ),
-    (
-        "enable_strict_routes",
-        "TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES",
-        "the path /orders also matches /orders-archive",
-    ),
-];
 
 /// Checks the GarageClusters of `namespace`, or of all if it is empty. A tenant chooses the URL and the Secret of a
 /// GarageCluster, so the user's rights read a token only in the `trusted` namespace.
@@ -133,6 +119,7 @@ fn check_tyk_version(context: &Key, version: &str) -> Option<Link> {
     let found = (numbers.next()?.ok()?, numbers.next()?.ok()?);
     let subject = format!("Version of the Tyk of {context}");
     Some(match found >= OLDEST_TYK {
+        true if found == OLDEST_TYK => Link::ok(subject, format!("{version}; timeouts of routes need 5.14")),
         true => Link::ok(subject, version),
         false => Link::warning(
             subject,
@@ -146,85 +133,20 @@ fn check_tyk_version(context: &Key, version: &str) -> Option<Link> {
     })
 }
 
-/// Reads the environment of a gateway's Pod, because Tyk's API does not show its settings by default. `gateway_url` is the
-/// URL of an open-source gateway, or empty.
-fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &str) -> Vec<Link> {
-    let plane = snapshot
-        .get(kinds::CONTEXT, context)
-        .map(|found| found.at("spec.dataPlane.serviceRef").target(&context.namespace));
-    let service = plane
-        .ok()
-        .filter(|key| !key.name.is_empty())
-        .or(parse_service_url(gateway_url).map(|(key, _)| key));
-    let unknown = |why: String| vec![Link::unknown(format!("Settings of the Tyk of {context}"), why)];
-    let Some(service) = service else {
-        return unknown("the context names no Service of the gateways".to_owned());
-    };
-    let pods = snapshot.get(kinds::SERVICE, &service).and_then(|found| {
-        match format_selector(found.at("spec.selector")) {
-            selector if selector.is_empty() => Ok(&[][..]),
-            selector => snapshot.select(
-                kinds::POD,
-                &service.namespace,
-                (&selector, "status.phase=Running"),
-                Some(MAX_OBJECTS),
-            ),
-        }
-    });
-    let (pod, replicas) = match pods {
-        Ok(pods @ [pod, ..]) => (pod, pods.len()),
-        Ok([]) => return unknown(format!("Service {service} selects no running Pod")),
-        Err(gap) => return unknown(format!("Service {service}: {gap}")),
-    };
-    let mut links = judge_settings(pod, &service);
-    if replicas > 1 && !gateway_url.is_empty() {
-        let message = format!("{replicas} open-source gateways run, and each write reaches only one");
-        let link = Link::warning(format!("Service {service}"), "SeveralReplicas", message);
-        links.push(link.with_remedy("Mount one shared volume at app_path, or run one replica."));
-    }
-    links
-}
-
-fn judge_settings(pod: &Value, service: &Key) -> Vec<Link> {
-    let judge = |(setting, variable, consequence): (&str, &str, &str)| {
-        let subject = format!("{setting} of {service}");
-        match pod
-            .items("spec.containers")
-            .iter()
-            .find_map(|container| find_variable(container, variable))
-        {
-            Some(value) if is_true(value) => Link::ok(subject, "true"),
-            Some(_) => Link::broken(subject, "SettingDisabled", consequence)
-                .with_remedy(format!("Set {variable}=true on the Tyk gateway.")),
-            None => Link::unknown(subject, format!("the Pod does not set {variable}")).with_remedy(format!(
-                "Check that Tyk's configuration file sets it to true. Otherwise {consequence}."
-            )),
-        }
-    };
-    TYK_SETTINGS.into_iter().map(judge).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
-    fn a_setting_is_judged_only_where_the_environment_shows_it() {
-        for (value, state) in [
-            (json!("true"), Health::Ok),
-            (json!("false"), Health::Broken),
-            (Value::Null, Health::Unknown),
-        ] {
-            let pod =
-                json!({"spec": {"containers": [{"env": [{"name": TYK_SETTINGS[0].1, "value": value}]}]}});
-            assert_eq!(
-                judge_settings(&pod, &Key::new("tyk", "gateway"))[0].state,
-                state,
-                "{value}"
-            );
-        }
+    fn a_version_is_judged_by_what_routes_need() {
+        let link = check_tyk_version(&Key::new("tyk", "tyk"), "v5.13.1");
+        assert_eq!(
+            link,
+            Some(Link::ok(
+                "Version of the Tyk of tyk/tyk",
+                "v5.13.1; timeouts of routes need 5.14"
+            ))
+        );
         let state = |version| check_tyk_version(&Key::new("tyk", "tyk"), version).map(|link| link.state);
         assert_eq!(
             ["v5.8.1", "5.14.0", ""].map(state),

@@ -3,6 +3,7 @@
 mod cluster;
 mod connections;
 mod permissions;
+mod tyk_settings;
 
 use clap::Args;
 use serde::Serialize;
@@ -10,9 +11,10 @@ use serde::Serialize;
 use super::{
     connect::{KubeFlags, Session},
     diagnosis::{
+        absence::report_no_deployment,
         link::{Health, Link},
         lookalikes::separate_lookalikes,
-        operator::{Installation, report_not_installed},
+        operator::Installation,
     },
     failure::Failure,
     output::{OutputFlags, count_noun, print},
@@ -141,7 +143,9 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
             Vec::new(),
             scope.namespace,
         ),
-        (false, Ok(found)) if found.is_empty() => (vec![report_not_installed()], Vec::new(), scope.namespace),
+        (false, Ok(found)) if found.is_empty() => {
+            (vec![report_no_deployment(snapshot)], Vec::new(), scope.namespace)
+        }
         (false, Ok(found)) => (
             found
                 .iter()

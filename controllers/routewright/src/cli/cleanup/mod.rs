@@ -15,6 +15,7 @@ use std::{io::IsTerminal, path::PathBuf, sync::Arc, time::Duration};
 use clap::Args;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
+use reconcile_kit::{cache::WatchHub, metrics::Metrics};
 
 pub use garage::{release_buckets, release_keys};
 
@@ -29,7 +30,7 @@ use routewright_garage::bucket::FINALIZER;
 use routewright_tyk::{
     CONTROLLER_NAME,
     client::http::{Limits, Pools},
-    contexts::{open_record, record_name},
+    contexts::{open_record, record_name, with_managed_planes},
     controllers::{Reach, build_reach},
     extension::Extensions,
     metrics::TykMeter,
@@ -38,7 +39,7 @@ use routewright_tyk::{
 
 /// Flags of `cleanup`.
 #[derive(Args, Clone, Debug)]
-#[command(after_help = AFTER_HELP, group = clap::ArgGroup::new("what").required(true).multiple(true).args(["garage", "tyk"]))]
+#[command(after_help = AFTER_HELP, group = clap::ArgGroup::new("what").required(true).multiple(true).args(["garage", "tyk", "dry_run"]))]
 pub struct CleanupArgs {
     /// Take the operator's finalizer off GarageBuckets and GarageKeys. Buckets and keys in Garage stay as they are. Stop the operator first.
     #[arg(long)]
@@ -57,7 +58,7 @@ pub struct CleanupArgs {
     #[arg(long, requires = "tyk")]
     pub keep_apis: bool,
 
-    /// Name the cluster and count what would change, and change nothing.
+    /// Name the cluster and count what would change, and change nothing. Alone, it counts for --garage and --tyk.
     #[arg(long)]
     pub dry_run: bool,
 
@@ -83,9 +84,22 @@ pub struct CleanupArgs {
     )]
     pub tyk_extensions: Extensions,
 
+    /// With --tyk: the operator ran managed data planes, whose APIs are deleted too. Their Pods stay with their Gateways.
+    #[arg(long, env = "ENABLE_TYK_MANAGED")]
+    pub enable_tyk_managed: bool,
+
     /// With --tyk: the operator's name of the cluster, in the owner of its APIs. Empty: the uid of the namespace kube-system.
     #[arg(long, env = "TYK_CLUSTER_ID", default_value = "", value_name = "ID")]
     pub tyk_cluster_id: String,
+
+    /// With --tyk: the DNS suffix of the cluster, to recognise a URL that names a Service.
+    #[arg(
+        long,
+        env = "CLUSTER_DOMAIN",
+        default_value = "cluster.local",
+        value_name = "DOMAIN"
+    )]
+    pub cluster_domain: String,
 
     /// With --tyk: file with PEM certificates that are trusted besides the system's.
     #[arg(long, env = "EXTRA_CA_FILE", value_name = "FILE")]
@@ -119,7 +133,12 @@ pub struct CleanupArgs {
     pub after_pods: Option<String>,
 
     /// Where the operator runs. This does not limit the cleanup to a namespace.
-    #[arg(long, env = "POD_NAMESPACE", value_name = "NAMESPACE")]
+    #[arg(
+        long,
+        visible_alias = "operator-namespace",
+        env = "POD_NAMESPACE",
+        value_name = "NAMESPACE"
+    )]
     pub namespace: Option<String>,
 
     /// With --tyk: name of the operator's installation. With --namespace, OperatorContexts that its GatewayClasses named
@@ -161,6 +180,13 @@ Exit codes:
 
 /// Prints what the cleanup would change.
 async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
+    // Only --dry-run may come without a feature.
+    let is_for_all = !args.garage && !args.tyk;
+    let args = &CleanupArgs {
+        garage: args.garage || is_for_all,
+        tyk: args.tyk || is_for_all,
+        ..args.clone()
+    };
     let session = Session::open(&KubeFlags {
         cluster: args.cluster.clone(),
         ..KubeFlags::default()
@@ -205,7 +231,12 @@ async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
     let (lines, running) = found
         .await?
         .map_err(|gap| Failure::no_access(format!("cleanup: nothing was changed: {gap}")))?;
-    let mut text = format!("Cluster: {}\nThe cleanup would:\n", session.describe());
+    let heading = if lines.is_empty() {
+        "There is nothing to clean up."
+    } else {
+        "The cleanup would:"
+    };
+    let mut text = format!("Cluster: {}\n{heading}\n", session.describe());
     text.extend(lines.iter().map(|line| format!("  - {line}\n")));
     if args.stop_deployment.is_none() {
         text.extend(running.iter().map(|name| {
@@ -214,6 +245,17 @@ async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
     }
     print(&text);
     Ok(())
+}
+
+/// In the other commands, `--namespace` selects objects. The chart's Jobs set the variable, and need no explanation.
+fn explain_namespace(args: &CleanupArgs) {
+    let is_typed = |namespace: &&String| std::env::var("POD_NAMESPACE").as_ref() != Ok(*namespace);
+    if let Some(namespace) = args.namespace.as_ref().filter(is_typed) {
+        print(&format!(
+            "Note: {namespace} is where the operator runs. The cleanup is not limited to that namespace; only \
+             --watch-namespaces limits --garage.\n"
+        ));
+    }
 }
 
 fn ask_for_confirmation() -> Result<(), Failure> {
@@ -239,6 +281,7 @@ fn ask_for_confirmation() -> Result<(), Failure> {
 pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
     let failed = |error: kube::Error| Failure::other(format!("cleanup: {}", connect::one_line(&error)));
     let (config, cluster) = connect::load(&args.cluster).await?;
+    explain_namespace(&args);
     if args.dry_run {
         print_preview(&args).await?;
         println!("Dry run: nothing was changed.");
@@ -332,7 +375,11 @@ async fn build_tyk_access(args: &CleanupArgs, client: &Client) -> Result<tyk::Ty
         args.tyk_cluster_id.clone()
     };
     let Reach { sync, contexts } = build_reach(
-        client,
+        (
+            client,
+            &WatchHub::new(client.clone(), Metrics::default()),
+            &args.cluster_domain,
+        ),
         Arc::new(pools),
         Arc::new(|| true),
         // No controller runs during cleanup, so notifications are dropped.
@@ -341,6 +388,7 @@ async fn build_tyk_access(args: &CleanupArgs, client: &Client) -> Result<tyk::Ty
     );
     let to_key = |namespace| Key::new(namespace, record_name(&args.instance));
     let record = open_record(client, args.namespace.as_ref().map(to_key));
+    let record = with_managed_planes(record, args.enable_tyk_managed);
     Ok(tyk::TykAccess {
         sync,
         contexts,

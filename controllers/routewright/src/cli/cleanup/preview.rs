@@ -44,10 +44,11 @@ pub(super) fn preview_garage(
     for namespace in scopes {
         held += count_held(list_if_served(snapshot, kind, namespace)?, finalizer);
     }
-    Ok(vec![format!(
+    let line = format!(
         "remove the finalizer from {} in {place}; nothing changes in Garage",
         count_noun(held, kind.name)
-    )])
+    );
+    Ok(Vec::from_iter((held > 0).then_some(line)))
 }
 
 /// Describes `--tyk`.
@@ -63,16 +64,19 @@ pub(super) fn preview_tyk(
         .iter()
         .filter(|class| class.text("spec.controllerName") == controller)
         .collect();
-    let finalizers = format!(
-        "remove the finalizer from {} in all namespaces, and from {}",
-        count_noun(count_held(routes, &markers::finalizer(controller)), "HTTPRoute"),
-        count_noun(
-            count_held(classes.iter().copied(), gatewayclass::FINALIZER),
-            "GatewayClass"
-        ),
-    );
+    let held_routes = count_held(routes, &markers::finalizer(controller));
+    let held_classes = count_held(classes.iter().copied(), gatewayclass::FINALIZER);
+    let finalizers = (held_routes + held_classes > 0).then(|| {
+        format!(
+            "remove the finalizer from {} in all namespaces, and from {}",
+            count_noun(held_routes, "HTTPRoute"),
+            count_noun(held_classes, "GatewayClass"),
+        )
+    });
     if keeps_apis {
-        return Ok(vec![format!("{finalizers}; the APIs stay in Tyk")]);
+        return Ok(Vec::from_iter(
+            finalizers.map(|line| format!("{line}; the APIs stay in Tyk")),
+        ));
     }
     let annotation = markers::annotation(controller);
     let mut apis: BTreeMap<Key, (BTreeSet<String>, BTreeSet<Key>)> = BTreeMap::new();
@@ -106,16 +110,18 @@ pub(super) fn preview_tyk(
     let gateways = list_if_served(snapshot, kinds::GATEWAY, "")?
         .iter()
         .filter(is_own);
-    lines.push(finalizers);
-    lines.push(format!(
-        "clear the status of {}, {} and {}, and of their ListenerSets, definitions and OperatorContexts",
-        count_noun(routes.iter().filter(has_entry).count(), "HTTPRoute"),
-        count_noun(gateways.filter(is_reported).count(), "Gateway"),
-        count_noun(
-            classes.iter().copied().filter(is_reported).count(),
-            "GatewayClass"
-        ),
-    ));
+    lines.extend(finalizers);
+    let routes = routes.iter().filter(has_entry).count();
+    let gateways = gateways.filter(is_reported).count();
+    let classes = classes.iter().copied().filter(is_reported).count();
+    if routes + gateways + classes > 0 {
+        lines.push(format!(
+            "clear the status of {}, {} and {}, and of their ListenerSets, definitions and OperatorContexts",
+            count_noun(routes, "HTTPRoute"),
+            count_noun(gateways, "Gateway"),
+            count_noun(classes, "GatewayClass"),
+        ));
+    }
     Ok(lines)
 }
 

@@ -14,7 +14,8 @@ use routewright_tyk::{
     },
     extension::{Extension, Extensions},
     markers,
-    objects::{Key, ListenerSet, TYK_GROUP},
+    objects::{Key, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
+    sync::REPLICAS_IN_SYNC,
 };
 use serde_json::{Map, Value, json};
 
@@ -189,7 +190,7 @@ impl Cleaner<'_> {
         }
         let status = build_withdrawal(
             &class,
-            &["Accepted", "SupportedVersion", CONNECTED],
+            &["Accepted", "SupportedVersion", CONNECTED, REPLICAS_IN_SYNC],
             &["supportedFeatures"],
         );
         if let Some(status) = status.filter(|_| !self.keeps_apis) {
@@ -208,7 +209,11 @@ impl Cleaner<'_> {
             let fields = ["listeners", "addresses"]
                 .into_iter()
                 .chain(has_sets.then_some("attachedListenerSets"));
-            build_withdrawal(gateway, &["Accepted", "Programmed"], &fields.collect::<Vec<_>>())
+            build_withdrawal(
+                gateway,
+                &["Accepted", "Programmed", REPLICAS_IN_SYNC, DATA_PLANE_READY],
+                &fields.collect::<Vec<_>>(),
+            )
         };
         api.for_each_page(async |page| {
             for gateway in page {

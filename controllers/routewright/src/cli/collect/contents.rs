@@ -63,7 +63,9 @@ pub(super) fn gather_contents(snapshot: &Snapshot, cluster: &str, namespace: &st
     }
     let is_relevant = |object: &&Value| {
         object.text("kind") != kinds::EVENT.name
-            || kinds::find_diagnosed(object.text("involvedObject.kind")).is_some()
+            || kinds::DIAGNOSED
+                .iter()
+                .any(|(kind, _)| kind.name == object.text("involvedObject.kind"))
     };
     for (kind, list) in lists {
         let path = format!("objects/{}.yaml", kind.plural);

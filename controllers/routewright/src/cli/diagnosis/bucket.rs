@@ -1,20 +1,20 @@
 //! Walks from a GarageBucket to its website: cluster, grant, hostnames, the Ingress or HTTPRoute, a request.
 
 use routewright_crds::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
-use routewright_garage::exposure::{class::CLASS_ANNOTATION, condition::CONDITION};
+use routewright_garage::exposure::condition::CONDITION;
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
 use super::{
     chain::{Chain, build_grant_command},
     conditions::{explain_conditions, find_condition},
+    ingress::walk_ingress,
     link::Link,
     operator::Needed,
-    remedies::{build_kubectl, explain_pause},
+    remedies::explain_pause,
     route::walk_route,
-    traffic::{add_backend, add_probe, build_url},
 };
-use crate::cli::snapshot::{Fields, kinds};
+use crate::cli::snapshot::{Fields, Snapshot, kinds};
 
 const IF_NOT_FOUND: &str = "Upload the index document, usually index.html. If it exists, compare spec.webApi.rootDomain with root_domain in Garage's configuration.";
 
@@ -89,7 +89,7 @@ pub(super) fn follow_cluster(chain: &mut Chain<'_>, object: &Value) {
     if let Some(cluster) = chain.find(
         kinds::GARAGE_CLUSTER,
         &key,
-        "Create the GarageCluster. If spec.clusterRef is wrong, create the object again, because that field cannot change.",
+        "Create the GarageCluster. To correct spec.clusterRef, delete the object and create it again, because that field cannot change.",
     ) {
         walk_cluster(chain, cluster);
     }
@@ -156,77 +156,18 @@ fn follow_child<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         &key,
         "Check that Routewright runs: it creates this object again within seconds.",
     ) {
-        Some(child) if kind == kinds::INGRESS => walk_ingress(chain, bucket, child),
+        Some(child) if kind == kinds::INGRESS => walk_ingress(chain, child, Some(bucket), IF_NOT_FOUND),
         Some(child) => walk_route(chain, child, IF_NOT_FOUND),
         None => {}
     }
 }
 
-fn walk_ingress(chain: &mut Chain<'_>, bucket: &Value, ingress: &Value) {
-    let remedy =
-        "Install an ingress controller, and name its class in spec.websiteExposure.ingress.ingressClassName.";
-    let first = ingress.items("status.loadBalancer.ingress").first();
-    let address = first.map_or("", |entry| entry.text_or("ip", entry.text("hostname")));
-    let class = ingress.text("spec.ingressClassName");
-    // An address shows that a controller serves the Ingress, whatever its class.
-    if address.is_empty() && class.is_empty() && ingress.annotation(CLASS_ANNOTATION).is_empty() {
-        let link = Link::broken(
-            ingress.title(),
-            "IngressClassMissing",
-            "the Ingress names no class",
-        );
-        chain.push(
-            link.with_remedy(remedy)
-                .with_command(build_kubectl("edit", bucket)),
-        );
-    } else if address.is_empty()
-        && !class.is_empty()
-        && let Some(class) = chain.find(kinds::INGRESS_CLASS, &Key::cluster(class), remedy)
-    {
-        chain.push(Link::ok(
-            class.title(),
-            format!("controller {}", class.text("spec.controller")),
-        ));
-    }
-    chain.push(match address {
-        "" => Link::warning(
-            ingress.title(),
-            "NoAddress",
-            "no ingress controller has published an address",
-        )
-        .with_remedy("Check that the ingress controller runs and that its Service has an external address."),
-        address => Link::ok(
-            ingress.title(),
-            format!(
-                "class {}, address {address}",
-                ingress.text_or("spec.ingressClassName", "not set")
-            ),
-        ),
-    });
-    let Some(rule) = ingress.items("spec.rules").first() else {
-        return;
-    };
-    if let Some(path) = rule.items("http.paths").first() {
-        let service = path
-            .at("backend.service")
-            .target(ingress.text("metadata.namespace"));
-        add_backend(
-            chain,
-            &service,
-            Some("Point spec.websiteExposure.backendRef at the Service of Garage's web port."),
-        );
-    }
-    if !address.is_empty() {
-        let (scheme, port) = if ingress.items("spec.tls").is_empty() {
-            ("http", 80)
-        } else {
-            ("https", 443)
-        };
-        add_probe(
-            chain,
-            &build_url(scheme, rule.text("host"), port, "/"),
-            address,
-            IF_NOT_FOUND,
-        );
-    }
+/// Returns the bucket that an Ingress or HTTPRoute was generated for.
+pub(super) fn find_owning_bucket<'a>(snapshot: &'a Snapshot, child: &Value) -> Option<&'a Value> {
+    let mut owners = child.items("metadata.ownerReferences").iter();
+    let owner = owners.find(|owner| owner.text("kind") == kinds::BUCKET.name)?;
+    let bucket = snapshot.get(kinds::BUCKET, &owner.target(child.text("metadata.namespace")));
+    bucket
+        .ok()
+        .filter(|bucket| bucket.text("status.websiteExposure.name") == child.text("metadata.name"))
 }

@@ -8,6 +8,7 @@ use super::{
     link::{Health, Link},
     operator::{Needed, explain_silence},
     remedies::{EVENT, add_step, has_step},
+    request::Request,
 };
 use crate::cli::snapshot::{Fields, Gap, ObjectKind, Snapshot, is_object_name, kinds};
 
@@ -17,6 +18,8 @@ const MAX_EVENTS: u32 = 50;
 pub(super) struct Chain<'a> {
     pub(super) snapshot: &'a Snapshot,
     pub(super) links: Vec<Link>,
+    /// The request that the user asks about. Without one, the probe sends a request that the object matches.
+    pub(super) request: Option<Request>,
     allows_probes: bool,
 }
 
@@ -25,6 +28,7 @@ impl<'a> Chain<'a> {
         Self {
             snapshot,
             links: Vec::new(),
+            request: None,
             allows_probes,
         }
     }
@@ -44,9 +48,13 @@ impl<'a> Chain<'a> {
 
     /// Whether a request to Tyk or to the URL can tell something new: every link so far is known, and none is broken.
     pub(super) fn may_probe(&self) -> bool {
-        self.allows_probes
-            && self.snapshot.is_complete()
-            && self.links.iter().all(|link| link.state != Health::Broken)
+        self.may_probe_despite(|_| false)
+    }
+
+    /// Like [`Self::may_probe`], but an answer could refute the broken links that pass `is_doubtful`.
+    pub(super) fn may_probe_despite(&self, is_doubtful: impl Fn(&Link) -> bool) -> bool {
+        let holds = |link: &Link| link.state != Health::Broken || is_doubtful(link);
+        self.allows_probes && self.snapshot.is_complete() && self.links.iter().all(holds)
     }
 
     /// Returns a referenced object, or adds a link that explains its absence.

@@ -92,18 +92,24 @@ fn add_gateway_status(chain: &mut Chain<'_>, gateway: &Value, is_parent: bool) {
     }
 }
 
+/// Whether a parentRef selects a listener of its parent.
+pub(super) fn selects_listener(reference: &Value, listener: &Value) -> bool {
+    let matches = |field, wanted: &Value| wanted.is_null() || wanted == listener.at(field);
+    matches("name", reference.at("sectionName")) && matches("port", reference.at("port"))
+}
+
+pub(super) fn read_scheme(listener: &Value) -> String {
+    listener.text("protocol").to_lowercase()
+}
+
 /// Adds the listeners that a route selects, or all. Returns the specs of those that work.
 fn add_listeners<'a>(
     chain: &mut Chain<'a>,
     owner: &'a Value,
     attachment: Option<Attachment<'_>>,
 ) -> Vec<&'a Value> {
-    let is_selected = |listener: &&Value| {
-        let matches = |field, wanted: &Value| wanted.is_null() || wanted == listener.at(field);
-        attachment.is_none_or(|to| {
-            matches("name", to.reference.at("sectionName")) && matches("port", to.reference.at("port"))
-        })
-    };
+    let is_selected =
+        |listener: &&Value| attachment.is_none_or(|to| selects_listener(to.reference, listener));
     let (mut working, mut found) = (Vec::new(), Vec::new());
     for listener in owner.items("spec.listeners").iter().filter(is_selected) {
         let name = listener.text("name");

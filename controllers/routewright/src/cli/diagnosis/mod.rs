@@ -3,18 +3,26 @@
 //! The operator's conditions are the source of every cause that they cover; nothing here derives such a cause again. The
 //! chains add only what a condition cannot say: an object without status, a backend without Pods, a URL that fails.
 
+pub mod absence;
 mod bucket;
 mod chain;
 pub mod conditions;
 mod gateway;
+mod ingress;
 pub mod link;
 pub mod lookalikes;
 pub mod operator;
 pub mod remedies;
+mod request;
 mod route;
+mod rules;
 mod traffic;
+mod url;
 mod verdict;
 
 pub use gateway::{find_class_context, is_tyk_class};
+pub use request::Request;
 pub use route::find_parent_entry;
-pub use verdict::{Diagnosis, diagnose};
+pub use traffic::count_ready;
+pub use url::NoDestination;
+pub use verdict::{Diagnosis, diagnose, diagnose_request};

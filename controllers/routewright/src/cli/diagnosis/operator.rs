@@ -4,7 +4,10 @@ use routewright_tyk::{CONTROLLER_NAME, objects::Key};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::link::{Health, Link};
+use super::{
+    absence::report_no_deployment,
+    link::{Health, Link},
+};
 use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
 
 /// The name of the operator's container, also under `nameOverride`.
@@ -55,17 +58,6 @@ pub(super) fn select_installations<'a>(
 ) -> Result<Vec<Installation<'a>>, Gap> {
     let deployments = snapshot.select(kinds::DEPLOYMENT, "", (labels, ""), Some(MAX_DEPLOYMENTS))?;
     Ok(deployments.iter().filter_map(Installation::of).collect())
-}
-
-/// Returns the finding for a cluster without an installation.
-pub fn report_not_installed() -> Link {
-    Link::broken(
-        "Operator",
-        "NotInstalled",
-        "no Deployment of Routewright was found",
-    )
-    .with_remedy("Install Routewright, or choose another --context. This command checks the cluster first:")
-    .with_command("routewright check --pre".to_owned())
 }
 
 /// Returns the label selector that a map of labels stands for.
@@ -389,7 +381,7 @@ pub(super) enum Needed<'a> {
 /// Explains why an object has no current status.
 pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
     let mut found = match find_installations(snapshot) {
-        Ok(found) if found.is_empty() => return vec![report_not_installed()],
+        Ok(found) if found.is_empty() => return vec![report_no_deployment(snapshot)],
         Ok(found) => found,
         Err(gap) => return vec![Link::unknown("Operator", gap)],
     };

@@ -45,6 +45,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("ClusterNotReady", "", Symptom, CLUSTER),
     ("ClusterNotVisible", "", Plain, "Let the operator see the GarageCluster, as the message says."),
     ("GrantDenied", "", Plain, GRANT),
+    ("BucketScopeDenied", "", Plain, "Ask the owner of the GarageCluster for the grant that the message spells out, or remove spec.bucketId."),
     ("Paused", "", Patch(RESUME), "Resume the bucket: remove the annotation routewright.dev/reconcile."),
     ("InvalidSpec", "--require-hostname-labels", Plain, NAMESPACES),
     ("InvalidSpec", "", Edit, FIELD),
@@ -64,6 +65,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("LocalAliasTaken", "", Edit, "Choose another alias in spec.localAliases, or remove the alias from the other bucket."),
     ("BucketNotEmpty", "", Patch(RETAIN), "Empty the bucket, or keep it in Garage with spec.deletionPolicy: Retain."),
     ("CreationUnanswered", "", Plain, "Wait a minute: Routewright looks for the bucket once more and then finishes the deletion."),
+    ("DeletionUnconfirmed", "", Plain, "Wait a minute. If the object stays, restore the quorum of Garage's nodes, or set spec.deletionPolicy: Retain."),
     ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
     ("WaitingForAlias", "", Symptom, "Wait until the bucket controller records status.globalAlias."),
     ("IngressDisabled", "", Plain, "Upgrade the Helm release with --set ingress.enabled=true, or use spec.websiteExposure.gateway."),
@@ -99,6 +101,7 @@ const KEY_STEPS: &[StepRow] = &[
     ("ImportFailed", "", Plain, "Correct the Secret of spec.importKey.secretRef. Routewright retries."),
     ("KeyClaimed", "", Plain, "Import another key, or delete the other GarageKey with spec.deletionPolicy: Retain."),
     ("KeyNotOwned", "", Plain, "Restore the name of the key in Garage, or import the key with a new GarageKey."),
+    ("KeyLost", "", Plain, "Check that the GarageCluster leads to the right Garage, and that Garage has its data."),
     ("KeyExpired", "", Edit, "Change or remove spec.expiresAt."),
     ("SecretNotWritten", "", Edit, "Remove the obstacle that the message names, or choose another spec.secretTemplate.name."),
     ("CreationUnanswered", "", Plain, "Wait three minutes: Routewright then finishes the deletion."),
@@ -132,6 +135,14 @@ const CLASS_STEPS: &[StepRow] = &[
     ("InvalidParameters", "Secret", Plain, "Create or complete the Secret of the OperatorContext, with TYK_MODE, TYK_URL and TYK_AUTH."),
     ("InvalidParameters", "", Edit, "Point spec.parametersRef, with its namespace, at an OperatorContext that has a mode, url and auth."),
     ("UnsupportedVersion", "", Plain, "Install a release of the Gateway API CRDs that the message lists, when you can."),
+];
+
+#[rustfmt::skip]
+const REPLICA_STEPS: &[StepRow] = &[
+    ("ReplicaBehind", "", Plain, "Wait a few seconds. If the Pod stays behind, read the log of the operator."),
+    ("ReplicaUnreachable", "", Plain, "Wait for a Pod that is starting. Otherwise read its log, or delete it."),
+    ("NoReplicas", "", Plain, "Start Tyk, or correct the selector of its Service or the port in TYK_URL."),
+    ("ReplicasNotAddressable", "", Plain, "Let the operator reach the Pods of Tyk by address, or run one replica."),
 ];
 
 #[rustfmt::skip]
@@ -211,6 +222,7 @@ const EVENT_STEPS: &[StepRow] = &[
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
+    ("UnknownField", "", Edit, "Correct or remove the field that the message names."),
     ("StatusOwnedByAnother", "", Plain, "Let only one operator write this status."),
     ("StatusContested", "", Plain, "Let only one installation watch this object."),
     ("StatusNotWritten", "", Plain, "Install the CRD of this release, which has a status subresource."),
@@ -233,8 +245,8 @@ fn find_table(name: &str) -> Vec<&'static [StepRow]> {
         "GarageBucket" => vec![BUCKET_STEPS],
         "GarageKey" => vec![KEY_STEPS],
         "GarageCluster" => vec![GARAGE_CLUSTER_STEPS],
-        "GatewayClass" => vec![CLASS_STEPS, CONNECTION_STEPS],
-        "Gateway" => vec![GATEWAY_STEPS],
+        "GatewayClass" => vec![CLASS_STEPS, CONNECTION_STEPS, REPLICA_STEPS],
+        "Gateway" => vec![GATEWAY_STEPS, REPLICA_STEPS],
         "ListenerSet" => vec![LISTENER_SET_STEPS],
         "HTTPRoute" => vec![ROUTE_STEPS],
         "TykOasApiDefinition" => vec![DEFINITION_STEPS],

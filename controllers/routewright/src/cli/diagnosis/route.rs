@@ -8,10 +8,11 @@ use serde_json::Value;
 use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
-    gateway::{Attachment, Entrance, find_class_context, walk_gateway, walk_listener_set},
+    gateway::{Attachment, Entrance, find_class_context, read_scheme, walk_gateway, walk_listener_set},
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
-    traffic::{add_backend, add_probe, build_url},
+    request::{Request, build_url},
+    traffic::{add_backend, add_probe},
 };
 use crate::cli::{
     output::count_noun,
@@ -69,10 +70,14 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_fou
     for key in backends.iter().take(MAX_BACKENDS) {
         add_backend(chain, key, if_missing);
     }
-    let mut requests = entrances
-        .iter()
-        .filter_map(|entrance| Some((choose_url(route, entrance)?, entrance.address)));
-    if let Some((url, address)) = requests.next() {
+    let request = entrances.iter().find_map(|entrance| {
+        let url = match &chain.request {
+            Some(request) => place_request(request, entrance),
+            None => choose_url(route, entrance),
+        };
+        Some((url?, entrance.address))
+    });
+    if let Some((url, address)) = request {
         add_probe(chain, &url, address, if_not_found);
     } else if chain.may_probe() {
         let why = "no plain GET matches the route at a known address";
@@ -205,6 +210,15 @@ fn add_documents(chain: &mut Chain<'_>, route: &Value, class: &Value) {
     chain.push(link);
 }
 
+/// Returns the URL of the user's request, if a listener of the entrance takes it.
+fn place_request(request: &Request, entrance: &Entrance<'_>) -> Option<String> {
+    let mut listeners = entrance.listeners.iter().filter(|_| !entrance.address.is_empty());
+    let listener = listeners.find(|listener| {
+        listener.at("port").as_i64() == request.port && request.rank_host(listener.text("hostname")).is_some()
+    })?;
+    Some(request.build_url(&read_scheme(listener), request.port?))
+}
+
 /// Chooses a URL that a plain GET should match.
 fn choose_url(route: &Value, entrance: &Entrance<'_>) -> Option<String> {
     let is_plain = |one: &&Value| {
@@ -225,8 +239,7 @@ fn choose_url(route: &Value, entrance: &Entrance<'_>) -> Option<String> {
         })?;
     let mut listeners = entrance.listeners.iter().filter(|_| !entrance.address.is_empty());
     listeners.find_map(|listener| {
-        let scheme = Some(listener.text("protocol").to_lowercase())
-            .filter(|scheme| scheme == "http" || scheme == "https")?;
+        let scheme = Some(read_scheme(listener)).filter(|scheme| scheme == "http" || scheme == "https")?;
         let own = listener.text("hostname");
         let host = match route.items("spec.hostnames") {
             [] => listener.text_or("hostname", entrance.address),

@@ -10,6 +10,16 @@ use crate::cli::{
 };
 
 const MAX_SLICES: u32 = 20;
+/// Some gateways reach such a Service by its cluster IP, so an answer can refute this finding.
+const NO_SELECTOR: &str = "the Service has no selector and no ready endpoint";
+
+/// Counts the ready endpoints of an EndpointSlice.
+pub fn count_ready(slice: &Value) -> usize {
+    let endpoints = slice.items("endpoints").iter();
+    endpoints
+        .filter(|endpoint| *endpoint.at("conditions.ready") != false)
+        .count()
+}
 
 /// Adds whether a backend has ready endpoints. `if_missing` is the remedy for a missing Service; `None` if a condition
 /// reports that.
@@ -37,23 +47,18 @@ pub(super) fn add_backend(chain: &mut Chain<'_>, key: &Key, if_missing: Option<&
         Ok(slices) => slices,
         Err(gap) => return chain.push(Link::unknown(format!("Endpoints of {subject}"), gap)),
     };
-    let endpoints: Vec<&Value> = slices.iter().flat_map(|slice| slice.items("endpoints")).collect();
-    let ready = endpoints
-        .iter()
-        .filter(|endpoint| *endpoint.at("conditions.ready") != false)
-        .count();
+    let ready: usize = slices.iter().map(count_ready).sum();
     if ready > 0 {
         return chain.push(Link::ok(subject, count_noun(ready, "ready endpoint")));
     }
     let selector = format_selector(service.at("spec.selector"));
-    let link = match (selector.is_empty(), endpoints.is_empty()) {
-        (true, _) => Link::broken(
-            subject,
-            "NoEndpoints",
-            "the Service has no selector and no ready endpoint",
-        )
-        .with_remedy("Give the Service a selector, or an EndpointSlice.")
-        .with_command(build_kubectl("edit", service)),
+    let link = match (
+        selector.is_empty(),
+        slices.iter().all(|slice| slice.items("endpoints").is_empty()),
+    ) {
+        (true, _) => Link::broken(subject, "NoEndpoints", NO_SELECTOR)
+            .with_remedy("Give the Service a selector, or an EndpointSlice.")
+            .with_command(build_kubectl("edit", service)),
         (false, true) => Link::broken(
             subject,
             "NoEndpoints",
@@ -75,21 +80,9 @@ pub(super) fn add_backend(chain: &mut Chain<'_>, key: &Key, if_missing: Option<&
     chain.push(link);
 }
 
-/// Builds the URL of a request. A wildcard host gets an invented first label.
-pub(super) fn build_url(scheme: &str, host: &str, port: i64, path: &str) -> String {
-    let host = match host.contains(':') {
-        true => format!("[{host}]"),
-        false => host.replacen('*', "probe", 1),
-    };
-    match (scheme, port) {
-        ("http", 80) | ("https", 443) => format!("{scheme}://{host}{path}"),
-        _ => format!("{scheme}://{host}:{port}{path}"),
-    }
-}
-
 /// Requests a URL at an address, and adds the answer. `if_not_found` is the remedy for a 404.
 pub(super) fn add_probe(chain: &mut Chain<'_>, url: &str, address: &str, if_not_found: &str) {
-    if !chain.may_probe() {
+    if !chain.may_probe_despite(|link| link.message == NO_SELECTOR) {
         return;
     }
     let subject = format!("GET {url} at {address}");
@@ -99,7 +92,18 @@ pub(super) fn add_probe(chain: &mut Chain<'_>, url: &str, address: &str, if_not_
         url: url.to_owned(),
         address: address.to_owned(),
     });
-    let link = match reply.map(|status| status.as_u64().unwrap_or_default()) {
+    let reply = reply.map(|status| status.as_u64().unwrap_or_default());
+    for link in chain.links.iter_mut().filter(|link| link.message == NO_SELECTOR) {
+        if !matches!(reply, Ok(200..300)) {
+            return;
+        }
+        *link = Link::warning(
+            &link.subject,
+            &link.reason,
+            format!("{NO_SELECTOR}, but the request is answered"),
+        );
+    }
+    let link = match reply {
         Ok(404) => {
             return chain
                 .push(Link::warning(subject, "PageNotFound", "the answer is 404").with_remedy(if_not_found));

@@ -4,13 +4,16 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    bucket::{add_conditions, follow_cluster, walk_bucket, walk_cluster},
+    bucket::{add_conditions, find_owning_bucket, follow_cluster, walk_bucket, walk_cluster},
     chain::Chain,
     conditions::OUTDATED,
     gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
+    ingress::walk_ingress,
     link::{Health, Link},
     operator::Needed,
+    request::Request,
     route::walk_route,
+    url::{NoDestination, find_destination},
 };
 use crate::cli::snapshot::{Fields, Snapshot};
 
@@ -34,10 +37,27 @@ pub struct Diagnosis {
 
 /// Diagnoses an object. Without `allows_probes`, asks only the API server.
 pub fn diagnose(snapshot: &Snapshot, object: &Value, allows_probes: bool) -> Diagnosis {
+    walk(Chain::new(snapshot, allows_probes), object)
+}
+
+/// Diagnoses the object that a request leads to, among those of a namespace, or of all if the name is empty.
+pub fn diagnose_request(
+    snapshot: &Snapshot,
+    request: &Request,
+    namespace: &str,
+    allows_probes: bool,
+) -> Result<Diagnosis, NoDestination> {
+    let found = find_destination(snapshot, request, namespace)?;
     let mut chain = Chain::new(snapshot, allows_probes);
+    (chain.links, chain.request) = (found.links, found.request);
+    Ok(walk(chain, found.object))
+}
+
+fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
+    let first = chain.links.len();
     chain.add_deletion(object);
     chain.add_events(object);
-    let about_object = chain.links.len();
+    let about_object = chain.links.len() - first;
     match object.text("kind") {
         "GarageBucket" => walk_bucket(&mut chain, object),
         "GarageCluster" => walk_cluster(&mut chain, object),
@@ -46,6 +66,10 @@ pub fn diagnose(snapshot: &Snapshot, object: &Value, allows_probes: bool) -> Dia
         "Gateway" => drop(walk_gateway(&mut chain, object, None)),
         "ListenerSet" => drop(walk_listener_set(&mut chain, object, None)),
         "HTTPRoute" => walk_route(&mut chain, object, IF_NOT_FOUND),
+        "Ingress" => match find_owning_bucket(chain.snapshot, object) {
+            Some(bucket) => walk_bucket(&mut chain, bucket),
+            None => walk_ingress(&mut chain, object, None, IF_NOT_FOUND),
+        },
         "TykOasApiDefinition" if object.items("spec.targetRefs").is_empty() => {
             chain.push(Link::unknown(
                 object.title(),
@@ -57,7 +81,7 @@ pub fn diagnose(snapshot: &Snapshot, object: &Value, allows_probes: bool) -> Dia
     let mut links = chain.links;
     // The events of a living object are history, and belong below its present state.
     if object.at("metadata.deletionTimestamp").is_null() {
-        links.rotate_left(about_object);
+        links.split_at_mut(first).1.rotate_left(about_object);
     }
     Diagnosis {
         object: object.title(),

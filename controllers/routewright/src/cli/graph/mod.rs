@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 
 use super::{
     connect::{KubeFlags, Session},
+    diagnosis::absence::check_namespace,
     failure::Failure,
     output::{print, print_note},
     snapshot::evaluate,
@@ -33,6 +34,10 @@ pub struct GraphArgs {
     #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: GraphFormat,
 
+    /// Look at all namespaces. That is the default; the flag is kubectl's.
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    pub all_namespaces: bool,
+
     /// The cluster.
     #[command(flatten)]
     pub kube: KubeFlags,
@@ -49,15 +54,21 @@ Exit codes:
 /// Runs the command and returns its exit code.
 pub async fn run(args: &GraphArgs) -> Result<u8, Failure> {
     let session = Session::open(&args.kube).await?;
-    let topology = evaluate(&session, |snapshot| {
+    let (topology, warning) = evaluate(&session, |snapshot| {
         let namespace = choose_namespace(
             snapshot,
             args.kube.namespace.as_deref(),
             &session.default_namespace,
         );
-        topology::build_topology(snapshot, namespace)
+        (
+            topology::build_topology(snapshot, namespace),
+            check_namespace(snapshot, namespace),
+        )
     })
     .await?;
+    if let Some(warning) = warning {
+        print_note(&format!("{}: {}.", warning.subject, warning.message));
+    }
     match (topology.nodes.is_empty(), topology.unseen.first()) {
         (true, Some(why)) => {
             return Err(Failure::no_access(format!(

@@ -6,7 +6,7 @@ use routewright_tyk::{annotation::RecordedIds, markers::ANNOTATION, objects::Key
 use serde_json::Value;
 
 use crate::cli::{
-    diagnosis::{conditions::NO_STATUS, link::Health},
+    diagnosis::{conditions::NO_STATUS, count_ready, link::Health},
     output::count_noun,
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
     status::summary::{Relevance, judge_object},
@@ -74,6 +74,7 @@ pub(super) fn build_topology(snapshot: &Snapshot, namespace: &str) -> Topology {
     ]
     .map(|kind| (kind, list(kind, "")));
     let relevance = Relevance::of(snapshot);
+    let backends = [kinds::SERVICE, kinds::ENDPOINT_SLICE].map(|kind| snapshot.list(kind, namespace));
     if !snapshot.is_complete() {
         return topology;
     }
@@ -83,6 +84,9 @@ pub(super) fn build_topology(snapshot: &Snapshot, namespace: &str) -> Topology {
         if relevance.covers(route) || topology.nodes.contains_key(&identify("HTTPRoute", route.key())) {
             topology.add_route(route);
         }
+    }
+    if let [Ok(services), Ok(slices)] = backends {
+        topology.judge_services(services, slices, namespace);
     }
     for (kind, objects) in shared {
         let Some(objects) = objects else { continue };
@@ -182,6 +186,41 @@ impl Topology {
                 &sender,
                 &identify(backend.text_or("kind", "Service"), backend.target(namespace)),
             );
+        }
+    }
+
+    /// Judges the backends of a namespace, or of all if the name is empty, by their endpoints.
+    fn judge_services(&mut self, services: &[Value], slices: &[Value], namespace: &str) {
+        let served = slices
+            .iter()
+            .filter(|slice| count_ready(slice) > 0)
+            .filter_map(|slice| {
+                let service = slice
+                    .at("metadata.labels")
+                    .get("kubernetes.io/service-name")?
+                    .as_str()?;
+                Some(Key::new(slice.text("metadata.namespace"), service).to_string())
+            });
+        let served: BTreeSet<String> = served.collect();
+        let services: BTreeMap<String, &Value> =
+            services.iter().map(|one| (one.key().to_string(), one)).collect();
+        for (id, state) in self
+            .nodes
+            .iter_mut()
+            .filter(|(id, _)| id.kind == kinds::SERVICE.name)
+        {
+            let (health, detail) = match services.get(&id.name) {
+                None if namespace.is_empty() || id.name.split('/').next() == Some(namespace) => {
+                    (Health::Broken, "NotFound")
+                }
+                Some(_) if served.contains(&id.name) => (Health::Ok, ""),
+                None => continue,
+                Some(service) if service.text("spec.type") == "ExternalName" => continue,
+                // Only a request can tell whether the gateway reaches such a Service.
+                Some(service) if service.at("spec.selector").is_null() => (Health::Warning, "NoEndpoints"),
+                Some(_) => (Health::Broken, "NoEndpoints"),
+            };
+            (state.health, state.detail) = (health, detail.to_owned());
         }
     }
 

@@ -136,14 +136,3 @@ pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (ROUTE, &["route"]),
     (DEFINITION, &["definition", "tykoas"]),
 ];
-
-/// Finds a kind of [`DIAGNOSED`] by a name that kubectl takes: kind, plural or short name, with or without the group.
-pub fn find_diagnosed(word: &str) -> Option<ObjectKind> {
-    let word = word.to_ascii_lowercase();
-    let (name, group) = word.split_once('.').unwrap_or((&word, ""));
-    let is_named = |(kind, short): &&(ObjectKind, &[&str])| {
-        (kind.name.eq_ignore_ascii_case(name) || kind.plural == name || short.contains(&name))
-            && (group.is_empty() || group == kind.group())
-    };
-    DIAGNOSED.iter().find(is_named).map(|(kind, _)| *kind)
-}

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     fields::{Fields, is_object_name},
     kinds::{CRD, ObjectKind},
-    services::{ask_garage, ask_tyk},
+    services::{ask_garage, ask_tyk, read_tyk_configuration},
     store::{Gap, Query, Snapshot},
     transport::exchange,
     website::probe_website,
@@ -87,7 +87,11 @@ async fn send_query(session: &Session, query: &Query) -> Result<Value, ReadError
         Query::Tyk { context, recorded } => {
             Ok(limit_probe(session, ask_tyk(&session.client, context, recorded)).await?)
         }
+        Query::TykConfiguration(context) => {
+            Ok(limit_probe(session, read_tyk_configuration(&session.client, context)).await?)
+        }
         Query::Garage(cluster) => Ok(limit_probe(session, ask_garage(&session.client, cluster)).await?),
+        Query::Time => Ok(jiff::Timestamp::now().to_string().into()),
         Query::Website { url, address } => Ok(probe_website(url, address).await?),
     }
 }

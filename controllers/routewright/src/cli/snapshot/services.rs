@@ -14,7 +14,7 @@ use routewright_garage::{
 use routewright_tyk::{
     annotation::RecordedIds,
     client::{
-        TykError, TykErrorClass,
+        TykClient, TykError, TykErrorClass,
         http::{Limits, Pools, Wire},
     },
     contexts::{KubeConnector, KubeContexts},
@@ -42,9 +42,15 @@ pub fn parse_service_url(url: &str) -> Option<(Key, u16)> {
     }
 }
 
-/// Looks up the recorded APIs of a route, or an absent API, in the Tyk of a context.
-pub(super) async fn ask_tyk(client: &Client, context: &Key, recorded: &str) -> Result<Value, Gap> {
-    let unusable = |error: TykError| Gap::Failed(error.message);
+fn unusable(error: TykError) -> Gap {
+    Gap::Failed(error.message)
+}
+
+/// Returns the connection of a context, a client for it, and Tyk's version if that is known.
+async fn connect_tyk(
+    client: &Client,
+    context: &Key,
+) -> Result<(Arc<Connection>, Arc<dyn TykClient>, String), Gap> {
     let connection = KubeContexts(client.clone())
         .connection(context, Secrets::Anywhere)
         .await;
@@ -75,6 +81,17 @@ pub(super) async fn ask_tyk(client: &Client, context: &Key, recorded: &str) -> R
         TykMeter::default(),
     );
     let tyk = connector.connect(&connection).await.map_err(unusable)?;
+    Ok((connection, tyk, version))
+}
+
+pub(super) async fn read_tyk_configuration(client: &Client, context: &Key) -> Result<Value, Gap> {
+    let (_, tyk, _) = connect_tyk(client, context).await?;
+    tyk.read_configuration().await.map_err(unusable)
+}
+
+/// Looks up the recorded APIs of a route, or an absent API, in the Tyk of a context.
+pub(super) async fn ask_tyk(client: &Client, context: &Key, recorded: &str) -> Result<Value, Gap> {
+    let (connection, tyk, version) = connect_tyk(client, context).await?;
     let recorded = RecordedIds::parse(recorded);
     let here = recorded
         .places()

@@ -50,8 +50,12 @@ pub enum Query {
         /// The annotation of a route, whose APIs are looked up; may be empty.
         recorded: String,
     },
+    /// Reads the configuration of the open-source gateway of a context, which must have `enable_config_inspection`.
+    TykConfiguration(Key),
     /// Asks Garage with the token of a GarageCluster, given as JSON. The reply is a message.
     Garage(String),
+    /// The time on this machine, in RFC 3339.
+    Time,
     /// Sends a GET for a URL to an address. The reply is the status code.
     Website {
         /// Gives the scheme, the `Host` header, the port and the path.

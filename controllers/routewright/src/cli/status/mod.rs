@@ -31,6 +31,10 @@ pub struct StatusArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 5, requires = "watch", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub interval: u64,
 
+    /// Look at all namespaces. That is the default; the flag is kubectl's.
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
+    pub all_namespaces: bool,
+
     /// The format.
     #[command(flatten)]
     pub output: OutputFlags,

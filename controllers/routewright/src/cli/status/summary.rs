@@ -2,17 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use routewright_garage::exposure::{class::ClassState, condition::CONDITION};
 use routewright_tyk::objects::Key;
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::{
     diagnosis::{
-        conditions::{summarize, summarize_current},
+        absence::{check_namespace, report_no_deployment},
+        conditions::{find_condition, summarize, summarize_current},
         find_class_context, find_parent_entry, is_tyk_class,
         link::{Health, Link},
         lookalikes::separate_lookalikes,
-        operator::{Installation, ProcessState, report_not_installed},
+        operator::{Installation, ProcessState},
     },
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
 };
@@ -98,7 +100,7 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
         ..ClusterSummary::default()
     };
     match separate_lookalikes(snapshot) {
-        Ok((found, _)) if found.is_empty() => summary.notes.push(report_not_installed()),
+        Ok((found, _)) if found.is_empty() => summary.notes.push(report_no_deployment(snapshot)),
         Ok((found, lookalikes)) => {
             summary.notes.extend(lookalikes);
             summary.operators = found
@@ -108,6 +110,7 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
         }
         Err(gap) => summary.notes.push(Link::unknown("Operator", gap)),
     }
+    summary.notes.extend(check_namespace(snapshot, namespace));
     let lists: Vec<_> = kinds::DIAGNOSED
         .iter()
         .map(|(kind, _)| (*kind, snapshot.list(*kind, namespace)))
@@ -221,6 +224,10 @@ pub fn judge_object(object: &Value) -> (Health, &str) {
             .iter()
             .map(|listener| summarize_current(object, listener.items("conditions"))),
     );
+    let exposed = find_condition(object.items("status.conditions"), CONDITION);
+    if exposed.is_some_and(|exposed| ClassState::is_missing_in(exposed.text("message"))) {
+        verdicts.push((Health::Warning, "IngressClassMissing"));
+    }
     // The listener's own reason says more.
     verdicts.sort_by_key(|(_, reason)| *reason == "ListenersNotValid");
     if !object.at("metadata.deletionTimestamp").is_null() {

@@ -42,7 +42,12 @@ pub(super) fn render_summary(summary: &ClusterSummary, is_verbose: bool, why: &s
             None => format!("No buckets or routes in {scope}.\n"),
         },
     );
-    if let Some(broken) = summary.objects.iter().find(|count| count.state == Health::Broken)
+    if let Some(broken) = summary
+        .objects
+        .iter()
+        .filter(|count| count.state >= Health::Warning)
+        .rev()
+        .max_by_key(|count| count.state)
         && let Some(example) = broken.examples.first()
     {
         let kind = broken.kind.to_lowercase();

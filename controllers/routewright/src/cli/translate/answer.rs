@@ -1,16 +1,15 @@
 //! Computes a cluster's answer to manifests with the operator's own decoders, plans, model and translation. Pure.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt,
-};
+use std::{collections::BTreeSet, fmt};
 
+use reconcile_kit::ConditionStatus;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    buckets::{Buckets, Exposed},
-    input::{Found, Place},
+    buckets::Exposed,
+    input::Found,
+    objects::Input,
     status::{format_class, format_conditions, format_gateway, format_listener_set},
 };
 use routewright_tyk::{
@@ -87,21 +86,6 @@ pub struct ObjectEvent {
     pub message: String,
 }
 
-/// The decoded objects of the input.
-#[derive(Debug, Default)]
-struct Input {
-    objects: BTreeMap<(Kind, Key), (Object, Value)>,
-    places: BTreeMap<String, Place>,
-    buckets: Buckets,
-    bundles: Option<BTreeMap<String, Option<String>>>,
-    unhandled: BTreeMap<String, usize>,
-    notes: Vec<String>,
-    errors: Vec<String>,
-}
-
-/// Shown where the API server would allocate an address.
-const ALLOCATED: &str = "<allocated by the cluster>";
-
 /// The answer, or every object that could not be read.
 pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<String>> {
     let mut input = Input::default();
@@ -115,7 +99,11 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
         controller: settings.controller_name.clone(),
         ..Answer::default()
     };
-    let exposed = input.expose(&mut answer);
+    let exposed = input.expose();
+    for bucket in &exposed {
+        answer.missing.extend(bucket.missing.iter().cloned());
+        answer.generated.extend(bucket.child.clone());
+    }
     let mut model = Model::new(settings.clone());
     let bundles = input.bundles.take().map(Event::Bundles);
     let seen = input
@@ -125,7 +113,15 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
     model.apply_all(bundles.into_iter().chain(seen));
     answer.read_verdicts(&input, &model, settings);
     for bucket in &exposed {
-        answer.record_bucket(bucket, &input.buckets, &model, settings);
+        answer.record_bucket(bucket, &input, &model, settings);
+    }
+    for (route, gateway) in &input.other_routes {
+        if model.gateway(gateway).is_some() {
+            answer.rejected = true;
+            answer.notes.push(format!(
+                "{route} is not served: Gateway {gateway} takes only HTTPRoutes"
+            ));
+        }
     }
     answer.events.sort();
     answer.missing.sort();
@@ -139,111 +135,6 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
     input.notes.retain(|note| seen.insert(note.clone()));
     answer.notes.append(&mut input.notes);
     Ok(answer)
-}
-
-impl Input {
-    fn add_object(&mut self, Found { place, mut value }: Found) {
-        apply_defaults(&mut value);
-        match Object::decode(&value) {
-            Ok(Some(object)) => {
-                let (kind, key) = object.id();
-                let id = (kind, key.clone());
-                self.record_place(&format!("{kind} {key}"), place);
-                self.objects.insert(id, (object, value));
-            }
-            Err(error) => self.errors.push(format!("{place}: {error}")),
-            Ok(None) => {
-                let text = |name: &str| value.get(name).and_then(Value::as_str).unwrap_or_default();
-                let (api_version, kind) = (text("apiVersion").to_owned(), text("kind").to_owned());
-                if (api_version.as_str(), kind.as_str())
-                    == ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
-                {
-                    return self.read_bundle_version(&value);
-                }
-                match self.buckets.add_object(&api_version, &kind, value) {
-                    Some(Ok(name)) => self.record_place(&format!("{kind} {name}"), place),
-                    Some(Err(error)) => self.errors.push(format!("{place}: {error}")),
-                    None => *self.unhandled.entry(format!("{api_version} {kind}")).or_default() += 1,
-                }
-            }
-        }
-    }
-
-    /// Records the position of an object, and adds a note if the object is a duplicate.
-    fn record_place(&mut self, name: &str, place: Place) {
-        if let Some(before) = self.places.insert(name.to_owned(), place.clone()) {
-            self.notes.push(format!(
-                "{name} stands twice, in {before} and in {place}: the later one counts"
-            ));
-        }
-    }
-
-    /// Reads the release of a Gateway API CRD, as the operator does in a cluster.
-    fn read_bundle_version(&mut self, value: &Value) {
-        let group = value.pointer("/spec/group").and_then(Value::as_str);
-        let name = value.pointer("/metadata/name").and_then(Value::as_str);
-        let (Some(routewright_tyk::objects::GATEWAY_GROUP), Some(name)) = (group, name) else {
-            let kind = "apiextensions.k8s.io/v1 CustomResourceDefinition";
-            *self.unhandled.entry(kind.to_owned()).or_default() += 1;
-            return;
-        };
-        let version = value
-            .pointer("/metadata/annotations/gateway.networking.k8s.io~1bundle-version")
-            .and_then(Value::as_str)
-            .map(str::to_owned);
-        self.bundles
-            .get_or_insert_default()
-            .insert(name.to_owned(), version);
-    }
-
-    /// Plans the exposure of every bucket; the HTTPRoutes join the input.
-    fn expose(&mut self, answer: &mut Answer) -> Vec<Exposed> {
-        let namespaces = self
-            .objects
-            .values()
-            .filter_map(|(object, _)| match object {
-                Object::Namespace(namespace) => Some((namespace.key.name.clone(), namespace.labels.clone())),
-                _ => None,
-            })
-            .collect();
-        let routes = self
-            .objects
-            .iter()
-            .filter(|((kind, _), _)| *kind == Kind::HttpRoute)
-            .map(|((_, key), (_, value))| (key.clone(), value.clone()))
-            .collect();
-        let exposed = self.buckets.plan(namespaces, routes);
-        for one in &exposed {
-            self.notes.extend(one.assumed.iter().cloned());
-            answer.missing.extend(one.missing.iter().cloned());
-            let Some(child) = &one.child else { continue };
-            answer.generated.push(child.clone());
-            if let Ok(Some(object)) = Object::decode(child) {
-                let (kind, key) = object.id();
-                let id = (kind, key.clone());
-                self.objects.insert(id, (object, child.clone()));
-            }
-        }
-        exposed
-    }
-}
-
-/// Adds the API server's defaults, as far as the answer depends on them.
-fn apply_defaults(value: &mut Value) {
-    let service = value.get("kind").and_then(Value::as_str) == Some("Service")
-        && value.get("apiVersion").and_then(Value::as_str) == Some("v1");
-    if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.entry("generation").or_insert_with(|| json!(1));
-    }
-    if service && let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut) {
-        let external = spec.get("type").and_then(Value::as_str) == Some("ExternalName");
-        let empty = spec
-            .get("clusterIP")
-            .is_none_or(|address| address.is_null() || address.as_str() == Some(""));
-        if empty && !external {
-            spec.insert("clusterIP".to_owned(), json!(ALLOCATED));
-        }
-    }
 }
 
 impl Answer {
@@ -400,6 +291,9 @@ impl Answer {
                     });
                 if lacks || route.parents.iter().any(lacks_set) {
                     self.rejected = true;
+                } else if route.parents.is_empty() {
+                    self.rejected = true;
+                    self.notes.push(format!("HTTPRoute {key} is not served: name a Gateway in spec.parentRefs"));
                 } else {
                     self.notes.push(format!(
                         "HTTPRoute {key} is left alone: none of its parents is a Gateway of a class of {ours:?}"
@@ -424,20 +318,35 @@ impl Answer {
     }
 
     /// Adds the status of a bucket, given the status of its HTTPRoute.
-    fn record_bucket(&mut self, bucket: &Exposed, buckets: &Buckets, model: &Model, settings: &Settings) {
-        let mut live = bucket.child.clone();
-        if let Some(route) = live.as_mut()
-            && let Some(verdict) = model.route(&bucket.child_key())
+    fn record_bucket(&mut self, bucket: &Exposed, input: &Input, model: &Model, settings: &Settings) {
+        let (mut live, key) = (bucket.child.clone(), bucket.child_key());
+        let mut is_judged = true;
+        if let Some(route) = live
+            .as_mut()
+            .filter(|child| child.get("kind") == Some(&json!("HTTPRoute")))
+            && let Some((_, stored)) = input.objects.get(&(Kind::HttpRoute, key.clone()))
         {
-            let generation = read_generation(route);
+            let mut parents = find_foreign_parents(stored, settings);
+            let own = model.route(&key).into_iter();
+            parents
+                .extend(own.flat_map(|verdict| format_parents(verdict, read_generation(stored), settings)));
+            is_judged = !parents.is_empty();
             if let Some(fields) = route.as_object_mut() {
-                let parents = format_parents(verdict, generation, settings);
                 fields.insert("status".to_owned(), json!({ "parents": parents }));
             }
         }
-        let Some(report) = buckets.report(bucket, live) else {
+        let Some(mut report) = input.buckets.report(bucket, live) else {
             return;
         };
+        for condition in report
+            .conditions
+            .iter_mut()
+            .filter(|one| !is_judged && one.reason == "NotReady")
+        {
+            condition.status = ConditionStatus::Unknown;
+            condition.message =
+                format!("not judged: HTTPRoute {key} is for no Gateway of Routewright in the input");
+        }
         let mut status = Map::new();
         status.insert(
             "conditions".to_owned(),

@@ -7,7 +7,7 @@ use reconcile_kit::{
     Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
     children::{Ownership, state::SettledChild},
 };
-use routewright_crds::{GROUP, GarageBucket, GarageCluster, GarageReferenceGrant, PREFIX};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster, PREFIX};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ use routewright_garage::{
         selection::Selection,
         status,
     },
-    facts::{Facts, FoundCluster, NotReady, reference::cluster_of},
+    facts::{Facts, FoundCluster, Grant, NotReady, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 
@@ -96,14 +96,12 @@ impl Buckets {
                 self.manifests.clusters.insert(key.clone(), Arc::new(cluster));
                 key
             }),
-            ("GarageReferenceGrant", "v1beta1") => {
-                decode_typed::<GarageReferenceGrant>(&value).map(|(key, grant)| {
-                    let own = self.manifests.grants.entry(key.namespace.clone()).or_default();
-                    own.retain(|known| known.name_any() != key.name);
-                    own.push(Arc::new(grant));
-                    key
-                })
-            }
+            ("GarageReferenceGrant", "v1beta1") => decode_typed::<Grant>(&value).map(|(key, grant)| {
+                let own = self.manifests.grants.entry(key.namespace.clone()).or_default();
+                own.retain(|known| known.name_any() != key.name);
+                own.push(Arc::new(grant));
+                key
+            }),
             _ => return None,
         };
         Some(taken.map(|key| key.to_string()))
@@ -271,8 +269,7 @@ fn build_object(desired: &Desired, live: Option<&Value>) -> Value {
 
 /// An object of a kind with a type; errors name the field.
 fn decode_typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key, K), String> {
-    let object: K = serde_path_to_error::deserialize(value)
-        .map_err(|error| format!("{}: {}", error.path(), error.inner()))?;
+    let object: K = serde_path_to_error::deserialize(value).map_err(|error| error.to_string())?;
     let name = object.meta().name.clone().filter(|name| !name.is_empty());
     let name = name.ok_or("metadata.name: must be set")?;
     Ok((Key::new(object.namespace().unwrap_or_default(), name), object))
@@ -282,7 +279,7 @@ fn decode_typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key
 #[derive(Debug, Default)]
 struct Manifests {
     clusters: BTreeMap<Key, Arc<GarageCluster>>,
-    grants: BTreeMap<String, Vec<Arc<GarageReferenceGrant>>>,
+    grants: BTreeMap<String, Vec<Arc<Grant>>>,
     classes: Vec<KnownClass>,
     namespaces: BTreeMap<String, BTreeMap<String, String>>,
     routes: BTreeMap<Key, Value>,
@@ -319,7 +316,7 @@ impl Facts for Manifests {
         })
     }
 
-    fn grants(&self, namespace: &str) -> Result<Vec<Arc<GarageReferenceGrant>>, NotReady> {
+    fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         Ok(self.grants.get(namespace).cloned().unwrap_or_default())
     }
 

@@ -86,6 +86,7 @@ fn read_settings(snapshot: &Snapshot) -> Option<Settings> {
             .unwrap_or("cluster.local")
             .to_owned(),
         extensions: one.setting("TYK_EXTENSIONS").unwrap_or_default().parse().ok()?,
+        manages_data_planes: one.is_enabled("ENABLE_TYK_MANAGED"),
     })
 }
 

@@ -9,6 +9,8 @@ use std::{
 
 use serde_json::Value;
 
+use super::encoding;
+
 /// A text with its name: a path as the user gave it, or `standard input`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
@@ -56,6 +58,9 @@ pub struct Found {
 /// The limit of a file in bytes. It bounds memory, and is far above the API server's limit.
 const MAX_BYTES: u64 = 64 << 20;
 
+/// The limit of values in one YAML document: a List of about 25 000 routes with their Services.
+const MAX_VALUES: usize = 4_000_000;
+
 /// Limits the depth of folders, because links can form a loop.
 const MAX_DEPTH: usize = 32;
 
@@ -65,13 +70,9 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<Source>, Vec<String>> {
     let mut errors = Vec::new();
     for name in names {
         if name.as_os_str() == "-" {
-            let mut text = String::new();
-            match io::stdin().lock().take(MAX_BYTES).read_to_string(&mut text) {
-                Ok(_) => sources.push(Source {
-                    name: "standard input".to_owned(),
-                    text,
-                }),
-                Err(error) => errors.push(format!("standard input: {error}")),
+            match read_source("standard input", io::stdin().lock()) {
+                Ok(source) => sources.push(source),
+                Err(error) => errors.push(error),
             }
         } else {
             read_path(name, 0, &mut sources, &mut errors);
@@ -84,6 +85,22 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<Source>, Vec<String>> {
     }
 }
 
+/// Reads up to the limit. A pipe has no size to ask for.
+fn read_source(name: &str, reader: impl Read) -> Result<Source, String> {
+    let mut bytes = Vec::new();
+    let text = match reader.take(MAX_BYTES + 1).read_to_end(&mut bytes) {
+        Ok(length) if length as u64 > MAX_BYTES => Err(format!(
+            "larger than the limit of {} MiB; split it into several files",
+            MAX_BYTES >> 20
+        )),
+        Ok(_) => encoding::decode(bytes),
+        Err(error) => Err(error.to_string()),
+    };
+    let text = text.map_err(|why| format!("{name}: {why}"))?;
+    let name = name.to_owned();
+    Ok(Source { name, text })
+}
+
 /// A file, or every `.yaml`, `.yml` and `.json` below a folder.
 fn read_path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut Vec<String>) {
     let shown = name.display();
@@ -92,15 +109,10 @@ fn read_path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut 
         Err(error) => return errors.push(format!("{shown}: {error}")),
     };
     if !metadata.is_dir() {
-        if metadata.len() > MAX_BYTES {
-            return errors.push(format!("{shown}: larger than {} MiB", MAX_BYTES >> 20));
-        }
-        return match fs::read_to_string(name) {
-            Ok(text) => sources.push(Source {
-                name: shown.to_string(),
-                text,
-            }),
-            Err(error) => errors.push(format!("{shown}: {error}")),
+        let file = fs::File::open(name).map_err(|error| format!("{shown}: {error}"));
+        return match file.and_then(|file| read_source(&shown.to_string(), file)) {
+            Ok(source) => sources.push(source),
+            Err(error) => errors.push(error),
         };
     }
     if depth >= MAX_DEPTH {
@@ -115,7 +127,7 @@ fn read_path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut 
         let manifest = entry
             .extension()
             .and_then(|ending| ending.to_str())
-            .is_some_and(|ending| ["yaml", "yml", "json"].contains(&ending));
+            .is_some_and(|ending| ["yaml", "yml", "json"].contains(&ending.to_lowercase().as_str()));
         if manifest || entry.is_dir() {
             read_path(&entry, depth + 1, sources, errors);
         }
@@ -126,8 +138,7 @@ fn read_path(name: &Path, depth: usize, sources: &mut Vec<Source>, errors: &mut 
 pub fn objects(source: &Source) -> (Vec<Found>, Vec<String>) {
     let mut found = Vec::new();
     let mut errors = Vec::new();
-    let text = source.text.strip_prefix('\u{feff}').unwrap_or(&source.text);
-    for (place, value) in parse_documents(source, text) {
+    for (place, value) in parse_documents(source, &encoding::normalize(&source.text)) {
         match value {
             Ok(value) => flatten(place, value, &mut found),
             Err(error) => errors.push(error),
@@ -212,6 +223,15 @@ fn parse_yaml(
         text,
         serde_saphyr::options! {
             with_snippet: false,
+            // The parser's limit on replayed aliases bounds what they expand to.
+            budget: serde_saphyr::budget! {
+                max_nodes: MAX_VALUES,
+                max_events: 2 * MAX_VALUES,
+                max_aliases: MAX_VALUES,
+                max_anchors: MAX_VALUES,
+                max_merge_keys: MAX_VALUES,
+                enforce_alias_anchor_ratio: false,
+            },
         },
     );
     let value = match parsed {
@@ -226,11 +246,28 @@ fn parse_yaml(
             Err(format!(
                 "{}, document {number}, line {line}{column}: {}",
                 place.source,
-                strip_position(&error.to_string())
+                explain_limit(strip_position(&error.to_string()))
             ))
         }
     };
     Some((place, value))
+}
+
+/// Replaces the parser's words for a limit by a sentence with the remedy.
+fn explain_limit(message: String) -> String {
+    match message.split_once("budget breached: ") {
+        Some((_, which)) if which.starts_with("Depth") => {
+            "values are nested deeper than the limit of 64 levels".to_owned()
+        }
+        Some(_) => format!(
+            "the document exceeds the limit of {MAX_VALUES} values or {} MiB; use several documents, or JSON",
+            MAX_BYTES >> 20
+        ),
+        None if message.contains("alias replay") => {
+            "aliases expand to more than the limit of 1000000 values; use several documents".to_owned()
+        }
+        None => message,
+    }
 }
 
 /// The first line of a parser's message, without the position, which is printed before the message.

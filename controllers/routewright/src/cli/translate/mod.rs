@@ -4,7 +4,10 @@
 pub mod answer;
 mod buckets;
 mod cluster;
+mod encoding;
 pub mod input;
+mod objects;
+mod schema;
 mod status;
 mod table;
 
@@ -12,7 +15,10 @@ use std::{io::Write, path::PathBuf};
 
 use clap::{Args, ValueEnum};
 
-use self::{answer::Answer, input::Source};
+use self::{
+    answer::Answer,
+    input::{Found, Source},
+};
 use super::{
     connect::{KubeFlags, Session},
     failure::Failure,
@@ -23,15 +29,10 @@ use routewright_tyk::{CONTROLLER_NAME, Settings, extension::Extensions};
 
 /// Arguments of `routewright translate`.
 #[derive(Clone, Debug, Args)]
-#[command(after_help = AFTER_HELP)]
+#[command(after_help = AFTER_HELP, group = clap::ArgGroup::new("input").required(true).multiple(true).args(["filename", "from_cluster"]))]
 pub struct TranslateArgs {
     /// File, folder (every .yaml, .yml and .json below it) or - for standard input. May be repeated.
-    #[arg(
-        short,
-        long = "filename",
-        value_name = "PATH",
-        required_unless_present = "from_cluster"
-    )]
+    #[arg(short, long = "filename", value_name = "PATH")]
     pub filename: Vec<PathBuf>,
 
     /// Read the objects from the cluster. Files replace the objects of the same name, which previews a change.
@@ -96,7 +97,7 @@ With --from-cluster, settings that you leave at their defaults are taken from th
 Exit codes:
   0  nothing was rejected; an unresolved backend or an invalid listener is only reported
   1  a route, a rule or a bucket's exposure was rejected, or not judged for what the input lacks
-  2  the input could not be read or holds no object, or wrong usage
+  2  the input could not be read, holds no object, or holds one that the API server would refuse; or wrong usage
   3  with --from-cluster: the API server cannot be reached, or you may not read an object that the answer needs";
 
 /// Runs the command. The exit code is that of the failure, or 0 or 1.
@@ -106,6 +107,7 @@ pub async fn run(args: &TranslateArgs) -> Result<u8, Failure> {
         controller_name: args.tyk_controller_name.clone(),
         cluster_domain: args.cluster_domain.trim_matches('.').to_owned(),
         extensions: args.extensions,
+        manages_data_planes: false,
     };
     let answer = match (args.from_cluster, &args.kube) {
         (true, kube) => answer_for_cluster(kube, &sources, settings).await?,
@@ -118,7 +120,7 @@ pub async fn run(args: &TranslateArgs) -> Result<u8, Failure> {
                 "--namespace, --context and --kubeconfig need --from-cluster",
             ));
         }
-        (false, _) => answer_for(&sources, &settings).map_err(build_input_failure)?,
+        (false, _) => check_and_answer(&sources, &settings).map_err(build_input_failure)?,
     };
     let text = render(&answer, args.output)?;
     // A closed pipe is the reader's decision.
@@ -135,8 +137,7 @@ async fn answer_for_cluster(
     sources: &[Source],
     given: Settings,
 ) -> Result<Answer, Failure> {
-    let (manifests, errors): (Vec<_>, Vec<_>) = sources.iter().map(input::objects).unzip();
-    let (manifests, errors) = (manifests.concat(), errors.concat());
+    let (manifests, errors) = parse_and_check(sources);
     if !errors.is_empty() {
         return Err(build_input_failure(errors));
     }
@@ -173,19 +174,45 @@ async fn answer_for_cluster(
             installed.cluster_domain,
         ),
         extensions: choose(given.extensions, default.extensions, installed.extensions),
+        manages_data_planes: installed.manages_data_planes,
     };
     answer::answer(input.objects, &settings).map_err(build_input_failure)
 }
 
-/// The answer for texts, or every place that could not be read.
+fn parse_all(sources: &[Source]) -> (Vec<Found>, Vec<String>) {
+    let (found, errors): (Vec<_>, Vec<_>) = sources.iter().map(input::objects).unzip();
+    (found.into_iter().flatten().collect(), errors.concat())
+}
+
+/// Returns the objects that the API server would take, and the errors and faults of the rest.
+fn parse_and_check(sources: &[Source]) -> (Vec<Found>, Vec<String>) {
+    let (mut found, mut errors) = parse_all(sources);
+    found.retain(|object| {
+        let faults = schema::find_faults(object);
+        let is_sound = faults.is_empty();
+        errors.extend(faults);
+        is_sound
+    });
+    (found, errors)
+}
+
+/// The command's answer for texts, or every place that could not be read or that the API server would refuse.
+pub fn check_and_answer(sources: &[Source], settings: &Settings) -> Result<Answer, Vec<String>> {
+    let (found, errors) = parse_and_check(sources);
+    answer_for_objects(found, errors, settings)
+}
+
+/// The operator's answer for texts, whatever the API server would say of them, or every place that could not be read.
 pub fn answer_for(sources: &[Source], settings: &Settings) -> Result<Answer, Vec<String>> {
-    let mut found = Vec::new();
-    let mut errors = Vec::new();
-    for source in sources {
-        let (objects, wrong) = input::objects(source);
-        found.extend(objects);
-        errors.extend(wrong);
-    }
+    let (found, errors) = parse_all(sources);
+    answer_for_objects(found, errors, settings)
+}
+
+fn answer_for_objects(
+    found: Vec<Found>,
+    mut errors: Vec<String>,
+    settings: &Settings,
+) -> Result<Answer, Vec<String>> {
     if found.is_empty() && errors.is_empty() {
         // A wrong folder must not look like a success.
         return Err(vec!["the input holds no Kubernetes object".to_owned()]);

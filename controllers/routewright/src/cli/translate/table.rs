@@ -39,6 +39,10 @@ pub(super) fn render(answer: &Answer) -> String {
             of("HTTPRoute").flat_map(|route| format_parents(route, &answer.controller)),
         ),
         render_table(
+            "LIMITED PARENT LIMIT",
+            of("HTTPRoute").flat_map(|route| format_limits(route, &answer.controller)),
+        ),
+        render_table(
             "TYKOASAPIDEFINITION ACCEPTED MESSAGE",
             of("TykOasApiDefinition").map(|one| format_condition(one, "Accepted")),
         ),
@@ -66,7 +70,7 @@ fn format_api(api: &Api) -> Vec<String> {
         api.host.clone().unwrap_or_else(|| "*".to_owned()),
         api.path.clone(),
         match (api.methods.len(), api.role) {
-            (8, _) | (_, Some("dispatcher" | "guard")) => "all".to_owned(),
+            (8, _) | (_, Some("dispatcher" | "forwarder" | "guard")) => "all".to_owned(),
             _ => api.methods.join(","),
         },
         match api.role {
@@ -129,6 +133,17 @@ fn format_parents(route: &Value, controller: &str) -> impl Iterator<Item = Vec<S
         let parent = format_parent(parent, route);
         vec![format_name(route), parent, shown, resolved.short(), message]
     })
+}
+
+fn format_limits(route: &Value, controller: &str) -> Vec<Vec<String>> {
+    let mut rows = Vec::new();
+    let parents = read_items(route.get("status"), "parents");
+    for parent in parents.filter(|parent| read_text(parent, "controllerName") == controller) {
+        let message = find_condition(Some(parent), routewright_tyk::model::LIMITED).message;
+        let row = |limit: &str| vec![format_name(route), format_parent(parent, route), limit.to_owned()];
+        rows.extend(message.split_terminator("; ").map(row));
+    }
+    rows
 }
 
 fn format_condition(object: &Value, type_: &str) -> Vec<String> {

@@ -67,6 +67,7 @@ fn connection(context: &Key) -> Connection {
         mode: Mode::OpenSource,
         context: context.clone(),
         fingerprint: Fingerprint("f".to_owned()),
+        fleet: Default::default(),
     }
 }
 

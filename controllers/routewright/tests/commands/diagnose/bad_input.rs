@@ -5,8 +5,10 @@ use fake_apiserver::{Fault, Matcher, Times};
 use super::terminal::{Printed, Terminal};
 use crate::tyk_objects::route;
 
-const COMMANDS: [&str; 7] = [
+const COMMANDS: [&str; 9] = [
     "status",
+    "why shop/r",
+    "why http://a.example.com/",
     "why route/r -n shop",
     "check",
     "graph",
@@ -84,7 +86,7 @@ async fn an_unknown_object_or_a_wrong_word_is_named() {
         ),
         ("why pod/a", 2, &["unknown kind \"pod\"", "httproute"]),
         ("why shop", 2, &["not KIND/NAME"]),
-        ("why route/shop/r", 2, &["\"shop/r\"", "--namespace"]),
+        ("why route/shop/r/x", 2, &["\"r/x\"", "NAMESPACE/NAME"]),
         ("status -n ../x", 2, &["--namespace", "lower-case"]),
         ("graph -o png", 2, &["mermaid, dot, svg"]),
         ("collect -f taken.tar.gz", 1, &["taken.tar.gz", "exists"]),

@@ -353,7 +353,7 @@ async fn graph_connects_class_gateway_route_apis_and_backend() {
             "n3[\"HTTPRoute<br/>shop/lost<br/>NoStatus\"]:::warning",
             "n4[\"HTTPRoute<br/>shop/r1\"]:::ok",
             "n5[\"Tyk<br/>shop/r1<br/>1 API\"]:::plain",
-            "n6[\"Service<br/>shop/web\"]:::plain",
+            "n6[\"Service<br/>shop/web<br/>NoEndpoints\"]:::warning",
             "n0 --> n1",
             "n1 --> n4",
             "n2 --> n3",
@@ -525,7 +525,6 @@ async fn cleanup_changes_nothing_until_it_is_confirmed() {
         "DELETE 2 APIs from the Tyk of OperatorContext tyk/main, which stops the traffic of 2 HTTPRoutes",
         "remove the finalizer from 2 HTTPRoutes",
         "clear the status of 2 HTTPRoutes, 1 Gateway and 1 GatewayClass",
-        "0 GarageBuckets",
     ];
     terminal
         .run("cleanup --tyk --garage --dry-run --yes")

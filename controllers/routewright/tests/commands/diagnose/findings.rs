@@ -26,6 +26,14 @@ async fn add_front(terminal: &Terminal, version: &'static str) {
             if path == "/version" || path.ends_with("/proxy/hello") {
                 return axum::Json(json!({"gitVersion": version, "version": "v5.14.0"})).into_response();
             }
+            if path.ends_with("/proxy/config") {
+                let configuration = json!({
+                    "enable_custom_domains": false, "http_server_options": {"enable_strict_routes": true, "enable_websockets": false},
+                    "use_db_app_configs": true, "control_api_port": 0, "disable_ports_whitelist": false,
+                    "security": {"private_certificate_encoding_secret": ""},
+                });
+                return axum::Json(configuration).into_response();
+            }
             if path.contains("/proxy/tyk/") {
                 let absent = axum::Json(json!({"status": "error", "message": "API not found"}));
                 return (http::StatusCode::NOT_FOUND, absent).into_response();
@@ -131,6 +139,36 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "2 open-source gateways run",
     ];
     terminal.run("check --pre").await.has(1, &parts);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_reads_the_configuration_of_tyk_only_if_every_pod_shows_it() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let selector = json!({"spec": {"selector": {"app.kubernetes.io/name": "gateway"}}});
+    terminal.server.edit("Service", "tyk", "gateway", selector);
+    let declared = json!({"spec": {"gateway": {"websockets": true, "hopPort": 9000}}});
+    terminal.server.edit("OperatorContext", "tyk", "main", declared);
+    let env = json!([{"name": "TYK_GW_ENABLECONFIGINSPECTION", "value": "true"}]);
+    terminal.add_pod("gateway-1", "gateway", env);
+    let parts = [
+        "✗ enable_custom_domains of tyk/gateway: SettingDisabled",
+        "✓ enable_strict_routes of tyk/gateway",
+        "✗ enable_websockets of tyk/gateway: SettingDisabled",
+        "✗ use_db_app_configs of tyk/gateway: SettingEnabled",
+        "✗ ports_whitelist of tyk/gateway: SettingMissing",
+        "! control_api_port of tyk/gateway: SettingMissing",
+        "! private_certificate_encoding_secret of tyk/gateway: SettingMissing",
+    ];
+    terminal.run("check --pre").await.has(1, &parts);
+    // When one Pod would pass the request to a route, then the command does not ask
+    terminal.add_pod("gateway-2", "gateway", json!([]));
+    let parts = [
+        "? enable_custom_domains of tyk/gateway",
+        "TYK_GW_ENABLECONFIGINSPECTION=true",
+    ];
+    terminal.run("check --pre").await.has(0, &parts);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,4 +6,5 @@ mod commands;
 mod findings;
 mod probes;
 mod reasons;
+mod targets;
 mod terminal;

@@ -382,13 +382,15 @@ async fn traces_are_encrypted_for_a_collector_with_a_private_certificate() {
         .tls_config(ServerTlsConfig::new().identity(identity))
         .unwrap();
     let collector = Collector::default();
-    let endpoint = format!("https://{}", collector.listen_as(nowhere(), server));
+    let collector_address = collector.listen_as(nowhere(), server);
     let trusted = folder.file("ca.pem", &signed.cert.pem()).display().to_string();
-    for (variable, sent) in [
-        (None, false),
-        (Some("EXTRA_CA_FILE"), true),
-        (Some("OTEL_EXPORTER_OTLP_CERTIFICATE"), true),
+    for (scheme, variable, sent) in [
+        ("https://", None, false),
+        ("https://", Some("EXTRA_CA_FILE"), true),
+        ("https://", Some("OTEL_EXPORTER_OTLP_CERTIFICATE"), true),
+        ("", Some("EXTRA_CA_FILE"), true),
     ] {
+        let endpoint = format!("{scheme}{collector_address}");
         let server = cluster(nowhere());
         let address = on_a_socket(&server).await;
         let mut variables = vec![("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint.as_str())];
@@ -397,7 +399,11 @@ async fn traces_are_encrypted_for_a_collector_with_a_private_certificate() {
         exposed(&server).await;
         let (code, log) = operator.terminate();
         assert_eq!(code, Some(0), "{log}");
-        assert_eq!(!collector.reconciles().is_empty(), sent, "{variable:?}\n{log}");
+        assert_eq!(
+            !collector.reconciles().is_empty(),
+            sent,
+            "{endpoint} {variable:?}\n{log}"
+        );
         collector.0.lock().unwrap().spans.clear();
     }
 }

@@ -2,6 +2,8 @@
 //! program prints, tables and documents, what it says on standard error, and its exit code.
 //! `UPDATE_GOLDEN=1 cargo test -p routewright --test pure translate` writes them anew.
 
+mod saved;
+
 use std::{
     fmt::Write as _,
     fs,
@@ -10,7 +12,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use routewright::cli::translate::{Output, answer_for, input::Source, render};
+use routewright::cli::translate::{Output, answer_for, check_and_answer, input::Source, render};
 use routewright_tyk::Settings;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -71,7 +73,7 @@ fn sources(story: &Path, pair: &Pair) -> Vec<Source> {
 /// Renders the exit code and the output of a story.
 fn told(sources: &[Source], pair: &Pair) -> String {
     let mut text = String::new();
-    match answer_for(sources, &Settings::default()) {
+    match check_and_answer(sources, &Settings::default()) {
         Err(errors) => {
             text.push_str("exit code 2\n\n=== standard error\n");
             errors.iter().for_each(|error| writeln!(text, "{error}").unwrap());
@@ -190,7 +192,7 @@ fn the_order_of_files_and_documents_changes_nothing() {
 }
 
 /// Runs the program: exit code, standard output, standard error.
-fn program(words: &[&str], input: Option<&str>) -> (i32, String, String) {
+fn program(words: &[&str], input: Option<&[u8]>) -> (i32, String, String) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_routewright"))
         .args(words)
         .env_clear()
@@ -201,7 +203,7 @@ fn program(words: &[&str], input: Option<&str>) -> (i32, String, String) {
         .unwrap();
     let mut pipe = child.stdin.take().unwrap();
     let text = input.unwrap_or_default().to_owned();
-    let writer = std::thread::spawn(move || drop(pipe.write_all(text.as_bytes())));
+    let writer = std::thread::spawn(move || drop(pipe.write_all(&text)));
     let out = child.wait_with_output().unwrap();
     writer.join().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -231,7 +233,7 @@ fn the_program_reads_folders_files_and_standard_input_alike() {
     let both = ["platform.yaml", "shop.yaml"]
         .map(|name| fs::read_to_string(file(name)).unwrap())
         .join("\n---\n");
-    let (code, by_pipe, _) = program(&["translate", "-f", "-"], Some(&both));
+    let (code, by_pipe, _) = program(&["translate", "-f", "-"], Some(both.as_bytes()));
     assert_eq!((code, &by_pipe), (0, &by_folder));
     // And JSON says the same as YAML
     let (code, json, _) = program(&["translate", "-f", &shown, "-o", "json"], None);
@@ -268,7 +270,7 @@ fn exit_codes_are_those_of_the_help() {
         errors.starts_with("routewright: /nonexistent/x.yaml: "),
         "{errors}"
     );
-    let (code, _, errors) = program(&["translate", "-f", "-"], Some("# nothing\n---\n"));
+    let (code, _, errors) = program(&["translate", "-f", "-"], Some(b"# nothing\n---\n"));
     assert_eq!(
         (code, errors.as_str()),
         (2, "routewright: the input holds no Kubernetes object\n")

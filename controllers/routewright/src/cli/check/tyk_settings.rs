@@ -1,0 +1,214 @@
+//! Checks the settings of Tyk's gateways that routes depend on. Pure.
+
+use routewright_tyk::objects::Key;
+use serde_json::Value;
+
+use crate::cli::{
+    diagnosis::{
+        link::Link,
+        operator::{find_variable, format_selector, is_true},
+    },
+    snapshot::{Fields, Query, Snapshot, kinds, parse_service_url},
+};
+
+/// Bounds the answer of the API server.
+const MAX_PODS: u32 = 50;
+
+/// Makes a gateway show its configuration.
+const INSPECTION: &str = "TYK_GW_ENABLECONFIGINSPECTION";
+
+/// A setting that must be true: its path, its variable, and the consequence if it is not.
+type Switch = (&'static str, &'static str, &'static str);
+
+const REQUIRED: [Switch; 2] = [
+    (
+        "enable_custom_domains",
+        "TYK_GW_ENABLECUSTOMDOMAINS",
+        "Tyk ignores the hostnames of routes",
+    ),
+    (
+        "http_server_options.enable_strict_routes",
+        "TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES",
+        "the path /orders also matches /orders-archive",
+    ),
+];
+
+/// The switches that a context declares, by their field in `spec.gateway`.
+const DECLARED: [(&str, Switch); 2] = [
+    (
+        "rawHeaderNames",
+        (
+            "ignore_canonical_mime_header_key",
+            "TYK_GW_IGNORECANONICALMIMEHEADERKEY",
+            "`add` in a header modifier replaces the header",
+        ),
+    ),
+    (
+        "websockets",
+        (
+            "http_server_options.enable_websockets",
+            "TYK_GW_HTTPSERVEROPTIONS_ENABLEWEBSOCKETS",
+            "Tyk drops the upgrade to a WebSocket",
+        ),
+    ),
+];
+
+/// Reads the configuration of an open-source gateway that shows it, or else the environment of a gateway's Pod.
+/// `gateway_url` is the URL of an open-source gateway that accepts the credential, or empty.
+pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &str) -> Vec<Link> {
+    let spec = snapshot
+        .get(kinds::CONTEXT, context)
+        .map_or(&Value::Null, |found| found.at("spec"));
+    let service = Some(spec.at("dataPlane.serviceRef").target(&context.namespace))
+        .filter(|key| !key.name.is_empty())
+        .or(parse_service_url(gateway_url).map(|(key, _)| key));
+    let unknown = |why: String| vec![Link::unknown(format!("Settings of the Tyk of {context}"), why)];
+    let Some(service) = service else {
+        return unknown("the context names no Service of the gateways".to_owned());
+    };
+    let pods = snapshot.get(kinds::SERVICE, &service).and_then(|found| {
+        match format_selector(found.at("spec.selector")) {
+            selector if selector.is_empty() => Ok(&[][..]),
+            selector => snapshot.select(
+                kinds::POD,
+                &service.namespace,
+                (&selector, "status.phase=Running"),
+                Some(MAX_PODS),
+            ),
+        }
+    });
+    let (pod, pods) = match pods {
+        Ok(pods @ [pod, ..]) => (pod, pods),
+        Ok([]) => return unknown(format!("Service {service} selects no running Pod")),
+        Err(gap) => return unknown(format!("Service {service}: {gap}")),
+    };
+    let is_open_source = !gateway_url.is_empty();
+    // Without the variable, a route may serve the path of the configuration, and its backend would get the credential.
+    let is_shown = is_open_source && pods.iter().all(|pod| read_switch(pod, INSPECTION) == Some(true));
+    let (configuration, mut links) =
+        match is_shown.then(|| snapshot.ask(Query::TykConfiguration(context.clone()))) {
+            Some(Ok(configuration)) => (configuration, Vec::new()),
+            Some(Err(gap)) => (&Value::Null, unknown(format!("from this machine: {gap}"))),
+            None => (&Value::Null, Vec::new()),
+        };
+    let declared = DECLARED
+        .into_iter()
+        .filter(|(field, _)| *spec.at("gateway").at(field) == true);
+    for switch @ (path, variable, _) in REQUIRED.into_iter().chain(declared.map(|(_, switch)| switch)) {
+        let value = configuration
+            .at(path)
+            .as_bool()
+            .or_else(|| read_switch(pod, variable));
+        links.push(judge_switch(switch, value, &service, is_open_source));
+    }
+    links.extend(judge_configuration(
+        configuration,
+        spec.at("gateway.hopPort").as_u64(),
+        &service,
+    ));
+    if pods.len() > 1 && is_open_source {
+        let message = format!(
+            "{} open-source gateways run, and each write reaches only one",
+            pods.len()
+        );
+        let link = Link::warning(format!("Service {service}"), "SeveralReplicas", message);
+        links.push(link.with_remedy("Mount one shared volume at app_path, or run one replica."));
+    }
+    links
+}
+
+fn read_switch(pod: &Value, variable: &str) -> Option<bool> {
+    let mut containers = pod.items("spec.containers").iter();
+    containers
+        .find_map(|container| find_variable(container, variable))
+        .map(is_true)
+}
+
+fn judge_switch(
+    (path, variable, consequence): Switch,
+    value: Option<bool>,
+    service: &Key,
+    can_show: bool,
+) -> Link {
+    let subject = format!("{} of {service}", path.trim_start_matches("http_server_options."));
+    match value {
+        Some(true) => Link::ok(subject, "true"),
+        Some(false) => Link::broken(subject, "SettingDisabled", consequence)
+            .with_remedy(format!("Set {variable}=true on the Tyk gateway.")),
+        None => {
+            let mut remedy =
+                format!("Check that Tyk's configuration file sets it to true. Otherwise {consequence}.");
+            if can_show {
+                remedy.push_str(&format!(
+                    " With {INSPECTION}=true on the gateway, this command reads the value."
+                ));
+            }
+            Link::unknown(subject, format!("the Pod does not set {variable}")).with_remedy(remedy)
+        }
+    }
+}
+
+/// Names the other settings that a gateway's configuration shows to be wrong.
+fn judge_configuration(configuration: &Value, hop_port: Option<u64>, service: &Key) -> Vec<Link> {
+    let subject = |setting: &str| format!("{setting} of {service}");
+    let mut links = Vec::new();
+    if *configuration.at("use_db_app_configs") == true {
+        let message = "the gateway takes its APIs from a Dashboard, and refuses writes";
+        let link = Link::broken(subject("use_db_app_configs"), "SettingEnabled", message);
+        links.push(link.with_remedy("Connect the OperatorContext to the Dashboard, with mode: pro."));
+    }
+    if let Some(port) = hop_port.filter(|port| is_port_refused(configuration, *port)) {
+        let message = format!("Tyk does not open port {port}, the hopPort of the context");
+        let link = Link::broken(subject("ports_whitelist"), "SettingMissing", message);
+        links.push(link.with_remedy(format!(
+            "Add {port} to ports_whitelist.http.ports of the Tyk gateway."
+        )));
+    }
+    let port = configuration.at("control_api_port");
+    if *port == 0 || (port.is_number() && port == configuration.at("listen_port")) {
+        let message = "every client of the routes reaches the gateway's API";
+        let link = Link::warning(subject("control_api_port"), "SettingMissing", message);
+        links.push(
+            link.with_remedy(
+                "Set TYK_GW_CONTROLAPIPORT to a port of its own, and use it in the context's url.",
+            ),
+        );
+    }
+    if *configuration.at("security.private_certificate_encoding_secret") == "" {
+        let message = "a change of the gateway's secret makes the keys of all stored certificates unreadable";
+        let link = Link::warning(
+            subject("private_certificate_encoding_secret"),
+            "SettingMissing",
+            message,
+        );
+        links.push(link.with_remedy(
+            "Set TYK_GW_SECURITY_PRIVATECERTIFICATEENCODINGSECRET to the gateway's present secret.",
+        ));
+    }
+    links
+}
+
+fn is_port_refused(configuration: &Value, port: u64) -> bool {
+    let allowed = configuration.at("ports_whitelist.http");
+    let covers = |range: &Value| (range.at("from").as_u64()..=range.at("to").as_u64()).contains(&Some(port));
+    *configuration.at("disable_ports_whitelist") == false
+        && !allowed.items("ports").iter().any(|one| *one == port)
+        && !allowed.items("ranges").iter().any(covers)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_port_is_refused_only_by_a_whitelist_that_lacks_it() {
+        let allowed = json!({"http": {"ports": [80], "ranges": [{"from": 9000, "to": 9001}]}});
+        let mut configuration = json!({"disable_ports_whitelist": false, "ports_whitelist": allowed});
+        let refused = [80, 8999, 9000, 9001, 9002].map(|port| is_port_refused(&configuration, port));
+        assert_eq!(refused, [false, true, false, false, true]);
+        configuration["disable_ports_whitelist"] = json!(true);
+        assert!(!is_port_refused(&configuration, 1) && !is_port_refused(&Value::Null, 1));
+    }
+}

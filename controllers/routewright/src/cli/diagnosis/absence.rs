@@ -1,0 +1,58 @@
+//! Explains an empty result: a cluster without the operator's Deployment, or a namespace that does not exist.
+
+use jiff::{SignedDuration, Timestamp};
+use routewright_tyk::objects::Key;
+use serde_json::Value;
+
+use super::link::Link;
+use crate::cli::snapshot::{Fields, Gap, Query, Snapshot, kinds};
+
+/// The Lease of an operator that runs without `--instance`.
+const LEASE: &str = "metadata.name=routewright-leader";
+/// Far more than a leader leaves between two renewals, so that the clocks may differ.
+const MAX_AGE: SignedDuration = SignedDuration::from_secs(60);
+const MAX_LEASES: u32 = 20;
+
+/// Tells an operator that runs as a plain process from a missing one. Only a Lease can: statuses outlast their writer.
+pub fn report_no_deployment(snapshot: &Snapshot) -> Link {
+    let leases = snapshot.select(kinds::LEASE, "", ("", LEASE), Some(MAX_LEASES));
+    let read_time = |time: &Value| time.as_str()?.parse::<Timestamp>().ok();
+    let now = snapshot.ask(Query::Time).ok().and_then(read_time);
+    let is_held = |lease: &&Value| {
+        let times = now.zip(read_time(lease.at("spec.renewTime")));
+        !lease.text("spec.holderIdentity").is_empty()
+            && times.is_some_and(|(now, renewed)| now.duration_since(renewed).abs() < MAX_AGE)
+    };
+    match leases.unwrap_or_default().iter().find(is_held) {
+        Some(lease) => {
+            let message = format!(
+                "no Deployment was found, but a process holds the {}; its flags and its log are not checked",
+                lease.title()
+            );
+            Link::warning("Operator", "NoDeployment", message)
+        }
+        None => Link::broken(
+            "Operator",
+            "NotInstalled",
+            "no Deployment of Routewright was found, and no leader",
+        )
+        .with_remedy(
+            "Install Routewright, or choose another --context. This command checks the cluster first:",
+        )
+        .with_command("routewright check --pre".to_owned()),
+    }
+}
+
+/// Returns a warning if a namespace is known not to exist.
+pub fn check_namespace(snapshot: &Snapshot, name: &str) -> Option<Link> {
+    let is_missing =
+        !name.is_empty() && snapshot.get(kinds::NAMESPACE, &Key::cluster(name)) == Err(Gap::NotFound);
+    is_missing.then(|| {
+        Link::warning(
+            format!("Namespace {name}"),
+            "NotFound",
+            "the namespace does not exist",
+        )
+        .with_remedy("Correct --namespace, or choose another --context.")
+    })
+}

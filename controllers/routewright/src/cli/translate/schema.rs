@@ -1,0 +1,232 @@
+//! Finds what the API server would refuse in a manifest, before the operator's tolerant decoders pass over it: a wrong
+//! version, a misspelt kind or field, a wrong type, a missing field. Messages never quote a value. Pure.
+
+use std::sync::LazyLock;
+
+use gateway_api::{
+    gatewayclasses::GatewayClassSpec, gateways::GatewaySpec, httproutes::HttpRouteSpec,
+    listenersets::ListenerSetSpec, referencegrants::ReferenceGrantSpec,
+};
+use k8s_openapi::{
+    api::{
+        core::v1::{ConfigMap, Namespace, Secret, Service},
+        discovery::v1::EndpointSlice,
+        networking::v1::IngressClass,
+    },
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
+use kube::CustomResourceExt;
+use routewright_crds::{
+    GarageBucket, GarageCluster, GarageReferenceGrant,
+    tyk::{OperatorContext, TykOasApiDefinition},
+};
+use routewright_tyk::objects::Kind;
+use schemars::{JsonSchema, generate::SchemaSettings};
+use serde_json::{Value, json};
+
+use super::input::Found;
+use crate::cli::{
+    nearest::{find_nearest, measure_typo},
+    snapshot::{Fields, ObjectKind, kinds},
+};
+
+/// The most faults of one object that are named.
+const MAX_FAULTS: usize = 10;
+/// The most characters of a user's name that a message repeats.
+const MAX_QUOTED: usize = 63;
+/// Kinds of Gateway API whose names are near those that are read.
+const OTHER_KINDS: [&str; 5] = ["GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute", "XListenerSet"];
+
+/// A kind that the command reads.
+struct KnownKind {
+    kind: ObjectKind,
+    /// The OpenAPI schema of the whole object.
+    schema: Value,
+    /// Another operator's CRD of this kind has more fields.
+    is_subset: bool,
+}
+
+fn describe<T: JsonSchema>() -> Value {
+    let settings = SchemaSettings::openapi3().with(|settings| settings.inline_subschemas = true);
+    settings.into_generator().into_root_schema_for::<T>().to_value()
+}
+
+impl KnownKind {
+    fn built_in<T: JsonSchema>(kind: ObjectKind) -> Self {
+        Self {
+            kind,
+            schema: describe::<T>(),
+            is_subset: false,
+        }
+    }
+
+    fn with_spec(kind: ObjectKind, spec: &Value, is_subset: bool) -> Self {
+        let fields = json!({"apiVersion": {}, "kind": {}, "metadata": describe::<ObjectMeta>(), "spec": spec, "status": {}});
+        Self {
+            kind,
+            schema: json!({ "properties": fields }),
+            is_subset,
+        }
+    }
+
+    fn standard<Spec: JsonSchema>(kind: ObjectKind) -> Self {
+        Self::with_spec(kind, &describe::<Spec>(), false)
+    }
+
+    fn own<K: CustomResourceExt>(kind: ObjectKind) -> Self {
+        let crd = serde_json::to_value(K::crd()).unwrap_or_default();
+        let spec = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec");
+        Self::with_spec(kind, spec.unwrap_or_default(), true)
+    }
+
+    fn is_read(&self, api_version: &str, name: &str) -> bool {
+        name == self.kind.name
+            && (api_version == self.kind.api_version || Kind::of(api_version, name).is_some())
+    }
+
+    /// Returns the correction for an `apiVersion` and `kind` that are probably meant as this kind.
+    fn correct(&self, api_version: &str, name: &str) -> Option<String> {
+        let (group, _) = api_version.rsplit_once('/').unwrap_or_default();
+        let (wanted, own_group) = (self.kind.name, self.kind.group());
+        let is_near = strsim::osa_distance(&quote(group), own_group) <= own_group.len() / 5;
+        let has_group = is_near || (!group.is_empty() && own_group.ends_with(group));
+        if name == wanted && (has_group || group.is_empty()) {
+            let right = self.kind.api_version;
+            return Some(format!(
+                "apiVersion: {} is not read; use {right}",
+                quote(api_version)
+            ));
+        }
+        (has_group && !OTHER_KINDS.contains(&name) && measure_typo(name, wanted).is_some())
+            .then(|| format!("kind: is unknown; did you mean {wanted}?"))
+    }
+}
+
+static KNOWN: LazyLock<Vec<KnownKind>> = LazyLock::new(|| {
+    vec![
+        KnownKind::standard::<GatewayClassSpec>(kinds::GATEWAY_CLASS),
+        KnownKind::standard::<GatewaySpec>(kinds::GATEWAY),
+        KnownKind::standard::<ListenerSetSpec>(kinds::LISTENER_SET),
+        KnownKind::standard::<HttpRouteSpec>(kinds::ROUTE),
+        KnownKind::standard::<ReferenceGrantSpec>(kinds::GRANT),
+        KnownKind::own::<OperatorContext>(kinds::CONTEXT),
+        KnownKind::own::<TykOasApiDefinition>(kinds::DEFINITION),
+        KnownKind::own::<GarageBucket>(kinds::BUCKET),
+        KnownKind::own::<GarageCluster>(kinds::GARAGE_CLUSTER),
+        KnownKind::own::<GarageReferenceGrant>(kinds::GARAGE_GRANT),
+        KnownKind::built_in::<Service>(kinds::SERVICE),
+        KnownKind::built_in::<EndpointSlice>(kinds::ENDPOINT_SLICE),
+        KnownKind::built_in::<Secret>(kinds::SECRET),
+        KnownKind::built_in::<ConfigMap>(kinds::CONFIG_MAP),
+        KnownKind::built_in::<Namespace>(kinds::NAMESPACE),
+        KnownKind::built_in::<IngressClass>(kinds::INGRESS_CLASS),
+    ]
+});
+
+fn quote(text: &str) -> String {
+    text.chars()
+        .take(MAX_QUOTED)
+        .flat_map(char::escape_debug)
+        .collect()
+}
+
+/// Returns the faults of an object, each with its position.
+pub(super) fn find_faults(Found { place, value }: &Found) -> Vec<String> {
+    let (api_version, name) = (value.text("apiVersion"), value.text("kind"));
+    let mut faults = Vec::new();
+    match KNOWN.iter().find(|known| known.is_read(api_version, name)) {
+        Some(known) => known.check(value, &known.schema, "", &mut faults),
+        // The decoder names these.
+        None if api_version.is_empty() || name.is_empty() => {}
+        None => faults.extend(KNOWN.iter().find_map(|known| known.correct(api_version, name))),
+    }
+    let title = format!("{} {}", quote(name), quote(&value.key().to_string()));
+    let faults = faults.into_iter().take(MAX_FAULTS);
+    faults.map(|fault| format!("{place}: {title}: {fault}")).collect()
+}
+
+/// Describes a value of the wrong type.
+fn check_type(value: &Value, schema: &Value) -> Option<&'static str> {
+    if schema.get("x-kubernetes-int-or-string").is_some() || schema.text("format") == "int-or-string" {
+        return None;
+    }
+    match (schema.text("type"), value) {
+        ("integer", Value::Number(number)) => number
+            .is_f64()
+            .then_some("must be a whole number, without a decimal point"),
+        ("integer" | "number", Value::String(_)) => {
+            Some("must be a number, but is a text; remove the quotes")
+        }
+        ("integer", _) => Some("must be a whole number"),
+        ("boolean", Value::String(_)) => Some("must be true or false, but is a text; remove the quotes"),
+        ("boolean", _) if !value.is_boolean() => Some("must be true or false"),
+        ("string", Value::Number(_) | Value::Bool(_)) => Some("must be a text; put it in quotes"),
+        ("string", _) if !value.is_string() => Some("must be a text"),
+        ("array", _) if !value.is_array() => Some("must be a list; begin each item with a dash"),
+        ("object", _) if !value.is_object() => Some("must be an object"),
+        _ => None,
+    }
+}
+
+/// Whether a schema has a field of this name at any depth.
+fn declares(schema: &Value, name: &str) -> bool {
+    let fields = schema.get("items").unwrap_or(schema).get("properties");
+    let mut fields = fields.and_then(Value::as_object).into_iter().flatten();
+    fields.any(|(known, below)| known == name || declares(below, name))
+}
+
+impl KnownKind {
+    fn check(&self, value: &Value, schema: &Value, path: &str, faults: &mut Vec<String>) {
+        if value.is_null() || faults.len() >= MAX_FAULTS || path == "status" {
+            return;
+        }
+        if let Some(fault) = check_type(value, schema) {
+            return faults.push(format!("{path}: {fault}"));
+        }
+        if let (Some(items), Some(of)) = (value.as_array(), schema.get("items")) {
+            for (index, item) in items.iter().enumerate() {
+                self.check(item, of, &format!("{path}[{index}]"), faults);
+            }
+        }
+        let Some(given) = value.as_object() else { return };
+        let below = |name: &str| match path {
+            "" => quote(name),
+            _ => format!("{path}.{}", quote(name)),
+        };
+        let (declared, mut misspelt) = (schema.at("properties"), Vec::new());
+        let names = || {
+            declared
+                .as_object()
+                .into_iter()
+                .flatten()
+                .map(|(name, _)| name.as_str())
+        };
+        for (name, field) in given {
+            if let Some(of) = declared.get(name).or(schema.get("additionalProperties")) {
+                self.check(field, of, &below(name), faults);
+            } else if let Some(meant) =
+                find_nearest(name, names().filter(|known| !given.contains_key(*known)))
+            {
+                misspelt.push(meant);
+                faults.push(format!("{}: is unknown; did you mean {meant}?", below(name)));
+            } else if declared.is_object() && self.is_misplaced(path, name) {
+                faults.push(format!("{}: is unknown here; check its indentation", below(name)));
+            }
+        }
+        for name in schema.items("required").iter().filter_map(Value::as_str) {
+            let field = given.get(name).unwrap_or_default();
+            // The core group has no name, and a value may be empty.
+            let is_empty = field.is_null() || (field == "" && name.to_lowercase().ends_with("name"));
+            let has_default = declared.get(name).is_some_and(|of| of.get("default").is_some());
+            if is_empty && !has_default && name != "group" && !misspelt.contains(&name) {
+                faults.push(format!("{}: must be set", below(name)));
+            }
+        }
+    }
+
+    /// Whether an unknown field is a mistake. Otherwise it may be of a newer version or of another operator.
+    fn is_misplaced(&self, path: &str, name: &str) -> bool {
+        matches!(path, "" | "metadata")
+            || (!self.is_subset && declares(self.schema.at("properties.spec"), name))
+    }
+}

@@ -10,6 +10,13 @@ metadata:
 spec:
   secretRef:
     name: tyk-operator-conf # from Tyk's chart, or from connection.yaml
+  # CHANGE ME: remove what your Tyk gateways do not set. With ../tyk-oss.values, they set all of it.
+  gateway:
+    rawHeaderNames: true
+    websockets: true
+    javascript: true
+    hopPort: 9099
+    readinessMarker: true
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass

@@ -62,6 +62,12 @@
   annotations:
     summary: Keys vanished from Garage and were replaced within the last hour
     description: The Secrets hold new credentials. Clients that still use the old ones are refused.
+- alert: RoutewrightKeysLeft
+  expr: sum(increase(routewright_garage_keys_left_total[1h]) and on (job, instance) $release) > 0
+  labels: {severity: warning}
+  annotations:
+    summary: Keys of deleted GarageKeys may still be valid in Garage
+    description: The operator's log names each key under the reason LeftInGarage.
 - alert: RoutewrightQueueGrows
   expr: max(workqueue_depth and on (job, instance) $release) by (controller) > 100
   for: 15m
@@ -98,6 +104,13 @@
   annotations:
     summary: "{{ $value }} connections to Tyk ({{ $labels.mode }}) do not work"
     description: Changes of routes wait, although no GatewayClass reports a failure. The log names the OperatorContext and quotes the answer.
+- alert: RoutewrightTykReplicaOutOfSync
+  expr: max(routewright_tyk_replicas{state!="in_sync"} and on (job, instance) $release) by (tyk_namespace, tyk_pod) > 0
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: "The Pod {{ $labels.tyk_namespace }}/{{ $labels.tyk_pod }} of Tyk lacks routes or does not answer"
+    description: If the Pod is ready, some requests get wrong answers. The condition routewright.dev/ReplicasInSync of the Gateway gives the cause.
 - alert: RoutewrightTykTroubled
   expr: max(routewright_tyk_apis{state="troubled"} and on (job, instance) $release) by (mode) > 0
   for: 30m

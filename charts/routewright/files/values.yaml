@@ -43,6 +43,18 @@ tyk:
   cleanupOnUninstall: true
   # That Job leaves the APIs in Tyk: Tyk goes on serving them, and no operator follows their routes.
   keepApis: false
+  managed:
+    # Run a Tyk for each Gateway of the class `tyk.managed.className`. Implies `tyk.enabled`, `crds.tyk.enabled`, and all
+    # extensions unless `tyk.extensions` lists some. Lets the operator write Deployments, Services and Secrets in all namespaces.
+    enabled: false
+    # Name of the GatewayClass that the chart creates, with its OperatorContext; none when empty.
+    className: tyk-managed
+    # Namespaces whose Gateways may be of that class; all when empty.
+    gatewayNamespaces: []
+    # Pods of Tyk for each Gateway; 0 leaves the number to an autoscaler.
+    replicas: 2
+    # Further fields of `spec.managed` in that OperatorContext, such as `image` and `serviceType`.
+    settings: {}
 
 # The tool that runs the clean-up Jobs, which are hooks. `helm`: Helm itself; a rendering without a cluster (`helm template`, kustomize) has
 # none then, since `kubectl apply` would run them with the rest. `argocd`: every rendering has them, for Argo CD alone, which runs

@@ -5,6 +5,14 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 */}}
 {{- define "routewright.defaults" -}}
 {{- include "routewright.fill" (dict "values" .Values "defaults" (.Files.Get "files/values.yaml" | fromYaml)) }}
+{{- if .Values.tyk.managed.enabled }}
+{{- $_ := set .Values.tyk "enabled" true }}
+{{- $_ := set .Values.crds.tyk "enabled" true }}
+{{- $extensions := default (list "all") .Values.tyk.extensions }}
+{{- $_ := set .Values.tyk "extensions" (ternary $extensions (append $extensions "data-planes" | uniq) (has "all" $extensions)) }}
+{{- /* The port of the API of a managed Tyk. */}}
+{{- $_ := set .Values.networkPolicy "tykPorts" (append .Values.networkPolicy.tykPorts 63096 | uniq) }}
+{{- end }}
 {{- /* A release for Tyk alone installs no CRD of Garage, but keeps those that it installed before. */}}
 {{- if eq (toString .Values.crds.garage.enabled) "" }}
 {{- $wanted := or (include "routewright.garage" .) (eq (include "routewright.whose" (dict "context" . "name" "garagebuckets.garage.rajsingh.info")) "ours") }}
@@ -451,6 +459,28 @@ spec:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [listenersets/status]
   verbs: [patch]
+{{- end }}
+{{- if .Values.tyk.managed.enabled }}
+# The objects of managed data planes. `get` finds the owner of a foreign object that has the name of one.
+- apiGroups: [""]
+  resources: [secrets, services]
+  verbs: [get, create, patch, delete]
+- apiGroups: [tyk.tyk.io]
+  resources: [operatorcontexts]
+  verbs: [create, patch, delete]
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, watch, create, patch, delete]
+# Why a Pod of a data plane does not run.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
 {{- end }}
 {{- end }}
 {{- if include "routewright.definitions" . }}

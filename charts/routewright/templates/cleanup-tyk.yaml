@@ -68,6 +68,13 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get]
+# The Pods behind the URL of an open-source gateway.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
 {{- if not .Values.tyk.clusterId }}
 # Its uid is the cluster in the owner of an API.
 - apiGroups: [""]
@@ -152,9 +159,12 @@ subjects:
 {{- $args = append $args (printf "--unless-deployed=%s" $full) }}
 {{- end }}
 {{- $args = append $args (printf "--after-pods=app.kubernetes.io/name=%s,app.kubernetes.io/instance=%s,routewright.dev/tyk=true" (include "routewright.name" .) .Release.Name) }}
-{{- $env := list (dict "name" "TYK_CONTROLLER_NAME" "value" .Values.tyk.controllerName) (dict "name" "TYK_CLUSTER_ID" "value" .Values.tyk.clusterId) (dict "name" "POD_NAMESPACE" "value" (include "routewright.namespace" .)) (dict "name" "INSTANCE" "value" .Release.Name) }}
+{{- $env := list (dict "name" "TYK_CONTROLLER_NAME" "value" .Values.tyk.controllerName) (dict "name" "TYK_CLUSTER_ID" "value" .Values.tyk.clusterId) (dict "name" "POD_NAMESPACE" "value" (include "routewright.namespace" .)) (dict "name" "INSTANCE" "value" .Release.Name) (dict "name" "CLUSTER_DOMAIN" "value" .Values.clusterDomain) }}
 {{- if .Values.tyk.extensions }}
 {{- $env = append $env (dict "name" "TYK_EXTENSIONS" "value" (join "," .Values.tyk.extensions)) }}
+{{- end }}
+{{- if .Values.tyk.managed.enabled }}
+{{- $env = append $env (dict "name" "ENABLE_TYK_MANAGED" "value" "true") }}
 {{- end }}
 {{- if or .Values.extraCA.secretName .Values.extraCA.configMapName }}
 {{- $env = append $env (dict "name" "EXTRA_CA_FILE" "value" (printf "/etc/routewright/extra-ca/%s" .Values.extraCA.key)) }}

@@ -7,6 +7,9 @@
 {{- if ne (toString .Values.tyk.definitions) "" }}
 - {name: ENABLE_TYK_DEFINITIONS, value: {{ .Values.tyk.definitions | quote }}}
 {{- end }}
+{{- if .Values.tyk.managed.enabled }}
+- {name: ENABLE_TYK_MANAGED, value: {{ .Values.tyk.managed.enabled | quote }}}
+{{- end }}
 - {name: TYK_CONTROLLER_NAME, value: {{ .Values.tyk.controllerName | quote }}}
 {{- if .Values.tyk.extensions }}
 - {name: TYK_EXTENSIONS, value: {{ join "," .Values.tyk.extensions | quote }}}

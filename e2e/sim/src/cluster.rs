@@ -337,6 +337,7 @@ pub fn act(world: &mut World, event: &Event) -> Vec<(Duration, Then)> {
         Event::LeaseDeleted { installation } => {
             let path = lease(world, *installation);
             world.ask("user", Method::DELETE, &path, "application/json", None);
+            world.excuse_hidden_holder(*installation);
             Vec::new()
         }
         Event::LeaseEdited { installation, patch } => {
@@ -505,6 +506,7 @@ fn lease(world: &World, installation: usize) -> String {
 fn edit_lease(world: &mut World, installation: usize, patch: &Value) {
     let path = lease(world, installation);
     world.merge("user", &path, patch);
+    world.excuse_hidden_holder(installation);
 }
 
 /// Takes a field out of a schema.

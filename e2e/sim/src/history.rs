@@ -261,12 +261,16 @@ pub enum Action {
         /// Number of the site.
         site: usize,
     },
+    /// Something happens to the Pods of a gateway.
+    Fleet(crate::fleet::FleetEvent),
     /// Something happens to the cluster or to an installation.
     Cluster(cluster::Event),
     /// Other software, or people outside of the cluster, do something.
     Other(others::Event),
     /// A user changes a key in Garage behind the operator's back.
     KeyEdited(crate::keys::KeyEdit),
+    /// A restore, a wrong Garage, or nodes that are behind.
+    Accident(crate::keys::Accident),
     /// A user edits a document in Tyk, counted among those that are there.
     TykEdited {
         /// Number of the site.
@@ -380,6 +384,9 @@ const WRITTEN: [&str; 9] = [
 
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
+    if seed >= crate::fleet::FIRST_FLEET_SEED {
+        return crate::fleet::write(seed);
+    }
     if seed >= crate::keys::FIRST_SEED {
         return crate::keys::write(seed);
     }
@@ -791,13 +798,6 @@ fn mood(random: &mut Random) -> Action {
 }
 
 /// The schemas of the kinds that the operator brings along.
-fn schema_of(kind: &str) -> Option<&'static Value> {
-    let crd = universe::CRDS
-        .iter()
-        .find(|crd| crd["spec"]["names"]["kind"] == kind)?;
-    Some(&crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"])
-}
-
 fn edit(random: &mut Random, user: &'static str, templates: &[Value]) -> Action {
     let target = target(random, templates, &USER_KINDS);
     edit_of(random, user, templates, target)
@@ -820,8 +820,8 @@ pub(crate) fn edit_of(
         return Action::Edit { user, target, patch };
     }
     if random.chance(1, 3)
-        && let Some(schema) = schema_of(&target.kind)
-        && let Some(patch) = schema::edit(random, schema)
+        && let Some(schema) = schema::find(&target.kind)
+        && let Some(patch) = schema::edit(random, &schema)
     {
         return Action::Edit { user, target, patch };
     }

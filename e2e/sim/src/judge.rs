@@ -25,6 +25,9 @@ pub const RESERVATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
 /// The finalizer that the operator puts on GatewayClasses; the standard's name.
 const CLASS_FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io";
 
+/// While this name is [excused](Judge::excuse), the objects of a restore arrive, and a key may lose access for a moment.
+pub const RESTORE: &str = "a restore";
+
 /// Something that must not be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -122,7 +125,7 @@ impl Judge {
         leading.map(|(replica, _)| *replica).collect()
     }
 
-    /// Two replicas may lead until then.
+    /// Two replicas of the installation may lead until then; see also [`RESTORE`].
     pub fn excuse(&self, installation: &str, until: Duration) {
         self.lock().excused.insert(installation.to_owned(), until);
     }
@@ -234,7 +237,7 @@ impl Judge {
             let detail = format!("{who}: {} {}", call.call, call.about);
             self.violated("a resource of another owner in Garage or Tyk is changed", detail);
         }
-        if let Some(rule) = crate::keys::judge_call(call) {
+        if let Some(rule) = crate::keys::judge_call(call, self.is_excused(RESTORE)) {
             self.violated(rule, format!("{who}: {} {}", call.call, call.about));
         }
         let mut state = self.lock();

@@ -10,10 +10,11 @@
 //! cluster       upgrades, Leases, namespaces, CRDs               others    GitOps, cert-manager, webhooks, people
 //! episode       trouble and its occasion, drawn together         register  the Lease in the quiet hour
 //! pauses        the pause of a route                             endings   episodes that only show as the last step
+//! fleet         the histories with several Pods of a gateway, and their rules
 //! coverage      which write of which controller met which fault  extensions  the steps of histories with Tyk extensions
 //! bucket_steps  rules of buckets, pauses, labels that allow hostnames
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
-//! keys          the histories with GarageKeys, and their oracle
+//! keys          the histories with GarageKeys, and their oracle   nodes     stale reads of a Garage of several nodes
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -30,11 +31,13 @@ pub mod determinism;
 pub mod endings;
 pub mod episode;
 pub mod extensions;
+pub mod fleet;
 pub mod history;
 pub mod host;
 pub mod judge;
 pub mod keys;
 pub mod net;
+pub mod nodes;
 pub mod oracle;
 pub mod others;
 pub mod outside;

@@ -30,7 +30,8 @@ struct Arguments {
     /// Number of histories.
     #[arg(long, default_value_t = 300)]
     seeds: u64,
-    /// Seed of the first one. From 1000000000 on, the histories are about GarageKeys.
+    /// Seed of the first one. From 1000000000 on, the histories are about GarageKeys. From 2000000000 on, they also
+    /// have restores, a wrong Garage and stale reads.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Play only the seeds whose histories have Tyk extensions.

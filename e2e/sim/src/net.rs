@@ -206,6 +206,7 @@ struct State {
     dead: bool,
     kill: Option<Kill>,
     requests: u64,
+    has_met_lease: bool,
     register: Option<Register>,
 }
 
@@ -314,6 +315,7 @@ impl Net {
                 dead: false,
                 kill: None,
                 requests: 0,
+                has_met_lease: false,
                 register: None,
             })),
             witness,
@@ -381,6 +383,11 @@ impl Net {
         self.lock().requests
     }
 
+    /// Whether the server has given the process a Lease.
+    pub fn has_met_lease(&self) -> bool {
+        self.lock().has_met_lease
+    }
+
     fn disturbance(&self, asked: &Asked) -> Option<How> {
         let mut state = self.lock();
         let now = Instant::now();
@@ -426,7 +433,7 @@ impl Net {
         }
         match how {
             Some(How::Refused(status)) => return Ok(refusal(status, &asked)),
-            Some(How::Throttled) => return Ok(failure(429, "TooManyRequests", "try tomorrow", 86_400)),
+            Some(How::Throttled) => return Ok(throttling(86_400)),
             Some(How::Broken) => return Err(reset()),
             Some(How::Late(millis)) if !travel(Duration::from_millis(u64::from(millis))).await => {
                 return Err(reset());
@@ -495,6 +502,7 @@ impl Net {
             tokio::time::sleep(Duration::from_millis(u64::from(millis))).await;
         }
         tokio::time::sleep(self.latency()).await;
+        self.lock().has_met_lease |= asked.resource == "leases" && answer.status().is_success();
         if !asked.watch {
             return Ok(answer);
         }
@@ -571,7 +579,7 @@ fn refusal(status: u16, asked: &Asked) -> Response<AnswerBody> {
                 asked.resource, asked.name
             ),
         ),
-        429 => ("TooManyRequests", "too many requests, simulated".to_owned()),
+        429 => return throttling(1),
         503 => (
             "ServiceUnavailable",
             "the server is unavailable, simulated".to_owned(),
@@ -583,19 +591,19 @@ fn refusal(status: u16, asked: &Asked) -> Response<AnswerBody> {
             ),
         ),
     };
-    failure(status, reason, &message, u32::from(status == 429))
+    let body = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": status, "reason": reason,
+                      "message": message});
+    respond(status, body.to_string().into())
 }
 
-/// A `Status` that asks for `patience` seconds before the next try; 0 asks for none.
-fn failure(status: u16, reason: &str, message: &str, patience: u32) -> Response<AnswerBody> {
-    let body = json!({"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": status, "reason": reason,
-                      "message": message, "details": {"retryAfterSeconds": patience}});
-    let mut response = respond(status, body.to_string().into());
-    if patience > 0 {
-        response
-            .headers_mut()
-            .insert(http::header::RETRY_AFTER, patience.into());
-    }
+/// The answer of flow control: text, and the delay only in the header.
+fn throttling(seconds: u32) -> Response<AnswerBody> {
+    let mut response = respond(429, "Too many requests, please try again later.\n".into());
+    let text = http::HeaderValue::from_static("text/plain; charset=utf-8");
+    response.headers_mut().insert(http::header::CONTENT_TYPE, text);
+    response
+        .headers_mut()
+        .insert(http::header::RETRY_AFTER, seconds.into());
     response
 }
 

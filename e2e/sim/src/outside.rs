@@ -27,6 +27,7 @@ use crate::{
     determinism,
     host::{Host, travel},
     net::How,
+    nodes::Nodes,
     random::Random,
     universe,
 };
@@ -135,6 +136,9 @@ pub struct GarageSite {
     /// The token that it takes.
     pub token: String,
     way: Way,
+    nodes: Mutex<Option<Nodes>>,
+    /// Another Garage that answers at this address.
+    substitute: Mutex<Option<FakeGarage>>,
 }
 
 /// A Tyk of the world.
@@ -164,6 +168,8 @@ impl Sites {
         let site = GarageSite {
             garage: FakeGarage::counting_from(1_000 * lock(&self.garages).len() as u64),
             token: token.to_owned(),
+            nodes: Mutex::default(),
+            substitute: Mutex::default(),
             way: Way::default(),
         };
         lock(&self.garages).insert(url.to_owned(), Arc::new(site));
@@ -183,6 +189,14 @@ impl Sites {
             listens_at: Mutex::default(),
         };
         lock(&self.tyks).insert(url.to_owned(), Arc::new(site));
+    }
+
+    /// Lets a URL lead to a Tyk that exists, or to nothing.
+    pub fn lead_to(&self, url: &str, site: Option<Arc<TykSite>>) {
+        match site {
+            Some(site) => lock(&self.tyks).insert(url.to_owned(), site),
+            None => lock(&self.tyks).remove(url),
+        };
     }
 
     /// The Garages by URL.
@@ -379,6 +393,47 @@ fn unreachable_error() -> reqwest::Error {
 }
 
 impl GarageSite {
+    /// Gives it several nodes.
+    pub fn set_nodes(&self, nodes: Nodes) {
+        *lock(&self.nodes) = Some(nodes);
+    }
+
+    /// Lets another Garage answer at this address, or the right one again.
+    pub fn substitute(&self, garage: Option<FakeGarage>) {
+        *lock(&self.substitute) = garage;
+    }
+
+    /// Lets one node answer. A node that is behind reads the past, and checks a change against the past.
+    async fn answer<T>(
+        &self,
+        call: Call,
+        about: &str,
+        answer: impl AsyncFnOnce(&FakeGarage) -> Result<T, AdminError> + Copy,
+    ) -> Result<T, AdminError> {
+        let substitute = lock(&self.substitute).clone();
+        if let Some(garage) = substitute {
+            return answer(&garage).await;
+        }
+        let view = lock(&self.nodes).as_mut().and_then(Nodes::draw_stale_view);
+        if let Some(view) = &view {
+            let stale = answer(view).await?;
+            if !call.writes() {
+                return Ok(stale);
+            }
+        }
+        if let Some(nodes) = lock(&self.nodes).as_mut().filter(|_| call.writes()) {
+            nodes.remember(&self.garage);
+        }
+        // Garage locks an alias per node only, and the later write wins.
+        if let (Some(_), Call::AddBucketAlias, Some((id, alias))) = (&view, call, about.split_once(' '))
+            && let Some(id) = BucketId::parse(id)
+            && self.garage.all_buckets().iter().any(|bucket| bucket.id == id)
+        {
+            self.garage.win_alias_race(&id, alias);
+        }
+        answer(&self.garage).await
+    }
+
     /// A bucket that no person made, counted among those that are there.
     pub fn own_bucket(&self, nth: usize) -> Option<BucketInfo> {
         let mut buckets = self.garage.all_buckets();
@@ -467,7 +522,7 @@ impl GarageClient {
         &self,
         call: Call,
         about: &str,
-        answer: impl AsyncFnOnce(&FakeGarage) -> Result<T, AdminError>,
+        answer: impl AsyncFnOnce(&FakeGarage) -> Result<T, AdminError> + Copy,
     ) -> Result<T, AdminError> {
         let arrives = travel(latency(&self.random)).await;
         let Some(site) = self.site.as_ref().filter(|_| arrives) else {
@@ -501,7 +556,7 @@ impl GarageClient {
                 is_foreign: before.is_some_and(|bucket| bucket.global_aliases == [universe::FOREIGN_ALIAS]),
             }
         });
-        let answer = answer(&site.garage).await;
+        let answer = site.answer(call, about, answer).await;
         if let Some(change) = change.filter(|_| answer.is_ok()) {
             self.listener.heard(change);
             if self.listener.dies() {

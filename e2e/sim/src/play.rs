@@ -103,13 +103,19 @@ fn run(history: &History) -> Verdict {
             universe::install_listener_sets(&world.server);
         }
         act(&mut world, &step.action, &mut later, &mut old);
+        // An accident takes its time.
+        at = at.max(world.now());
     }
+    // A shortened history may lack the end of its accident.
+    keys::end_accident(&mut world);
+    at = at.max(world.now());
     // Everything that is to pass has passed; whatever was broken works again.
     later.sort_by_key(|(at, _)| *at);
     let end = later.last().map_or(at, |(end, _)| (*end).max(at)) + Duration::from_secs(1);
     pass(&mut world, end, &mut later);
     world.calm();
     cluster::mend(&mut world);
+    crate::fleet::mend(&mut world);
     world.judge.tell("* everything works again".to_owned());
     let judgement = come_to_rest(&mut world);
     // The process ends with the history, which frees the memory faster.
@@ -251,6 +257,7 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     cluster::judge_leaders(world);
     let mut judgement = match keys::has_keys(world) {
         true => keys::judge_end(world),
+        false if world.fleet.is_some() => crate::fleet::judge_end(world),
         false => oracle::judge(&world.snapshot()),
     };
     for found in &judgement.violations {
@@ -339,7 +346,7 @@ fn act(
             // An object that is gone comes from the backup.
             let live = world.server.get(&target.kind, &target.namespace, &target.name);
             if let Some(object) = live.or_else(|| old.get(&target.to_string()).cloned()) {
-                copy(world, object, namespace, name, *status);
+                world.copy(object, namespace, name, *status);
             }
         }
         Action::Forge {
@@ -462,6 +469,7 @@ fn act(
                 site.handle.restart();
             }
         }
+        Action::Fleet(event) => event.perform(world),
         Action::Cluster(event) => {
             let follows = cluster::act(world, event).into_iter();
             later.extend(follows.map(|(at, then)| (at, Later::Cluster(then))));
@@ -471,6 +479,7 @@ fn act(
             later.extend(follows.map(|(at, then)| (at, Later::Other(then))));
         }
         Action::KeyEdited(edit) => edit.perform(world),
+        Action::Accident(accident) => accident.perform(world),
         Action::TykEdited { site, nth, removed } => {
             world.judge.tamper();
             if let Some(site) = world.sites.tyk(*site)
@@ -527,45 +536,6 @@ fn forge(world: &mut World, target: &Target, victim: &Target, place: Option<&str
     let patch = json!({"metadata": {"annotations": {APIS: forged}}});
     if let Some(path) = path(target, "") {
         world.merge("tenant", &path, &patch);
-    }
-}
-
-fn copy(world: &mut World, mut object: Value, namespace: &str, name: &str, status: bool) {
-    let Some(kind) = object["kind"].as_str().and_then(universe::kind_of) else {
-        return;
-    };
-    if let Some(metadata) = object["metadata"].as_object_mut() {
-        for field in [
-            "uid",
-            "resourceVersion",
-            "creationTimestamp",
-            "generation",
-            "managedFields",
-            "deletionTimestamp",
-            "deletionGracePeriodSeconds",
-        ] {
-            metadata.remove(field);
-        }
-        metadata.insert("namespace".into(), json!(namespace));
-        metadata.insert("name".into(), json!(name));
-    }
-    let brought = object["status"].clone();
-    let place = universe::path(kind, namespace, "");
-    let (code, made) = world.ask(
-        "backup",
-        Method::POST,
-        &format!("{place}?fieldManager=backup"),
-        "application/json",
-        Some(&object),
-    );
-    if code == 201 && status && !brought.is_null() {
-        let mut whole = made;
-        whole["status"] = brought;
-        let place = format!(
-            "{}/status?fieldManager=backup",
-            universe::path(kind, namespace, name)
-        );
-        world.ask("backup", Method::PUT, &place, "application/json", Some(&whole));
     }
 }
 

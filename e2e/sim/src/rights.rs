@@ -23,6 +23,7 @@ enum Switch {
     Definitions,
     Election,
     ListenerSets,
+    Managed,
 }
 
 impl Switch {
@@ -46,6 +47,7 @@ impl Switch {
             "tyk.definitions" => Self::Definitions,
             "leaderElection.enabled" => Self::Election,
             "tyk.extensions={listener-sets}" => Self::ListenerSets,
+            "tyk.managed.enabled" => Self::Managed,
             other => panic!("the page of rights names an unknown switch {other}"),
         }
     }
@@ -59,6 +61,7 @@ impl Switch {
             Self::Tyk | Self::Definitions => flags.tyk.is_some(),
             Self::Election => true,
             Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
+            Self::Managed => false,
         }
     }
 }

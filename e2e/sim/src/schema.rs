@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::random::Random;
+use crate::{random::Random, universe};
 
 /// Names, hosts and URLs that mean something in the world, and some that mean nothing.
 const TEXTS: [&str; 16] = [
@@ -24,6 +24,34 @@ const TEXTS: [&str; 16] = [
     "UPPER_case",
     "index.html",
 ];
+
+/// The fields and values that no history draws, by kind and place below `spec`. One more choice would change the history of
+/// every seed that edits the kind.
+const NOT_DRAWN: [(&str, &str, &str); 4] = [
+    ("GarageCluster", "/webApi/properties", "scheme"),
+    ("GarageReferenceGrant", "/to/items/properties", "bucketIds"),
+    ("GarageReferenceGrant", "/to/items/properties", "bucketScope"),
+    (
+        "GarageReferenceGrant",
+        "/from/items/properties/kind/enum",
+        "GarageReplication",
+    ),
+];
+
+/// Returns the schema that the edits of a kind follow.
+pub fn find(kind: &str) -> Option<Value> {
+    let mut crds = universe::CRDS.iter();
+    let crd = crds.find(|crd| crd["spec"]["names"]["kind"] == kind)?;
+    let mut schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone();
+    for (_, place, name) in NOT_DRAWN.iter().filter(|(of, ..)| *of == kind) {
+        match schema.pointer_mut(&format!("/properties/spec/properties{place}")) {
+            Some(Value::Object(fields)) => fields.retain(|field, _| field != name),
+            Some(Value::Array(values)) => values.retain(|value| value != name),
+            _ => panic!("the schema of {kind} has no {place}"),
+        }
+    }
+    Some(schema)
+}
 
 /// A merge patch for one field below `spec` of a kind with this schema; `None` if the schema has no fields.
 pub fn edit(random: &mut Random, schema: &Value) -> Option<Value> {

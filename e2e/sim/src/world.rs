@@ -8,6 +8,7 @@ use http::{Method, Request};
 use http_body_util::BodyExt as _;
 use kube::client::{Body, ClientBuilder};
 use reconcile_kit::{
+    RetryAfterLayer,
     cache::Scope,
     metrics::Metrics,
     run::{WriteGuard, leadership::Leadership},
@@ -31,6 +32,7 @@ use crate::{
     determinism,
     host::Host,
     judge::{Judge, OPERATOR_NAMESPACE, RESERVATION, Who},
+    keys::Accidents,
     net::{Hooks, Net},
     oracle,
     outside::{Ear, Outside, Sites},
@@ -96,6 +98,8 @@ pub struct World {
     pub sites: Sites,
     /// The judge, which records the observations.
     pub judge: Judge,
+    /// The Pods of a gateway, in a history with a fleet.
+    pub fleet: Option<crate::fleet::SimulatedFleet>,
     /// Releases of the operator.
     pub installations: Vec<Installation>,
     /// Where everybody else lives: users, other software, the Tyks.
@@ -119,6 +123,8 @@ pub struct World {
     pub has_lost_records: bool,
     /// Mutating webhooks of the cluster.
     pub hooks: Hooks,
+    /// See [`Accidents`].
+    pub accidents: Accidents,
     /// Namespaces whose Role has gone with them.
     roleless: BTreeSet<String>,
 }
@@ -181,6 +187,7 @@ impl World {
             server,
             sites,
             judge,
+            fleet: None,
             installations,
             platform,
             seed,
@@ -195,10 +202,19 @@ impl World {
             abandoned: BTreeSet::new(),
             has_lost_records: false,
             hooks: Hooks::default(),
+            accidents: Accidents::default(),
             roleless: [universe::DELETED_NAMESPACE.to_owned()].into(),
         };
         world.grant_rights();
         world
+    }
+
+    /// Puts an empty open-source gateway behind this URL.
+    pub fn add_gateway(&mut self, url: &str) -> Arc<crate::outside::TykSite> {
+        let double = Double::gateway().secret(universe::TYK_SECRET);
+        let double = double.reload_tick(Duration::from_secs(1));
+        self.sites.add_tyk(&mut self.platform, url, double);
+        Arc::clone(&self.sites.tyks()[url])
     }
 
     /// The time that has passed.
@@ -236,6 +252,7 @@ impl World {
             determinism::set_now(next);
             if self.reflexes && self.now >= self.reflected + Duration::from_secs(1) {
                 self.reflected = self.now;
+                crate::fleet::tick(self, self.seen);
                 // In some histories the order of addresses is another one every minute.
                 let turn = if self.seed.is_multiple_of(32) {
                     self.now.as_secs() / 60
@@ -296,6 +313,27 @@ impl World {
         }
     }
 
+    /// Lets two replicas lead until the holder looks at its Lease, if a user has left the others no sign of that holder:
+    /// the Lease is gone and one of them never saw it, or it is edited to look as client-go gives it back.
+    pub fn excuse_hidden_holder(&self, installation: usize) {
+        let installation = &self.installations[installation];
+        let instance = &installation.flags.instance;
+        let mut nets = installation.replicas.iter().filter_map(|one| one.net.as_ref());
+        let is_hidden = match self
+            .server
+            .get("Lease", OPERATOR_NAMESPACE, &format!("{instance}-leader"))
+        {
+            None => nets.any(|net| !net.has_met_lease()),
+            Some(lease) => {
+                let spec = &lease["spec"];
+                spec["holderIdentity"].as_str().is_none_or(str::is_empty) && spec["leaseDurationSeconds"] == 1
+            }
+        };
+        if is_hidden {
+            self.judge.excuse(instance, self.now + FENCE);
+        }
+    }
+
     fn boot(&mut self, installation: usize, replica: usize) {
         let flags = self.installations[installation].flags.clone();
         let one = &mut self.installations[installation].replicas[replica];
@@ -336,9 +374,12 @@ impl World {
                 &identity,
                 "routewright-lease",
             );
-            let lease_client = ClientBuilder::new(lease_net, "default").build();
+            let lease_client = ClientBuilder::new(lease_net, "default")
+                .with_layer(&RetryAfterLayer)
+                .build();
             let leadership = Leadership::start(lease, lease_client, &metrics).expect("the lease is valid");
             let client = ClientBuilder::new(client_net, "default")
+                .with_layer(&RetryAfterLayer)
                 .with_layer(&WriteGuard::new(leadership.clone()).layer())
                 .build();
             let heard: Arc<dyn Ear> = Arc::new(Ears {
@@ -362,7 +403,7 @@ impl World {
                     let lease = context.leadership.clone();
                     let meter = TykMeter::new(&context.metrics);
                     controllers::build_reach(
-                        &context.client,
+                        (&context.client, &context.hub, DOMAIN),
                         pools,
                         Arc::new(move || lease.may_act()),
                         drifted,
@@ -627,6 +668,46 @@ impl World {
         let path = universe::path(kind, &namespace, &name);
         let path = format!("{path}?fieldManager={user}");
         self.ask(user, Method::PUT, &path, "application/json", Some(&object));
+    }
+
+    /// Creates a copy of an object with a new uid, as a backup tool does.
+    pub fn copy(&mut self, mut object: Value, namespace: &str, name: &str, status: bool) {
+        let Some(kind) = object["kind"].as_str().and_then(universe::kind_of) else {
+            return;
+        };
+        if let Some(metadata) = object["metadata"].as_object_mut() {
+            for field in [
+                "uid",
+                "resourceVersion",
+                "creationTimestamp",
+                "generation",
+                "managedFields",
+                "deletionTimestamp",
+                "deletionGracePeriodSeconds",
+            ] {
+                metadata.remove(field);
+            }
+            metadata.insert("namespace".into(), serde_json::json!(namespace));
+            metadata.insert("name".into(), serde_json::json!(name));
+        }
+        let brought = object["status"].clone();
+        let place = universe::path(kind, namespace, "");
+        let (code, made) = self.ask(
+            "backup",
+            Method::POST,
+            &format!("{place}?fieldManager=backup"),
+            "application/json",
+            Some(&object),
+        );
+        if code == 201 && status && !brought.is_null() {
+            let mut whole = made;
+            whole["status"] = brought;
+            let place = format!(
+                "{}/status?fieldManager=backup",
+                universe::path(kind, namespace, name)
+            );
+            self.ask("backup", Method::PUT, &place, "application/json", Some(&whole));
+        }
     }
 
     /// Checks that resources of other owners in Garage and Tyk are as they were, and that no credential reached another Tyk.

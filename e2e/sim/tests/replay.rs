@@ -58,11 +58,65 @@ fn histories_with_keys_break_no_rule() {
     );
 }
 
-/// These seeds lie beyond those that the tier plays. In 5012, a tenant removes the conditions of a paused bucket. In the
-/// others, two parents of one route lead to one Gateway.
+#[test]
+fn histories_with_restores_a_wrong_garage_and_stale_reads_break_no_rule() {
+    let from = routewright_sim::keys::FIRST_ACCIDENT_SEED.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "8", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{told}");
+    for rule in [
+        "keys.restore.credentials",
+        "keys.restore.permissions",
+        "keys.mistake.credentials",
+        "keys.bucket.alias",
+    ] {
+        assert!(told.contains(rule), "{rule} is not judged: {told}");
+    }
+}
+
+#[test]
+fn histories_with_fleets_break_no_rule() {
+    let from = routewright_sim::fleet::FIRST_FLEET_SEED.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "20", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && told.contains("fleet.routes"), "{told}");
+}
+
+/// These seeds lie beyond those that the tier plays. In 5012, a tenant removes the conditions of a paused bucket. In 4262, a
+/// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
+/// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose
+/// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
+/// that miss a removal, also under an earlier leader.
 #[test]
 fn histories_that_once_broke_a_rule_pass() {
-    for seed in [676, 912, 3904, 5012, 5668, 7900, 8739, 10_144] {
+    let early = [676_u64, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
+    let later = [
+        2_000_000_057,
+        2_000_000_068,
+        2_000_000_125,
+        2_000_000_380,
+        2_000_000_748,
+        2_000_001_100,
+        2_000_001_995,
+        3_000_000_042,
+        3_000_000_057,
+        3_000_000_064,
+        3_000_000_200,
+        3_000_000_632,
+        3_000_000_649,
+        3_000_000_756,
+        3_000_001_068,
+        3_000_001_314,
+        3_000_001_321,
+        3_000_001_674,
+    ];
+    for seed in early.into_iter().chain(later) {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))
             .args(["--counts", "--seed", &seed.to_string()])
             .output()

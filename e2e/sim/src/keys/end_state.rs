@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use routewright_garage::admin::{KeyInfo, Permissions};
+use futures::FutureExt as _;
+use routewright_garage::admin::{BucketInfo, GarageAdmin as _, KeyInfo, Permissions};
 use serde_json::{Value, json};
 
 use super::{BYSTANDER, EARLIER, LENT};
@@ -18,6 +19,9 @@ struct EndState {
     keys: Vec<KeyInfo>,
     /// The global alias of each bucket, by id.
     buckets: BTreeMap<String, String>,
+    /// The id of the bucket that each alias leads to.
+    aliases: BTreeMap<String, String>,
+    has_restored: bool,
 }
 
 /// The permitted wishes for one key.
@@ -80,18 +84,60 @@ fn is_marked(key: &KeyInfo, object: &Value) -> bool {
         .ends_with(&format!(" {}]", text(&object["metadata"]["uid"])))
 }
 
-/// Judges the keys, Secrets and buckets of a quiet world.
+fn holds(secret: &Value, key: &KeyInfo) -> bool {
+    let encode = |text: &str| json!(k8s_openapi::ByteString(text.into()));
+    secret["data"]["access-key-id"] == encode(key.access_key_id.as_str())
+        && secret["data"]["secret-access-key"] == encode(key.secret_access_key.expose())
+}
+
+/// Judges the keys, Secrets and buckets of a quiet world, and adds the verdicts on its accidents.
 pub fn judge_end(world: &World) -> Judgement {
-    let garage = &world.sites.garage(0).expect("the platform has a Garage").garage;
-    let buckets = garage.all_buckets().into_iter();
+    judge_state(&EndState::of(world), world.accidents.judgement.clone())
+}
+
+/// Whether the world is as it must be in the end, and no work waits.
+pub(super) fn is_settled(world: &World) -> bool {
     let state = EndState {
-        objects: world.objects(),
-        keys: garage.all_keys(),
-        buckets: buckets
-            .map(|bucket| (bucket.id.to_string(), bucket.global_aliases.join(",")))
-            .collect(),
+        // A takeover is complete when the key has the new uid.
+        has_restored: false,
+        ..EndState::of(world)
     };
-    let mut judgement = Judgement::default();
+    let judgement = judge_state(&state, Judgement::default());
+    let is_idle = |key: &Value| {
+        let status = &key["status"];
+        let request = &key["metadata"]["annotations"]["routewright.dev/rotate"];
+        state.gather_wishes(key).is_refused
+            || (status["sweepAfter"].is_null()
+                && (name_object(key).1 == LENT || request.is_null() || *request == status["rotationRequest"]))
+    };
+    let is_made = |bucket: &Value| {
+        bucket["status"]["bucketId"].is_string() && bucket["metadata"]["deletionTimestamp"].is_null()
+    };
+    judgement.violations.is_empty()
+        && judgement.skipped.is_empty()
+        && state.list_kind("GarageKey").all(is_idle)
+        && state.list_kind("GarageBucket").all(is_made)
+}
+
+/// Returns the id of the valid key in the Secret of each GarageKey that must have one, by namespace and name.
+pub(super) fn list_credentials(world: &World) -> BTreeMap<String, String> {
+    let state = EndState::of(world);
+    // Lenient: a refused object gets no Secret back.
+    let served = state
+        .list_kind("GarageKey")
+        .filter(|object| !state.gather_wishes(object).is_refused);
+    let find = |object: &Value| {
+        let secret = state.find("Secret", name_object(object))?;
+        let key = state.keys.iter().find(|key| holds(secret, key))?;
+        Some((
+            format!("Secret {:?}", name_object(object)),
+            key.access_key_id.to_string(),
+        ))
+    };
+    served.filter_map(find).collect()
+}
+
+fn judge_state(state: &EndState, mut judgement: Judgement) -> Judgement {
     // A shortened history may lack the cluster or the grant that every whole history has.
     if state.find("GarageCluster", ("web", "garage")).is_none()
         || !state.is_granted(("GarageBucket", "evil"), ("GarageCluster", "web"))
@@ -112,6 +158,27 @@ pub fn judge_end(world: &World) -> Judgement {
 }
 
 impl EndState {
+    fn of(world: &World) -> Self {
+        let garage = &world.sites.garage(0).expect("the platform has a Garage").garage;
+        let buckets = garage.all_buckets();
+        let follow = |alias: &String| {
+            let bucket = garage.bucket_by_alias(alias).now_or_never()?.ok()?;
+            Some((alias.clone(), bucket.id.to_string()))
+        };
+        let name = |bucket: &BucketInfo| (bucket.id.to_string(), bucket.global_aliases.join(","));
+        Self {
+            objects: world.objects(),
+            keys: garage.all_keys(),
+            buckets: buckets.iter().map(name).collect(),
+            aliases: buckets
+                .iter()
+                .flat_map(|bucket| &bucket.global_aliases)
+                .filter_map(follow)
+                .collect(),
+            has_restored: world.accidents.has_restored,
+        }
+    }
+
     fn list_kind(&self, kind: &'static str) -> impl Iterator<Item = &Value> {
         self.objects.iter().filter(move |object| object["kind"] == kind)
     }
@@ -129,9 +196,12 @@ impl EndState {
 
     fn list_keys_of(&self, object: &Value) -> Vec<&KeyInfo> {
         let is_lent = |key: &KeyInfo| key.name == LENT && name_object(object).1 == LENT;
+        let (namespace, name) = name_object(object);
+        let is_inherited =
+            |key: &KeyInfo| self.has_restored && key.name.contains(&format!(" {namespace}/{name} "));
         self.keys
             .iter()
-            .filter(|key| is_marked(key, object) || is_lent(key))
+            .filter(|key| is_marked(key, object) || is_lent(key) || is_inherited(key))
             .collect()
     }
 
@@ -219,11 +289,6 @@ impl EndState {
             let recorded = text(&status["accessKeyId"]);
             judgement.check("keys.leak", &name, ids == [recorded], recorded, ids.join(", "));
             let secret = self.find("Secret", name_object(object));
-            let encode = |text: &str| json!(k8s_openapi::ByteString(text.into()));
-            let holds = |secret: &Value, key: &KeyInfo| {
-                secret["data"]["access-key-id"] == encode(key.access_key_id.as_str())
-                    && secret["data"]["secret-access-key"] == encode(key.secret_access_key.expose())
-            };
             // The first Secret waits for all permissions.
             let may_wait = wishes.has_bad_entry && status["secretRef"].is_null();
             let is_right = secret.map_or(may_wait, |secret| keys.iter().all(|key| holds(secret, key)));
@@ -254,7 +319,11 @@ impl EndState {
         };
         let is_right = found == *wanted || (wishes.is_refused && found.iter().all(is_within));
         judgement.check(
-            "keys.permissions",
+            if self.has_restored {
+                "keys.restore.permissions"
+            } else {
+                "keys.permissions"
+            },
             &key.name,
             is_right,
             format!("{wanted:?}"),
@@ -275,7 +344,7 @@ impl EndState {
         );
     }
 
-    /// A bucket is ready exactly when each of its entries is in effect.
+    /// A bucket is ready exactly when its alias leads to it and each of its entries is in effect.
     fn judge_bucket(&self, bucket: &Value, judgement: &mut Judgement) {
         let (namespace, spec) = (name_object(bucket).0, &bucket["spec"]);
         let find_serving = |named: (&str, &str)| {
@@ -290,10 +359,22 @@ impl EndState {
             let id = key.and_then(|key| key.resolve_alias(text(&entry["alias"])));
             id.is_some_and(|id| bucket["status"]["bucketId"] == id.as_str())
         };
-        let expected = list(&spec["localAliases"]).all(has_alias)
+        let name = format!("GarageBucket {:?}", name_object(bucket));
+        let (id, holder) = (
+            text(&bucket["status"]["bucketId"]),
+            self.aliases.get(text(&spec["globalAlias"])),
+        );
+        let is_taken = holder.is_some_and(|holder| holder != id);
+        if is_ready(bucket) {
+            let is_right = holder.is_some() && !is_taken;
+            judgement.check("keys.bucket.alias", &name, is_right, id, format!("{holder:?}"));
+        }
+        // Only the buckets that are named after their alias have rivals.
+        let has_lost_race = is_taken && name_object(bucket).1 == spec["globalAlias"];
+        let expected = !has_lost_race
+            && list(&spec["localAliases"]).all(has_alias)
             && list(&spec["keyPermissions"])
                 .all(|entry| find_serving(resolve(&entry["keyRef"], namespace)).is_some());
-        let name = format!("GarageBucket {:?}", name_object(bucket));
         judgement.check(
             "keys.bucket",
             name,

@@ -1,7 +1,10 @@
 //! The histories with GarageKeys: their world, and the checks at each write. `steps` draws them and `end_state` judges their
 //! end. They have seeds of their own, so they change no other history.
 
+mod accident_steps;
+mod accidents;
 mod end_state;
+mod restore;
 mod steps;
 
 use fake_apiserver::ApiServer;
@@ -11,7 +14,11 @@ use routewright_garage::admin::{
 use serde_json::{Value, json};
 use tracing::subscriber::DefaultGuard;
 
-pub use self::{end_state::judge_end, steps::write};
+pub use self::{
+    accidents::{Accident, Accidents, end_accident},
+    end_state::judge_end,
+    steps::write,
+};
 use crate::{
     host::Host,
     judge::Judge,
@@ -23,6 +30,8 @@ use crate::{
 
 /// The seeds from this one on give histories with keys.
 pub const FIRST_SEED: u64 = 1_000_000_000;
+/// The seeds from this one on add [accidents](Accident).
+pub const FIRST_ACCIDENT_SEED: u64 = 2_000_000_000;
 
 /// A key that a user made by hand, and that no object names.
 const BYSTANDER: &str = "bystander";
@@ -122,10 +131,12 @@ pub fn describe_request(request: &KeyRequest, mut keys: impl Iterator<Item = Key
 }
 
 /// Returns the rule that a change in Garage breaks.
-pub fn judge_call(call: &Outside) -> Option<&'static str> {
+pub fn judge_call(call: &Outside, is_restoring: bool) -> Option<&'static str> {
     match (call.about.split(' ').next()?, call.call.as_str()) {
         (BYSTANDER, _) | (LENT, "UpdateKey" | "DeleteKey") => Some("a key of another owner is changed"),
-        (STEADY, "DenyBucketKey" | "RemoveBucketAlias") => Some("a key loses access that is still wanted"),
+        (STEADY, "DenyBucketKey" | "RemoveBucketAlias") if !is_restoring => {
+            Some("a key loses access that is still wanted")
+        }
         _ => None,
     }
 }
@@ -133,7 +144,14 @@ pub fn judge_call(call: &Outside) -> Option<&'static str> {
 /// Returns the faults of a write of a Secret.
 pub fn judge_secret(write: &Write<'_>) -> Vec<String> {
     let is_foreign = |secret: &&Value| secret["metadata"]["ownerReferences"][0]["kind"] != "GarageKey";
-    let foreign = write.before.into_iter().chain(write.after).filter(is_foreign);
+    // A backup tool restores the operator's Secret with its labels and without its owner.
+    let is_restored = |secret: &&Value| {
+        let metadata = &secret["metadata"];
+        metadata["ownerReferences"].is_null()
+            && metadata["labels"]["app.kubernetes.io/managed-by"] == "routewright"
+    };
+    let before = write.before.filter(|secret| !is_restored(secret));
+    let foreign = before.into_iter().chain(write.after).filter(is_foreign);
     foreign
         .map(|_| "the Secret has no GarageKey as owner".to_owned())
         .collect()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{KeyEdit, LENT, STEADY};
+use super::{FIRST_ACCIDENT_SEED, KeyEdit, LENT, STEADY};
 use crate::{
     history::{self, Action, History, Step, Target},
     net::{Sort, Which},
@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// The keys and buckets that users change, as namespace and name.
-const KEYS: [(&str, &str); 4] = [("web", "app"), ("web", "app"), ("web", LENT), ("evil", "app")];
-const BUCKETS: [(&str, &str); 3] = [("web", "blog"), ("web", "docs"), ("evil", "blog")];
+pub(super) const KEYS: [(&str, &str); 4] = [("web", "app"), ("web", "app"), ("web", LENT), ("evil", "app")];
+pub(super) const BUCKETS: [(&str, &str); 3] = [("web", "blog"), ("web", "docs"), ("evil", "blog")];
 /// The grants that come and go: their namespace, and the kinds from and to.
-const GRANTS: [(&str, &str, &str); 5] = [
+pub(super) const GRANTS: [(&str, &str, &str); 5] = [
     ("web", "GarageKey", "GarageCluster"),
     ("web", "GarageKey", "GarageBucket"),
     ("web", "GarageBucket", "GarageKey"),
@@ -46,6 +46,10 @@ pub fn write(seed: u64) -> History {
         namespaces: None,
     };
     let replicas = *author.random.pick(&[1, 2, 2]);
+    let has_accidents = seed >= FIRST_ACCIDENT_SEED;
+    if has_accidents {
+        author.add_nodes();
+    }
     let mut objects = author.draw_objects();
     while !objects.is_empty() {
         let at = usize::try_from(author.random.below(objects.len() as u64)).unwrap_or(0);
@@ -54,7 +58,11 @@ pub fn write(seed: u64) -> History {
         }
         author.add_within(2_000, create(objects.swap_remove(at)));
     }
-    for _ in 0..author.random.between(8, 20) {
+    let (fewest, most) = if has_accidents { (4, 9) } else { (8, 20) };
+    for round in 0..author.random.between(fewest, most) {
+        if has_accidents && round % 2 == 1 {
+            author.add_accident();
+        }
         let (pause, first) = (history::pause(&mut author.random), author.steps.len());
         if author.random.chance(1, 2) {
             author.add_trouble();
@@ -71,11 +79,11 @@ pub fn write(seed: u64) -> History {
     }
 }
 
-fn create(object: Value) -> Action {
+pub(super) fn create(object: Value) -> Action {
     Action::Create { user: "user", object }
 }
 
-fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec: Value) -> Value {
+pub(super) fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec: Value) -> Value {
     if kind != "GarageReferenceGrant" {
         spec["clusterRef"] = json!({"name": "garage", "namespace": "web"});
     }
@@ -86,7 +94,7 @@ fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec: Value) ->
            "metadata": {"namespace": namespace, "name": name}, "spec": spec})
 }
 
-fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
+pub(super) fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
     let other = if namespace == "web" { "evil" } else { "web" };
     let spec = json!({"from": [{"kind": from, "namespace": other}], "to": [{"kind": to}]});
     build_object(
@@ -96,13 +104,13 @@ fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
     )
 }
 
-struct KeyAuthor {
-    random: Random,
-    steps: Vec<Step>,
+pub(super) struct KeyAuthor {
+    pub(super) random: Random,
+    pub(super) steps: Vec<Step>,
 }
 
 impl KeyAuthor {
-    fn add_within(&mut self, millis: u64, action: Action) {
+    pub(super) fn add_within(&mut self, millis: u64, action: Action) {
         let after = Duration::from_millis(self.random.between(1, millis + 1));
         self.steps.push(Step { after, action });
     }

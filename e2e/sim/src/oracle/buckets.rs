@@ -72,27 +72,11 @@ fn forbidden(flags: &Flags, bucket: Object<'_>) -> Option<&'static str> {
         Some("buckets: a field that is not supported")
     } else if bucket.finalizers().iter().any(foreign) {
         Some("buckets: another operator's finalizer")
-    } else if is_written_by_another(bucket) {
-        Some("buckets: another manager owns the condition")
     } else if bucket.is_deleting() && !flags.watches(cluster_of(bucket).0) {
         Some("buckets: being deleted, and the cluster's namespace is not watched")
     } else {
         None
     }
-}
-
-/// Whether another operator's field manager owns condition or phase.
-fn is_written_by_another(object: Object<'_>) -> bool {
-    // A key that stays the same stays the operator's when another client writes the rest.
-    let condition = |field| ["f:status", "f:conditions", "k:{\"type\":\"Ready\"}", field];
-    let phase = ["f:status", "f:phase"];
-    // A manager that shares a field also keeps the field as it is.
-    let another = |path: &[&str]| {
-        let mut managers = object.managers_of(path).into_iter();
-        managers.any(|manager| !manager.starts_with("routewright-"))
-    };
-    let condition = ["f:status", "f:reason", "f:message"].map(condition);
-    condition.iter().any(|path| another(path)) || another(&phase)
 }
 
 /// The allowed values of the condition `Ready` and of the phase.
@@ -155,9 +139,6 @@ fn judge_handle(world: &World<'_>, flags: &Flags, cluster: Object<'_>, judgement
     }
     if cluster.is_deleting() {
         return judgement.skip("handles: being deleted");
-    }
-    if is_written_by_another(cluster) {
-        return judgement.skip("handles: another manager owns the status");
     }
     const PENDING: &[&str] = &["Pending"];
     const RUNNING: &[&str] = &["Running"];
@@ -330,6 +311,11 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
         Ok(true) => {}
     }
     let (namespace, name) = cluster_of(bucket);
+    // No grant of these histories consents to an adoption.
+    let adopts = recorded.is_none() && text(bucket.spec(), "/bucketId").is_some_and(is_bucket_id);
+    if adopts && namespace != bucket.namespace() {
+        must.push(said("False", "BucketScopeDenied", FAILED));
+    }
     let reach = usable_cluster(world, namespace, name)
         .and_then(|cluster| reach(world, flags, cluster).ok())
         .filter(|reach| token(world, reach).is_ok());
@@ -338,10 +324,6 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
         must.push(said("False", "ClusterNotReady", phases));
         return judge_said("buckets.ready", bucket, &must, judgement);
     };
-    if usable_cluster(world, namespace, name).is_some_and(is_written_by_another) {
-        // It may say Running of a Garage that refuses the token.
-        return judgement.skip("buckets: another manager owns the cluster's status");
-    }
     let Some((place, held)) = place_at(world, flags, &reach) else {
         return judgement.skip("buckets: no Garage answers");
     };

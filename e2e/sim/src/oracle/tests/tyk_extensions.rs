@@ -38,7 +38,7 @@ fn name_url(service: &str) -> String {
 fn build_chain(offset: u32, service: &str) -> [Value; 3] {
     let trigger = |header: &str, leaf: u32| json!({"rules": [{"in": "requestContext", "name": header, "pattern": "^1$"}], "rewriteTo": format!("/rw-{leaf}$1")});
     let rewrite = json!({"urlRewrite": {"rewriteTo": format!("/rw-{PLAIN}$1"),
-                                        "triggers": [trigger("headers_Shop", LEAF), trigger("headers_Team", LEAF + 10)]}});
+                                        "triggers": [trigger("trigger-0-Shop-0", LEAF), trigger("trigger-0-Team-0", LEAF + 10)]}});
     let listen = format!("/orders{{p{offset:02}:/|$}}");
     let mut selector = build_api(
         SELECTOR + offset,
@@ -50,7 +50,8 @@ fn build_chain(offset: u32, service: &str) -> [Value; 3] {
     let mut dispatcher = build_api(DISPATCHER + offset, None, "http://unresolved.backend.invalid");
     let versions = [LEAF, LEAF + 10, PLAIN]
         .map(|leaf| json!({"name": format!("rw-{leaf}"), "id": id(leaf).to_uppercase()}));
-    dispatcher[SETTINGS]["info"]["versioning"] = json!({"versions": versions});
+    dispatcher[SETTINGS]["info"]["versioning"] =
+        json!({"location": "url", "default": "self", "versions": versions});
     let missing = json!({"mockResponse": {"code": 404}});
     dispatcher[SETTINGS]["middleware"] =
         json!({"operations": {"get": missing, "post": missing, "put": missing}});

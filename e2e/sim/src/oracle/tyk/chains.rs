@@ -103,7 +103,8 @@ impl Chain<'_> {
     /// Whether the route has a guard or a match that it has not lost at the port, host and path of a public API.
     fn is_wanted(&self, api: &Api<'_>) -> bool {
         let (route, host) = (self.route, &api.held.host);
-        let path = api.held.path.split('{').next().unwrap_or_default();
+        let path = api.find_folder();
+        let path = path.as_deref();
         let matches = || route.rules.kept.iter().flat_map(|rule| &rule.matches);
         route
             .parents
@@ -124,10 +125,17 @@ impl Chain<'_> {
                 };
                 let may_serve = parent.apis != Apis::Removed || self.claims.loses(self.index);
                 let is_guard = route.list_guards(parent).iter().any(|(one, name)| {
-                    one.valid != Tri::No && (one.port, Some(*name), "/") == (api.port, host.as_deref(), path)
+                    one.valid != Tri::No
+                        && (one.port, Some(*name), Some("/")) == (api.port, host.as_deref(), path)
                 });
-                (is_guard && may_serve) || matches().any(|one| one.path == path && is_claimed(one.key()))
+                (is_guard && may_serve)
+                    || matches().any(|one| path.is_none_or(|path| one.path == path) && is_claimed(one.key()))
             })
+    }
+
+    fn has_idle_backend(&self) -> bool {
+        let mut backends = self.route.rules.kept.iter().flat_map(|rule| rule.backends);
+        backends.any(|backend| backend["weight"] == 0)
     }
 
     /// A public API belongs to a match or a guard, and some document leads to every other API.
@@ -141,6 +149,8 @@ impl Chain<'_> {
                     judgement.skip("tyk: an internal API of a kept route that lacks documents");
                     continue;
                 }
+                // A leaf without a backend holds an id for keys, until its backend gets a weight.
+                true if api.url() == UNRESOLVED && self.has_idle_backend() => continue,
                 true => (
                     "tyk.chain.reached",
                     self.is_reached(api),

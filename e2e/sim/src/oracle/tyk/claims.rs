@@ -95,7 +95,7 @@ struct Contender<'b> {
     route: usize,
     place: Place,
     sure: Tri,
-    seniority: (&'b str, &'b str, &'b str),
+    seniority: (usize, (&'b str, &'b str, &'b str)),
 }
 
 impl Claims {
@@ -324,9 +324,9 @@ fn contenders<'b>(routes: &'b [Route<'_>]) -> Vec<Contender<'b>> {
                     };
                     let contender = all.entry((index, place.clone())).or_insert(Contender {
                         route: index,
+                        seniority: route.rank(place.host.as_deref()),
                         place,
                         sure,
-                        seniority: route.object.seniority(),
                     });
                     if sure == Tri::Yes {
                         contender.sure = Tri::Yes;

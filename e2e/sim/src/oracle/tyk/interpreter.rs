@@ -86,13 +86,80 @@ impl<'a> Api<'a> {
             .collect()
     }
 
-    /// Whether this API sends its requests to `hop` through the gateway's own port.
+    /// Returns the path of the match that a public API serves; `None` for a selector that takes regular expressions alone.
+    pub(super) fn find_folder(&self) -> Option<String> {
+        let (literal, variable) = self.held.path.split_once('{').unwrap_or((&self.held.path, ""));
+        match variable.split_once("(?s:.*%)|") {
+            None => Some(literal.to_owned()),
+            Some((_, rest)) if rest.starts_with("(?s:") => None,
+            Some((_, rest)) => Some(format!("/{}", rest.split_once("(?:")?.0.replace('\\', ""))),
+        }
+    }
+
+    fn is_hop_for(&self, url: &str) -> bool {
+        !self.is_internal && self.held.path.starts_with("/rw-") && url.contains(&self.held.path)
+    }
+
+    /// Whether this API sends requests to `hop` through the gateway's own port.
     pub(super) fn hops_to(&self, hop: &Self) -> bool {
-        let proxy = text(self.settings, "/upstream/proxy/url");
-        proxy
-            .zip(hop.port)
-            .is_some_and(|(proxy, port)| proxy == format!("http://127.0.0.1:{port}"))
-            && self.url().contains(&hop.held.path)
+        let settings = ["/upstream", "/middleware/operations"].map(|part| at(self.settings, part));
+        hop.is_hop_for(&hop.held.path)
+            && settings.iter().any(|part| hop.is_hop_for(&part.to_string()))
+            && settings.iter().any(|part| {
+                hop.port
+                    .is_some_and(|port| part.to_string().contains(&format!("127.0.0.1:{port}")))
+            })
+    }
+
+    /// Returns the id of the API that versioning hands a request to, if any. Tyk reads the version once, and remembers it.
+    fn find_version(
+        &self,
+        name: &mut Option<String>,
+        segment: &str,
+        request: &Request,
+    ) -> Result<Option<String>, ()> {
+        let settings = at(self.settings, "/info/versioning");
+        let header = text(settings, "/key").and_then(|key| request.traits.headers.get(&key.to_lowercase()));
+        let name = match text(settings, "/location") {
+            None => return Ok(None),
+            Some("url") => name.get_or_insert_with(|| segment.to_owned()),
+            Some(_) => name.get_or_insert_with(|| header.cloned().unwrap_or_default()),
+        };
+        let (mut versions, default) = (
+            self.list_versions(),
+            text(settings, "/default").unwrap_or_default(),
+        );
+        let is_own = |name: &str| name == "self" || Some(name) == text(settings, "/name");
+        let is_known = is_own(name) || versions.contains_key(name.as_str());
+        let name = match name.is_empty() || (!is_known && settings["fallbackToDefault"] == true) {
+            true => default,
+            false => name,
+        };
+        match is_own(name) {
+            true => Ok(None),
+            false => versions.remove(name).map(Some).ok_or(()),
+        }
+    }
+
+    /// Lists the request headers that the API sets for an operation, as `name=value`, besides the listener's protocol.
+    fn list_headers(&self, operation: &Value) -> Vec<String> {
+        let global = list(self.settings, "/middleware/global/transformRequestHeaders/add");
+        let set = global
+            .iter()
+            .chain(list(operation, "/transformRequestHeaders/add"));
+        set.filter_map(|one| {
+            Some(format!(
+                "{}={}",
+                text(one, "/name")?.to_lowercase(),
+                text(one, "/value")?
+            ))
+        })
+        .filter(|header| !header.starts_with("x-forwarded-proto="))
+        .collect()
+    }
+
+    fn find_operation(&self, request: &Request) -> &'a Value {
+        &at(self.settings, "/middleware/operations")[request.traits.method.to_lowercase()]
     }
 
     pub(super) fn has_authentication(&self) -> bool {
@@ -184,20 +251,21 @@ impl<'a> Interpreter<'a> {
             is_dangling: false,
             reads_id: false,
         };
-        let (mut version, mut headers) = ("", BTreeSet::new());
+        let (mut version, mut segment, mut headers) = (None, "", BTreeSet::new());
         while let Some(api) = next.take().filter(|_| trace.apis.len() < MOST_APIS) {
             trace.apis.push(api);
-            next = api
-                .list_versions()
-                .get(version)
-                .and_then(|id| self.find(id, &mut trace));
-            if next.is_some() {
-                continue;
+            match api.find_version(&mut version, segment, request) {
+                Err(()) => break,
+                Ok(Some(id)) => {
+                    next = self.find(&id, &mut trace);
+                    continue;
+                }
+                Ok(None) => {}
             }
-            let operations = map(api.settings, "/middleware/operations");
-            let operation = operations
-                .get(&request.traits.method.to_lowercase())
-                .unwrap_or(&Value::Null);
+            let (operations, operation) = (
+                map(api.settings, "/middleware/operations"),
+                api.find_operation(request),
+            );
             let is_allowed = |operation: &Value| operation["allow"]["enabled"] == true;
             if operations.values().any(is_allowed) && !is_allowed(operation) {
                 break;
@@ -208,25 +276,56 @@ impl<'a> Interpreter<'a> {
                 break;
             }
             let target = self.rewrite(&operation["urlRewrite"], request, slice, &mut trace);
-            version = target.trim_start_matches('/').trim_end_matches("$1");
-            let set = list(api.settings, "/middleware/global/transformRequestHeaders/add").iter();
-            headers.extend(set.filter_map(|one| {
-                Some(format!(
-                    "{}={}",
-                    text(one, "/name")?.to_lowercase(),
-                    text(one, "/value")?
-                ))
-            }));
-            if let Some(id) = api.url().strip_prefix("tyk://") {
+            headers.extend(api.list_headers(operation));
+            if target.starts_with("tyk://self") {
+                // The second run has a method that the allow list refuses.
+                break;
+            } else if let Some(id) = api.url().strip_prefix("tyk://") {
+                segment = target
+                    .trim_start_matches('/')
+                    .split('$')
+                    .next()
+                    .unwrap_or_default();
                 next = self.find(id, &mut trace);
-            } else if at(api.settings, "/upstream/proxy/enabled") == true {
-                next = self.apis.iter().copied().find(|hop| api.hops_to(hop));
-                trace.is_dangling |= next.is_none();
             } else {
-                trace.answer = Answer::Backends(read_backends(api), std::mem::take(&mut headers));
+                let urls = match target.contains("://") {
+                    true => BTreeMap::from([(target.trim_end_matches("$1").to_owned(), 1.0)]),
+                    false => upstream(api.held.document),
+                };
+                self.send_upstream(urls, request, std::mem::take(&mut headers), &mut trace);
             }
         }
         trace
+    }
+
+    /// Ends a trace at the backends behind some URLs, each of which may be a hop.
+    fn send_upstream(
+        &self,
+        urls: BTreeMap<String, f64>,
+        request: &Request,
+        mut headers: BTreeSet<String>,
+        trace: &mut Trace<'a>,
+    ) {
+        let mut shares = Shares::new();
+        for (url, share) in urls {
+            let hop = self.apis.iter().copied().find(|hop| hop.is_hop_for(&url));
+            if hop.is_none() && url.contains("/rw-") {
+                trace.is_dangling = true;
+                return;
+            }
+            trace.apis.extend(hop);
+            headers.extend(
+                hop.into_iter()
+                    .flat_map(|hop| hop.list_headers(hop.find_operation(request))),
+            );
+            for (url, part) in
+                hop.map_or_else(|| BTreeMap::from([(url, 1.0)]), |hop| upstream(hop.held.document))
+            {
+                let authority = url.split('/').nth(2).filter(|_| url != UNRESOLVED);
+                *shares.entry(authority.map(str::to_owned)).or_default() += share * part;
+            }
+        }
+        trace.answer = Answer::Backends(shares, headers);
     }
 
     /// Returns `rewriteTo` of the first trigger whose rules all hold, or else of the rewrite itself.
@@ -252,30 +351,23 @@ impl<'a> Interpreter<'a> {
 /// Returns the part of a request that the rule of a trigger names.
 fn read_variable(rule: &Value, request: &Request, slice: u32) -> Option<String> {
     let (name, traits) = (rule["name"].as_str()?, &request.traits);
-    if rule["in"] == "query" {
-        return traits.query.get(name).cloned();
+    // The first two triggers capture the values of headers and parameters, and never fire.
+    let captured = |index: u8| {
+        name.strip_prefix(&format!("trigger-{index}-"))?
+            .strip_suffix("-0")
+    };
+    match (name, captured(0), captured(1)) {
+        ("path", ..) => Some(request.path.clone()),
+        ("request_id", ..) => Some(format!("{slice:x}80")),
+        (_, Some(header), _) => {
+            // Tyk names the variable after the canonical form of the header.
+            let is_canonical = |word: &str| {
+                word.char_indices()
+                    .all(|(at, c)| !c.is_alphabetic() || c.is_uppercase() == (at == 0))
+            };
+            let value = traits.headers.get(&header.to_lowercase());
+            value.filter(|_| header.split('-').all(is_canonical)).cloned()
+        }
+        (_, _, parameter) => traits.query.get(parameter?).cloned(),
     }
-    if let Some(header) = name.strip_prefix("headers_") {
-        // Tyk names the variable after the canonical form of the header.
-        let is_canonical = |word: &str| {
-            word.char_indices()
-                .all(|(at, c)| !c.is_alphabetic() || c.is_uppercase() == (at == 0))
-        };
-        let value = traits.headers.get(&header.replace('_', "-").to_lowercase());
-        return value.filter(|_| header.split('_').all(is_canonical)).cloned();
-    }
-    match name {
-        "path" => Some(request.path.clone()),
-        "request_id" => Some(format!("{slice:x}80")),
-        _ => traits.query.get(name.strip_prefix("request_data_")?).cloned(),
-    }
-}
-
-fn read_backends(api: &Api<'_>) -> Shares {
-    let mut shares = Shares::new();
-    for (url, share) in upstream(api.held.document) {
-        let authority = url.split('/').nth(2).filter(|_| url != UNRESOLVED);
-        *shares.entry(authority.map(str::to_owned)).or_default() += share;
-    }
-    shares
 }

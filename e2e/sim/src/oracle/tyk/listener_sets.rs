@@ -8,7 +8,7 @@ use super::{
         snapshot::{GATEWAY, Object, World, at, condition, selects, text},
     },
     Installation, Tri,
-    platform::{Gateway, Listener, find_conflicts, judge_condition},
+    platform::{Gateway, Listener, find_conflicts, judge_condition, shares_main_port},
 };
 
 /// A ListenerSet that names a Gateway of this installation.
@@ -59,7 +59,10 @@ fn is_allowed(world: &World<'_>, gateway: Object<'_>, namespace: &str) -> bool {
 pub(super) fn append_listeners<'a>(all: &mut Vec<Listener<'a>>, mut added: Vec<Listener<'a>>) {
     let earlier = || all.iter().filter(|one| one.holds_hostname());
     for listener in &mut added {
-        let conflicts = find_conflicts(listener, earlier());
+        let mut conflicts = find_conflicts(listener, earlier());
+        if conflicts.is_empty() && shares_main_port(listener, earlier()) {
+            conflicts.push("HostnameConflict");
+        }
         if !conflicts.is_empty() {
             // Lenient: of several faults, any may be the reason.
             listener.accepted.retain(|reason| *reason != "Accepted");

@@ -100,6 +100,8 @@ pub(super) struct Listener<'a> {
     pub(super) port: i64,
     /// The port that Tyk opens for it; `None` for Tyk's main port.
     pub(super) tyk_port: Option<i64>,
+    /// Its data plane lists no ports, so Tyk's main port serves it.
+    is_on_main_port: bool,
     pub(super) hostname: Option<String>,
     /// Reasons that `Accepted` may have; `Accepted` for True.
     pub(super) accepted: Vec<&'static str>,
@@ -317,6 +319,7 @@ fn assign_ports(listeners: &mut [Listener<'_>], entry: &Value, context: Option<O
             .iter()
             .find(fits)
             .and_then(|one| at(one, "/targetPort").as_i64());
+        listener.is_on_main_port = false;
         listener.tyk_port =
             target.filter(|port| !reserved.contains(port) && at(settings, "/hopPort") != port);
         if listener.tyk_port.is_none() {
@@ -495,6 +498,7 @@ fn alone<'a>(
         name: text(value, "/name").unwrap_or_default(),
         port,
         tyk_port: None,
+        is_on_main_port: true,
         hostname,
         accepted: if accepted.is_empty() {
             vec!["Accepted"]
@@ -646,6 +650,17 @@ pub(super) fn find_conflicts<'l>(
         }
     }
     reasons.into_iter().collect()
+}
+
+/// Whether Tyk's main port serves a listener together with another one that has its hostname on any port.
+pub(super) fn shares_main_port<'l>(
+    one: &Listener<'_>,
+    mut others: impl Iterator<Item = &'l Listener<'l>>,
+) -> bool {
+    one.is_on_main_port
+        && takes_part(one)
+        && one.hostname.is_some()
+        && others.any(|other| takes_part(other) && other.hostname == one.hostname)
 }
 
 /// Whether allowedRoutes admits routes of a namespace.

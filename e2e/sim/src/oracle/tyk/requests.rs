@@ -147,7 +147,7 @@ impl<'a> Plane<'a> {
             let host = one.host.map(|host| (!host.starts_with('*'), host.len()));
             (
                 Reverse((host, one.matched.map(Match::precedence))),
-                one.route.object.seniority(),
+                one.route.rank(one.host),
             )
         });
         all
@@ -213,9 +213,12 @@ impl<'a> Plane<'a> {
             {
                 continue;
             }
+            // The names of the versions begin with a mark that depends on the context.
+            let dispatcher = next.and_then(find);
+            let mark = dispatcher.and_then(|one| text(one.settings, "/info/versioning/name"));
             let content = (
-                operations,
-                next.and_then(find).map(|dispatcher| dispatcher.list_versions()),
+                operations.to_string().replace(mark.unwrap_or("rw-"), ""),
+                dispatcher.map(|one| one.list_versions().into_values().collect::<Vec<_>>()),
             );
             match selectors.get(&api.position()) {
                 None => _ = selectors.insert(api.position(), (api.id, content)),

@@ -74,6 +74,20 @@ impl Route<'_> {
         paths
     }
 
+    /// Returns a key that sorts the routes of one host by precedence: the closest hostname, then age and name.
+    pub(super) fn rank(&self, host: Option<&str>) -> (usize, (&str, &str, &str)) {
+        let names = texts(self.object.spec(), "/hostnames");
+        let distance = |host: &str| {
+            let covering = names.iter().filter(|name| hosts::covers(Some(name), host));
+            let labels = |name: &str| name.split('.').filter(|label| *label != "*").count();
+            covering.map(|name| labels(host) - labels(name)).min()
+        };
+        (
+            host.and_then(distance).unwrap_or_default(),
+            self.object.seniority(),
+        )
+    }
+
     /// Whether some of its APIs stay as last written.
     pub(super) fn is_kept(&self) -> bool {
         self.parents.iter().any(|parent| parent.apis == Apis::Stay)
@@ -178,7 +192,11 @@ fn parent<'a>(
     let gateway = &platform.gateways[index];
     let mut yields = yields(world, (gateway, set), route, reference);
     if let (Yields::Hosts(all), true) = (&mut yields, installation.tyk.extensions) {
-        all.iter_mut().for_each(|one| isolate(gateway, one));
+        let attached: BTreeSet<usize> = all.iter().map(|one| one.listener).collect();
+        for one in all {
+            stand_in(gateway, &attached, one);
+            isolate(gateway, one);
+        }
     }
     let definition = definitions::of_route(world, installation, route, gateway.object);
     let mut parent = Parent {
@@ -337,6 +355,32 @@ fn yields(
     match all.is_empty() {
         true => Yields::NoHostname,
         false => Yields::Hosts(all),
+    }
+}
+
+/// Lets a wider listener of the same parent serve the hosts of a broken one, unless a listener of others lies between them.
+fn stand_in(gateway: &Gateway<'_>, attached: &BTreeSet<usize>, one: &mut Yield) {
+    let own = &gateway.listeners[one.listener];
+    let Some(name) = own.hostname.as_deref().filter(|_| own.holds_hostname()) else {
+        return;
+    };
+    let all = gateway.listeners.iter().enumerate();
+    let mut wider: Vec<_> = all
+        .filter(|(_, other)| {
+            other.port == own.port && other.hostname != own.hostname && other.holds_hostname()
+        })
+        .filter(|(_, other)| hosts::covers(other.hostname.as_deref(), name))
+        .collect();
+    wider.sort_by_key(|(_, other)| std::cmp::Reverse(other.hostname.as_ref().map(String::len)));
+    for (_, other) in wider
+        .into_iter()
+        .take_while(|(index, _)| attached.contains(index))
+    {
+        let is_alike =
+            other.tyk_port == own.tyk_port && at(other.value, "/protocol") == at(own.value, "/protocol");
+        if is_alike && one.valid != Tri::Yes && other.valid != Tri::No {
+            one.valid = other.valid;
+        }
     }
 }
 

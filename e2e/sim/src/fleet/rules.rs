@@ -1,0 +1,172 @@
+//! Judges the Pods of a fleet by the routes in the cluster, and by nothing that the operator decided.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use serde_json::Value;
+
+use super::{MARKER, Pod};
+use crate::{oracle::Judgement, world::World};
+
+/// The operator knows of a change of the slice after this time.
+const NOTICE: Duration = Duration::from_secs(10);
+
+/// One route as the cluster last showed it.
+struct SeenRoute {
+    /// Its uid and generation; `None` once it is being deleted.
+    revision: Option<String>,
+    changed_at: Duration,
+    /// What the cluster promises: the path that is served, or none for a route that is gone.
+    promise: Option<BTreeSet<String>>,
+    promised_at: Duration,
+}
+
+/// The routes by name.
+#[derive(Default)]
+pub(super) struct RouteLog(BTreeMap<String, SeenRoute>);
+
+fn find_condition<'a>(conditions: &'a Value, type_: &str) -> &'a Value {
+    let mut all = conditions.as_array().into_iter().flatten();
+    all.find(|one| one["type"] == type_).unwrap_or(&Value::Null)
+}
+
+fn is_accepted(route: &Value) -> bool {
+    let accepted = find_condition(&route["status"]["parents"][0]["conditions"], "Accepted");
+    accepted["status"] == "True" && accepted["observedGeneration"] == route["metadata"]["generation"]
+}
+
+fn list_wanted(route: &Value) -> BTreeSet<String> {
+    let path = route["spec"]["rules"][0]["matches"][0]["path"]["value"].as_str();
+    path.map(str::to_owned).into_iter().collect()
+}
+
+/// Returns the listen paths of each route in a Pod.
+fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<&str, BTreeSet<String>> {
+    let mut served = BTreeMap::<_, BTreeSet<_>>::new();
+    for (_, api) in loaded.iter().filter(|(id, _)| id.starts_with("gwapi-")) {
+        let name = api["x-routewright-owner"]["route"]["name"].as_str();
+        let path = api["x-tyk-api-gateway"]["server"]["listenPath"]["value"].as_str();
+        let paths = served.entry(name.unwrap_or_default()).or_default();
+        paths.extend(path.map(str::to_owned));
+    }
+    served
+}
+
+impl RouteLog {
+    pub(super) fn observe(&mut self, world: &World) {
+        let (now, routes) = (world.now(), world.server.list("HTTPRoute", ""));
+        let name_of = |route: &Value| route["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        let live: BTreeMap<String, &Value> = routes.iter().map(|route| (name_of(route), route)).collect();
+        let names: BTreeSet<String> = self.0.keys().chain(live.keys()).cloned().collect();
+        for name in names {
+            let route = live.get(&name);
+            let staying = route.filter(|route| route["metadata"]["deletionTimestamp"].is_null());
+            let revision = staying
+                .map(|route| format!("{} {}", route["metadata"]["uid"], route["metadata"]["generation"]));
+            let promise = match route {
+                None => Some(BTreeSet::new()),
+                Some(_) => staying
+                    .filter(|route| is_accepted(route))
+                    .map(|route| list_wanted(route)),
+            };
+            let old = self.0.get(&name).filter(|old| old.revision == revision);
+            let seen = SeenRoute {
+                changed_at: old.map_or(now, |old| old.changed_at),
+                promised_at: old
+                    .filter(|old| old.promise == promise)
+                    .map_or(now, |old| old.promised_at),
+                revision,
+                promise,
+            };
+            self.0.insert(name, seen);
+        }
+    }
+
+    fn judge(
+        &self,
+        world: &World,
+        rule: &'static str,
+        pod: &Pod,
+        loaded: &BTreeMap<String, Value>,
+        binds: impl Fn(&SeenRoute) -> bool,
+    ) {
+        let served = list_served(loaded);
+        for (name, route) in self.0.iter().filter(|(_, route)| binds(route)) {
+            let found = served.get(name.as_str()).cloned().unwrap_or_default();
+            if let Some(promise) = route.promise.as_ref().filter(|promise| **promise != found) {
+                let detail = format!(
+                    "{} serves {found:?} of HTTPRoute {name}, and not {promise:?}",
+                    pod.name
+                );
+                world.judge.violated(rule, detail);
+            }
+        }
+    }
+
+    /// A Pod that passes its probe for the first time has every route that was accepted before the Pod began. One that
+    /// never hung or restarted has every accepted route.
+    pub(super) fn judge_first_probe(&self, world: &World, pod: &Pod, loaded: &BTreeMap<String, Value>) {
+        self.judge(world, "fleet.marker", pod, loaded, |route| {
+            route.promised_at < pod.born_at || !pod.was_troubled
+        });
+    }
+
+    /// A Pod that has been ready since before a change serves it once the route is accepted, or gone.
+    pub(super) fn judge_ready_pod(&self, world: &World, pod: &Pod, loaded: &BTreeMap<String, Value>) {
+        if let Some(since) = pod.ready_since.filter(|_| pod.leaves.is_none()) {
+            self.judge(world, "fleet.ready", pod, loaded, |route| {
+                since + NOTICE <= route.changed_at
+            });
+        }
+    }
+}
+
+/// Judges a quiet world: every Pod is ready and has exactly the routes, and the statuses say so.
+pub fn judge_end(world: &World) -> Judgement {
+    let mut judgement = Judgement::default();
+    let (Some(fleet), Some(gateway)) = (&world.fleet, world.server.get("Gateway", "tyk", "edge")) else {
+        return judgement;
+    };
+    let routes = world.server.list("HTTPRoute", "");
+    let mut wanted = BTreeMap::new();
+    for route in &routes {
+        let name = route["metadata"]["name"].as_str().unwrap_or_default();
+        judgement.check(
+            "fleet.accepted",
+            name,
+            is_accepted(route),
+            "Accepted=True",
+            &route["status"],
+        );
+        wanted.insert(name, list_wanted(route));
+    }
+    let in_sync = find_condition(&gateway["status"]["conditions"], "routewright.dev/ReplicasInSync");
+    let is_shown = fleet.has_marker || fleet.pods.len() > 1;
+    for pod in &fleet.pods {
+        let loaded = pod.site.handle.loaded();
+        let served = list_served(&loaded);
+        judgement.check(
+            "fleet.routes",
+            &pod.name,
+            served == wanted,
+            format!("{wanted:?}"),
+            format!("{served:?}"),
+        );
+        let has_marker = loaded.contains_key(MARKER);
+        judgement.check(
+            "fleet.marked",
+            &pod.name,
+            has_marker == fleet.has_marker,
+            fleet.has_marker,
+            has_marker,
+        );
+        let text = format!("{} is in sync", pod.name);
+        let is_named =
+            in_sync["status"] == "True" && in_sync["message"].as_str().is_some_and(|m| m.contains(&text));
+        let is_right = if is_shown { is_named } else { in_sync.is_null() };
+        judgement.check("fleet.condition", &pod.name, is_right, text, in_sync);
+    }
+    judgement
+}

@@ -583,6 +583,14 @@ fn grant_cases(cases: &mut Vec<CelCase>) {
         grant(json!({ "from": [{ "kind": "GarageKey", "namespaceSelector": {} }] })),
         Accept,
     );
+    create(
+        "grant: as garage-operator 0.9 writes it",
+        grant(json!({
+            "from": [{ "kind": "GarageReplication", "namespace": "sites" }],
+            "to": [{ "kind": "GarageCluster", "name": "garage", "bucketScope": "Referenced" }],
+        })),
+        Accept,
+    );
     create("grant: from left out", grant(json!({})), Reject("spec.from"));
     create(
         "grant: from empty",

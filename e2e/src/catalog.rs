@@ -5,9 +5,27 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{IoContext, Result};
 
+const GARAGE_NODES: &str = "a port inside the node that leads to three Garage processes";
+
 /// The scenarios that only the harness's own node can run, and what each needs. Any other scenario fails on an external
 /// cluster if it asks for the node.
-const LEFT_OUT: [(&str, &str); 9] = [
+const LEFT_OUT: [(&str, &str); 16] = [
+    (
+        "a_gateway_and_a_route_are_enough_to_be_served",
+        "a cluster without the product's CRDs, whose network it enters for HTTPS",
+    ),
+    (
+        "no_request_fails_while_pods_come_and_go",
+        "to kill the process of a Pod",
+    ),
+    (
+        "a_hanging_pod_and_a_killed_operator_delay_no_other_pod",
+        "to freeze the process of a Pod",
+    ),
+    (
+        "without_the_marker_every_pod_gets_and_loses_each_route",
+        "to run `cleanup` inside the network of the Pods",
+    ),
     (
         "a_node_ends_with_its_owner_however_that_ends",
         "a new node, because it tests the node itself",
@@ -44,6 +62,12 @@ const LEFT_OUT: [(&str, &str); 9] = [
         "the_operator_keeps_what_every_released_version_stored",
         "to write recorded objects into etcd, with their uids",
     ),
+    (
+        "of_two_buckets_that_race_for_an_alias_exactly_one_is_ready",
+        GARAGE_NODES,
+    ),
+    ("with_one_node_down_no_bucket_and_no_key_is_deleted", GARAGE_NODES),
+    ("a_node_that_is_behind_does_not_end_a_deletion", GARAGE_NODES),
 ];
 
 /// A test that needs a cluster.

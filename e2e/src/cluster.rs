@@ -926,14 +926,17 @@ async fn addresses(kubeconfig: &Path) -> Result<()> {
             .as_ref()
             .and_then(|s| s.load_balancer.as_ref())
             .and_then(|l| l.ingress.as_ref());
-        if let Some(given) = ingress.and_then(|i| i.first()).and_then(|i| i.ip.as_ref()) {
+        let wanted = service.spec.as_ref().and_then(|s| s.load_balancer_ip.clone());
+        let wanted = wanted.filter(|ip| ip.starts_with(addr::LOAD_BALANCERS));
+        let given = ingress.and_then(|i| i.first()).and_then(|i| i.ip.as_ref());
+        if let Some(given) = given.filter(|given| wanted.as_ref().is_none_or(|wanted| wanted == *given)) {
             // After a restart of this loop: go on behind what was given.
             let last = given.rsplit('.').next().and_then(|n| n.parse().ok()).unwrap_or(0);
             next = next.max(last);
             continue;
         }
         next = next.wrapping_add(1).max(11);
-        let ip = format!("{}.{next}", addr::LOAD_BALANCERS);
+        let ip = wanted.unwrap_or_else(|| format!("{}.{next}", addr::LOAD_BALANCERS));
         let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}});
         let api: Api<Service> = Api::namespaced(client.clone(), namespace);
         if let Err(e) = api

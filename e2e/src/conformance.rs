@@ -30,6 +30,8 @@ pub const PROFILE: &str = "GATEWAY-HTTP";
 
 /// The least number of extended features that a run with extensions must report.
 pub const MIN_EXTENDED_FEATURES: usize = 24;
+/// The same for a run on managed data planes.
+const MIN_MANAGED_FEATURES: usize = 26;
 /// An address of a documentation range, which no Service of the cluster has.
 const UNUSABLE_ADDRESS: &str = "192.0.2.1";
 
@@ -38,6 +40,8 @@ const UNUSABLE_ADDRESS: &str = "192.0.2.1";
 pub struct RunOptions {
     /// Enables every extension and skips no test.
     pub extensions: bool,
+    /// Routewright runs a Tyk for each Gateway. Needs `extensions`.
+    pub managed: bool,
     /// Runs only these tests, without a report; empty for the whole suite.
     pub tests: Vec<String>,
 }
@@ -151,6 +155,8 @@ pub struct Outcome {
     pub report: String,
     /// Every extension was enabled, so every core test must pass.
     pub extensions: bool,
+    /// The data planes were managed.
+    pub managed: bool,
 }
 
 impl std::fmt::Display for Verdict {
@@ -219,9 +225,14 @@ impl Outcome {
             }
         }
         let features = self.extended_features().len();
-        if self.extensions && features < MIN_EXTENDED_FEATURES {
+        let least = if self.managed {
+            MIN_MANAGED_FEATURES
+        } else {
+            MIN_EXTENDED_FEATURES
+        };
+        if self.extensions && features < least {
             lines.push(format!(
-                "the report has {features} extended features, fewer than {MIN_EXTENDED_FEATURES}"
+                "the report has {features} extended features, fewer than {least}"
             ));
         }
         lines
@@ -283,28 +294,29 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;
     let namespace = cluster.namespace("tyk").await?;
-    let (tyk, usable, values) = if options.extensions {
-        let setup = crate::tyk::Setup {
-            has_extensions: true,
-            takes_time: false,
-        };
+    let setup = crate::tyk::Setup {
+        has_extensions: options.extensions,
+        takes_time: false,
+        is_quick: true,
+    };
+    // A deletion that misses a batch takes two reloads, and Tyk Gateway reloads once a second.
+    let isolation = if which == Which::Double { 2 } else { 4 };
+    let against = which.name();
+    let (usable, values) = if options.managed {
+        planes::prepare_managed(cluster, which, CLASS).await?
+    } else if options.extensions {
         let tyk = Tyk::start(cluster, namespace.name(), which, setup).await?;
         let usable = planes::apply(cluster, &tyk, CLASS, CONTROLLER).await?;
-        (
-            tyk,
-            usable,
-            json!({"tyk": {"enabled": true, "extensions": ["all"]}}),
-        )
+        (usable, json!({"tyk": {"enabled": true, "extensions": ["all"]}}))
     } else {
-        let tyk = Tyk::deploy(cluster, namespace.name(), which).await?;
+        let tyk = Tyk::start(cluster, namespace.name(), which, setup).await?;
         tyk.class(CLASS, CONTROLLER)?;
-        let usable = tyk.address;
-        (tyk, usable, json!({"tyk": {"enabled": true}}))
+        (tyk.address, json!({"tyk": {"enabled": true}}))
     };
     let operator = Operator::pod(cluster, values).await?;
-    say(format!("the conformance suite against {}", tyk.which.name()));
+    say(format!("the conformance suite against {against}"));
     let program = SuiteProgram::prepare(cluster, namespace.name()).await?;
-    let outcome = blocking(move || suite(cluster, &program, &options, usable)).await;
+    let outcome = blocking(move || suite(cluster, &program, &options, usable, isolation)).await;
     let kept = cluster.scratch().join("conformance-operator.log");
     let _ = fs::write(&kept, operator.logs().unwrap_or_default());
     let outcome = outcome?;
@@ -352,18 +364,25 @@ impl SuiteProgram {
 }
 
 /// The program of the suite, twice: with the report, and for what is not claimed. `usable`: an address that a Gateway may
-/// request.
-fn suite(cluster: &Cluster, program: &SuiteProgram, options: &RunOptions, usable: IpAddr) -> Result<Outcome> {
+/// request. `isolation`: the seconds between two tests.
+fn suite(
+    cluster: &Cluster,
+    program: &SuiteProgram,
+    options: &RunOptions,
+    usable: IpAddr,
+    isolation: u8,
+) -> Result<Outcome> {
     let log = cluster.scratch().join("conformance.log");
     let report = cluster.scratch().join("report.yaml");
     let mut outcome = Outcome {
         extensions: options.extensions,
+        managed: options.managed,
         ..Outcome::default()
     };
     let mut args = vec![
         // A test takes the names of an earlier one's routes; while those wait for their finalizer, the suite would
         // overwrite what is being deleted, finalizer included. The suite's own setting leaves them the time.
-        "-timeout-config-overrides=TestIsolation:2".to_owned(),
+        format!("-timeout-config-overrides=TestIsolation:{isolation}"),
         format!("-usable-address={usable}"),
         format!("-unusable-address={UNUSABLE_ADDRESS}"),
     ];
@@ -383,7 +402,11 @@ fn suite(cluster: &Cluster, program: &SuiteProgram, options: &RunOptions, usable
         .collect();
     let version = operator_version();
     args.extend((!left_out.is_empty()).then(|| format!("-skip-tests={}", left_out.join(","))));
-    args.extend(options.extensions.then(|| format!("-mode={}", name_mode(true))));
+    args.extend(
+        options
+            .extensions
+            .then(|| format!("-mode={}", name_mode(&outcome))),
+    );
     args.extend([
         // No features are passed: the suite uses those that the GatewayClass lists, and the core of the profile.
         format!("-conformance-profiles={PROFILE}"),
@@ -423,8 +446,12 @@ fn wait_for_settled_gateways(cluster: &Cluster) -> Result<()> {
 }
 
 /// Returns the mode that a report names: Gateway API takes one report for each mode of an implementation.
-fn name_mode(extensions: bool) -> &'static str {
-    if extensions { "extensions" } else { "default" }
+fn name_mode(outcome: &Outcome) -> &'static str {
+    match (outcome.managed, outcome.extensions) {
+        (true, _) => "managed",
+        (false, true) => "extensions",
+        (false, false) => "default",
+    }
 }
 
 fn operator_version() -> String {
@@ -534,15 +561,14 @@ pub fn keep(which: &Which, outcome: &Outcome) -> Result<PathBuf> {
     let report = format!(
         "standard-{}-{}-report.yaml",
         operator_version(),
-        name_mode(outcome.extensions)
+        name_mode(outcome)
     );
-    let results = if outcome.extensions {
-        "results-extensions.txt"
-    } else {
-        "results.txt"
+    let results = match outcome.extensions {
+        true => format!("results-{}.txt", name_mode(outcome)),
+        false => "results.txt".to_owned(),
     };
     let text = format!("{}.\n\n{}", outcome.line(), outcome.table());
-    for (file, text) in [(report.as_str(), &outcome.report), (results, &text)] {
+    for (file, text) in [(report.as_str(), &outcome.report), (results.as_str(), &text)] {
         let path = folder.join(file);
         fs::write(&path, text).at("write", &path)?;
     }

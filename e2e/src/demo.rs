@@ -2,15 +2,16 @@
 //! a command. Ends with a failure when a step does not do what it says.
 
 use std::io::Write as _;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, blocking, repository};
+use crate::cluster::{Cluster, repository};
 use crate::error::{Error, Result};
-use crate::garage::{Garage, GarageOptions, PAGE};
+use crate::garage::{Garage, GarageOptions, PAGE, WEB};
 use crate::operator::Operator;
+use crate::site::{Site, Venue};
 use crate::tools::{PATIENCE, Part, Tools};
 use crate::{contour, external, net::Answer, sh, wait};
 
@@ -20,13 +21,33 @@ pub const HOST: &str = "hello.example.test";
 pub const NAMESPACE: &str = "demo";
 /// Name of the demo's node.
 pub const NODE: &str = "routewright-demo";
+/// Garage serves a bucket under its name and this suffix.
+pub(crate) const ROOT_DOMAIN: &str = ".example.test";
+const BUCKET: (&str, &str) = (NAMESPACE, "garagebucket/hello");
 const PAGE_TEXT: &str = "<h1>Hello from a bucket</h1>\n";
 /// How long the page must come through the route alone.
 const STABLE: Duration = Duration::from_secs(3);
-const STEPS: usize = 9;
+pub(crate) const STEPS: usize = 9;
 
 /// The parts that the demo runs on its node; the echo server is for tests.
 const PARTS: [Part; 4] = [Part::Helm, Part::Contour, Part::Envoy, Part::Garage];
+
+/// Which half of the product a demo shows.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Chapter {
+    /// A website in a Garage bucket is made reachable.
+    Website,
+    /// Gateway API on Tyk.
+    Tyk,
+}
+
+/// The two ways into the demo's gateway.
+pub(crate) struct Entrances {
+    /// The IngressClass.
+    pub(crate) class: &'static str,
+    /// The reference to the Gateway.
+    pub(crate) parent: Value,
+}
 
 /// One line for the reader. On standard output, so that it can be told from the messages of builds.
 pub fn tell(line: impl AsRef<str>) {
@@ -34,13 +55,9 @@ pub fn tell(line: impl AsRef<str>) {
     let _ = writeln!(std::io::stdout(), "{}", line.as_ref());
 }
 
-fn step(number: usize, title: &str, why: &str) {
-    step_of(number, STEPS, title, why);
-}
-
-/// Begins step `number` of `steps`.
-pub(crate) fn step_of(number: usize, steps: usize, title: &str, why: &str) {
-    tell(format!("\n[{number}/{steps}] {title}"));
+/// Begins a step. Each demo has the same number of them.
+pub(crate) fn step(number: usize, title: &str, why: &str) {
+    tell(format!("\n[{number}/{STEPS}] {title}"));
     note(why);
 }
 
@@ -51,17 +68,22 @@ pub(crate) fn note(text: impl AsRef<str>) {
     }
 }
 
-/// Says what comes and builds what is missing: the programs of the cluster, and the operator.
-///
-/// # Errors
-/// When something cannot be built.
-pub fn prepare() -> Result<()> {
+/// Says what comes.
+pub(crate) fn introduce() {
     tell(
         "Routewright makes a website in a Garage bucket reachable. You will see one HTTP request, always the same,",
     );
     tell(
         "sent to a gateway: it fails, then comes back with the page through an Ingress, then through an HTTPRoute.",
     );
+}
+
+/// Says what comes and builds what is missing: the programs of the cluster, and the operator.
+///
+/// # Errors
+/// When something cannot be built.
+pub fn prepare() -> Result<()> {
+    introduce();
     step(
         1,
         "Programs",
@@ -104,7 +126,7 @@ pub(crate) fn programs(parts: &[Part]) -> Result<()> {
 }
 
 /// Builds what [`crate::operator::binary`] will look for, with Cargo's progress in sight.
-fn build_operator() -> Result<()> {
+pub(crate) fn build_operator() -> Result<()> {
     let var = |name| std::env::var(name).ok().filter(|v: &String| !v.is_empty());
     if var("ROUTEWRIGHT_BINARY").is_some() {
         return Ok(());
@@ -173,7 +195,7 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
         "{{apiVersion: v1, kind: Namespace, metadata: {{name: {NAMESPACE}}}}}"
     ))?;
     let options = GarageOptions {
-        root_domain: Some(".example.test".to_owned()),
+        root_domain: Some(ROOT_DOMAIN.to_owned()),
         gateway: false,
     };
     let garage = Garage::deploy(cluster, NAMESPACE, "garage", &options).await?;
@@ -193,21 +215,29 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
     let operator = Operator::pod(cluster, values).await?;
     note(format!("ready after {}", seconds(begun)));
 
-    let told = story(cluster, &garage, address, keep).await;
+    let site = Site {
+        venue: Venue::Pods(cluster),
+        address: SocketAddr::new(address, 80),
+    };
+    let entrances = Entrances {
+        class: contour::INGRESS_CLASS,
+        parent: json!({"name": contour::GATEWAY, "namespace": contour::NAMESPACE}),
+    };
+    let told = story(&site, &garage, &entrances, keep).await;
     release_operator(cluster, operator, keep);
     told.map(|()| address)
 }
 
 /// The main job.
-async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep: bool) -> Result<()> {
+pub(crate) async fn story(site: &Site<'_>, garage: &Garage, entrances: &Entrances, keep: bool) -> Result<()> {
     step(
         6,
         "A bucket with a page, and nothing that leads to it",
         "A GarageCluster says where Garage is; a GarageBucket asks for a bucket with a website. No websiteExposure yet.",
     );
-    cluster.apply(&objects().to_string())?;
+    site.apply(&objects(garage).to_string())?;
     let phase = |b: &Value| text(b, "/status/phase") == "Ready";
-    until(cluster, "the bucket in Garage", phase).await?;
+    site.until("the bucket in Garage", BUCKET, phase).await?;
     garage.put_page("hello", PAGE_TEXT).await?;
     let inside = garage.web(HOST, "/").await?;
     if inside.text() != PAGE_TEXT {
@@ -219,7 +249,7 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
     }
     note("index.html is in the bucket, and Garage serves it to clients inside the cluster. From outside:");
     // Envoy opens its port with the first site: until then the connection itself is refused.
-    match request(cluster, address).await {
+    match request(site).await {
         Ok(answer) if answer.status < 400 => {
             return Err(Error::other(
                 "the request must fail before websiteExposure is set",
@@ -228,7 +258,7 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
         Ok(_) => note("FAILS, as it should: the gateway knows no such site."),
         Err(_) => note("FAILS, as it should: the gateway has no site to serve."),
     }
-    kubectl(cluster, &["get", "garagebucket,ingress,httproute"])?;
+    kubectl(site, &["get", "garagebucket,ingress,httproute"])?;
 
     step(
         7,
@@ -236,10 +266,11 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
         "Routewright makes the Ingress, keeps it right, and says so in one condition, WebsiteExposed.",
     );
     let by_ingress = json!({
-        "backendRef": {"name": "garage"}, "ingress": {"ingressClassName": contour::INGRESS_CLASS},
+        "backendRef": {"name": "garage", "port": garage.address(WEB).port()},
+        "ingress": {"ingressClassName": entrances.class},
     });
-    patch(cluster, &by_ingress)?;
-    let took = page(cluster, address, "Ingress", "httproute").await?;
+    patch(site, &by_ingress)?;
+    let took = page(site, ("Ingress", "httproute"), Duration::ZERO).await?;
     note(format!(
         "The page, from the real Garage through the generated Ingress, {took} after the patch."
     ));
@@ -249,21 +280,10 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
         "The same bucket through the Gateway API instead",
         "One field changes; Routewright makes the HTTPRoute and takes its Ingress away.",
     );
-    let parent = json!({"name": contour::GATEWAY, "namespace": contour::NAMESPACE});
-    let by_route = json!({"ingress": null, "gateway": {"parentRefs": [parent]}});
-    patch(cluster, &by_route)?;
-    let took = page(cluster, address, "HTTPRoute", "ingress").await?;
-    // A gateway may serve what it was told before for a moment: what comes later cannot be the Ingress.
-    wait::throughout("the page through the HTTPRoute", STABLE, || async {
-        let answer = cluster.fetch(HOST, address, 80, "/").await;
-        let answer = answer.map_err(|e| e.to_string())?;
-        if answer.text() == PAGE_TEXT {
-            Ok(())
-        } else {
-            Err(format!("HTTP {} {}", answer.status, answer.text()))
-        }
-    })
-    .await?;
+    let by_route = json!({"ingress": null, "gateway": {"parentRefs": [entrances.parent]}});
+    patch(site, &by_route)?;
+    // A gateway may serve the Ingress a moment longer, and drop it before it has the route.
+    let took = page(site, ("HTTPRoute", "ingress"), STABLE).await?;
     note(format!(
         "The page again, {took} after the patch, and {} s on with the Ingress gone: the HTTPRoute carries it.",
         STABLE.as_secs()
@@ -278,32 +298,32 @@ async fn story(cluster: &'static Cluster, garage: &Garage, address: IpAddr, keep
         "websiteExposure taken away",
         "Routewright removes the HTTPRoute; bucket and page stay in Garage.",
     );
-    patch(cluster, &Value::Null)?;
+    patch(site, &Value::Null)?;
     wait::eventually("the request fails", PAGE, || async {
-        match cluster.fetch(HOST, address, 80, "/").await {
+        match site.fetch(HOST, "/").await {
             Ok(answer) if answer.status < 400 => Err(format!("HTTP {}", answer.status)),
             _ => Ok(()),
         }
     })
     .await?;
-    kubectl(cluster, &["get", "garagebucket,ingress,httproute"])?;
-    let _ = request(cluster, address).await;
+    kubectl(site, &["get", "garagebucket,ingress,httproute"])?;
+    let _ = request(site).await;
     note("FAILS again: nothing else led to the page.");
     Ok(())
 }
 
 /// A handle for the Garage that runs, and a bucket that serves a website but is not exposed.
-fn objects() -> Value {
+fn objects(garage: &Garage) -> Value {
     json!({"apiVersion": "v1", "kind": "List", "items": [
         {
             "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
             "metadata": {"name": "garage", "namespace": NAMESPACE},
             "spec": {
                 "connectTo": {
-                    "adminApiEndpoint": format!("http://garage.{NAMESPACE}.svc:3903"),
+                    "adminApiEndpoint": garage.admin_url(),
                     "adminTokenSecretRef": {"name": "garage-admin-token", "key": "token"},
                 },
-                "webApi": {"rootDomain": ".example.test"},
+                "webApi": {"rootDomain": ROOT_DOMAIN},
             },
         },
         {
@@ -315,9 +335,9 @@ fn objects() -> Value {
 }
 
 /// The request of the demo, shown with its answer.
-async fn request(cluster: &'static Cluster, address: IpAddr) -> Result<Answer> {
-    note(format!("$ curl -H 'Host: {HOST}' http://{address}/"));
-    let answer = cluster.fetch(HOST, address, 80, "/").await;
+async fn request(site: &Site<'_>) -> Result<Answer> {
+    note(format!("$ curl -H 'Host: {HOST}' http://{}/", site.address));
+    let answer = site.fetch(HOST, "/").await;
     match &answer {
         Ok(a) => note(format!("HTTP {} {}", a.status, a.text().trim())),
         Err(e) => note(e.to_string()),
@@ -326,7 +346,7 @@ async fn request(cluster: &'static Cluster, address: IpAddr) -> Result<Answer> {
 }
 
 /// Sets `spec.websiteExposure`, shown as the command that does it.
-fn patch(cluster: &Cluster, exposure: &Value) -> Result<()> {
+fn patch(site: &Site<'_>, exposure: &Value) -> Result<()> {
     let change = json!({"spec": {"websiteExposure": exposure}}).to_string();
     note(format!(
         "$ kubectl -n {NAMESPACE} patch garagebucket hello --type=merge -p '{change}'"
@@ -341,39 +361,44 @@ fn patch(cluster: &Cluster, exposure: &Value) -> Result<()> {
         "-p",
         &change,
     ];
-    cluster.kubectl(words).map(|_| ())
+    site.kubectl(&words).map(|_| ())
 }
 
 /// Waits until the bucket is exposed through `via` and nothing of the `other` kind is left, then makes the request.
-/// Returns how long all of it took.
-async fn page(cluster: &'static Cluster, address: IpAddr, via: &str, other: &str) -> Result<String> {
+/// The page must have come without a gap for the time `stable`. Returns how long it took to begin so.
+async fn page(site: &Site<'_>, (via, other): (&str, &str), stable: Duration) -> Result<String> {
     let begun = Instant::now();
     let exposed = |b: &Value| {
         text(b, "/status/websiteExposure/type") == via
             && condition(b, "WebsiteExposed").is_some_and(is_current(b))
     };
-    until(cluster, &format!("WebsiteExposed by {via}"), exposed).await?;
+    site.until(&format!("WebsiteExposed by {via}"), BUCKET, exposed)
+        .await?;
     wait::eventually(&format!("no {other} left"), PATIENCE, || async {
-        match cluster.kubectl(["-n", NAMESPACE, "get", other, "-o", "name"]) {
+        match site.kubectl(&["-n", NAMESPACE, "get", other, "-o", "name"]) {
             Ok(left) if left.trim().is_empty() => Ok(()),
             Ok(left) => Err(left),
             Err(e) => Err(e.to_string()),
         }
     })
     .await?;
-    let served = wait::eventually("the page through the gateway", PAGE, || async {
-        let answer = cluster.fetch(HOST, address, 80, "/").await;
-        match answer {
+    let fetch = || async {
+        match site.fetch(HOST, "/").await {
             Ok(a) if a.text() == PAGE_TEXT => Ok(()),
             Ok(a) => Err(format!("HTTP {} {}", a.status, a.text())),
             Err(e) => Err(e.to_string()),
         }
+    };
+    let served = wait::eventually("the page through the gateway", PAGE, || async {
+        fetch().await?;
+        let took = seconds(begun);
+        let stays = wait::throughout("the page", stable, fetch).await;
+        stays.map(|()| took).map_err(|e| e.to_string())
     });
-    served.await?;
-    let took = seconds(begun);
-    kubectl(cluster, &["get", "garagebucket"])?;
-    kubectl(cluster, &["get", "ingress,httproute"])?;
-    let answer = request(cluster, address).await?;
+    let took = served.await?;
+    kubectl(site, &["get", "garagebucket"])?;
+    kubectl(site, &["get", "ingress,httproute"])?;
+    let answer = request(site).await?;
     if answer.status != 200 || answer.text() != PAGE_TEXT {
         return Err(Error::other("the page came back once and not again"));
     }
@@ -381,29 +406,11 @@ async fn page(cluster: &'static Cluster, address: IpAddr, via: &str, other: &str
 }
 
 /// Runs kubectl in the demo's namespace and shows command and output.
-fn kubectl(cluster: &Cluster, words: &[&str]) -> Result<()> {
+fn kubectl(site: &Site<'_>, words: &[&str]) -> Result<()> {
     note(format!("$ kubectl -n {NAMESPACE} {}", words.join(" ")));
-    let out = cluster.kubectl(["-n", NAMESPACE].iter().chain(words))?;
+    let out = site.kubectl(&[&["-n", NAMESPACE], words].concat())?;
     note(if out.trim().is_empty() { "(nothing)" } else { &out });
     Ok(())
-}
-
-/// Waits for the bucket to be as wanted; shows it when it does not get there.
-async fn until(cluster: &'static Cluster, what: &str, done: impl Fn(&Value) -> bool) -> Result<()> {
-    let done = &done;
-    let seen = wait::eventually(what, PATIENCE, || async move {
-        let words = ["-n", NAMESPACE, "get", "garagebucket", "hello", "-o", "json"];
-        let found = blocking(move || cluster.kubectl(words))
-            .await
-            .map_err(|e| e.to_string())?;
-        let bucket: Value = serde_json::from_str(&found).map_err(|e| e.to_string())?;
-        if done(&bucket) {
-            Ok(())
-        } else {
-            Err(bucket.get("status").map(Value::to_string).unwrap_or_default())
-        }
-    });
-    seen.await
 }
 
 fn text<'a>(object: &'a Value, pointer: &str) -> &'a str {

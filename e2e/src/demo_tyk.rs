@@ -1,17 +1,19 @@
 //! `cargo demo tyk`: Gateway API on Tyk on a real cluster, each step said, every line that claims something shown by a
 //! command. Ends with a failure when a step does not do what it says.
 
+use std::net::SocketAddr;
 use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, blocking};
-use crate::demo::{self, note, seconds, tell};
+use crate::cluster::Cluster;
+use crate::demo::{self, STEPS, note, seconds, step, tell};
 use crate::error::{Error, Result};
 use crate::operator::Operator;
-use crate::tools::{PATIENCE, Part};
+use crate::site::{Site, Venue};
+use crate::tools::Part;
 use crate::tyk::{self, Tyk, Which};
-use crate::{image, net::Answer, wait};
+use crate::{image, net::Answer};
 
 /// Hostname of the demo's route.
 pub const HOST: &str = "shop.example.test";
@@ -21,7 +23,6 @@ pub const NAMESPACE: &str = "shop";
 pub const PLATFORM: &str = "tyk";
 /// Path of the route.
 pub const PATH: &str = "/orders";
-const STEPS: usize = 9;
 
 /// What it runs on its node, besides a Tyk Gateway that is given.
 const PARTS: [Part; 2] = [Part::Helm, Part::TestApp];
@@ -36,7 +37,7 @@ spec:
   listeners:
     - name: http
       protocol: HTTP
-      port: 80
+      port: PORT
       allowedRoutes: {namespaces: {from: All}}
 ";
 
@@ -50,11 +51,26 @@ spec:
   hostnames: [shop.example.test]
   rules:
     - matches: [{path: {type: PathPrefix, value: /orders}}]
-      backendRefs: [{name: web, port: 80}]
+      backendRefs: [{name: web, port: PORT}]
 ";
 
-fn step(number: usize, title: &str, why: &str) {
-    demo::step_of(number, STEPS, title, why);
+/// The REST API of the demo's Tyk.
+pub(crate) struct ControlApi {
+    /// Where the demo reaches it.
+    pub(crate) address: SocketAddr,
+    /// Where the operator reaches it.
+    pub(crate) url: String,
+    pub(crate) secret: String,
+}
+
+/// Says what comes.
+pub(crate) fn introduce() {
+    tell(
+        "Routewright makes Tyk serve Gateways and HTTPRoutes. You will see one HTTP request, always the same, sent to a",
+    );
+    tell(
+        "Tyk: it fails, then an HTTPRoute makes it work, then a route that Tyk cannot serve is refused, by name.",
+    );
 }
 
 /// Says what comes and builds what is missing.
@@ -62,12 +78,7 @@ fn step(number: usize, title: &str, why: &str) {
 /// # Errors
 /// When something cannot be built, or a Tyk Gateway is given by half.
 pub fn prepare() -> Result<()> {
-    tell(
-        "Routewright makes Tyk serve Gateways and HTTPRoutes. You will see one HTTP request, always the same, sent to a",
-    );
-    tell(
-        "Tyk: it fails, then an HTTPRoute makes it work, then a route that Tyk cannot serve is refused, by name.",
-    );
+    introduce();
     step(
         1,
         "Programs",
@@ -95,7 +106,7 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
             "The open-source Tyk Gateway that you gave, with Redis. One Pod behind a Service."
         }
     };
-    step(3, "Tyk", what);
+    step(3, "Tyk, and an application", what);
     let begun = Instant::now();
     for namespace in [PLATFORM, NAMESPACE] {
         cluster.apply(&format!(
@@ -103,6 +114,16 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
         ))?;
     }
     let tyk = Tyk::deploy(cluster, PLATFORM, which).await?;
+    cluster.load_part(Part::TestApp).await?;
+    cluster.apply(&application().to_string())?;
+    cluster.kubectl([
+        "-n",
+        NAMESPACE,
+        "wait",
+        "--for=condition=Ready",
+        "pod/web",
+        "--timeout=120s",
+    ])?;
     note(format!(
         "serves on {}, with no APIs, after {}",
         tyk.address,
@@ -122,19 +143,31 @@ pub async fn run(cluster: &'static Cluster, started: Instant, keep: bool) -> Res
     let operator = Operator::pod(cluster, values).await?;
     note(format!("ready after {}", seconds(begun)));
 
-    let outcome = story(cluster, &tyk, keep).await;
+    let site = Site {
+        venue: Venue::Pods(cluster),
+        address: SocketAddr::new(tyk.address, tyk::HTTP),
+    };
+    let api = ControlApi {
+        address: tyk.control_address(),
+        url: tyk.url(),
+        secret: tyk.secret().to_owned(),
+    };
+    let outcome = story(&site, &api, 80, keep).await;
     demo::release_operator(cluster, operator, keep);
     outcome?;
     Ok(format!("curl -s -H 'Host: {HOST}' http://{}{PATH}", tyk.address))
 }
 
-async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
+/// The main job. `backend` is the port of the Service `web`.
+pub(crate) async fn story(site: &Site<'_>, api: &ControlApi, backend: u16, keep: bool) -> Result<()> {
+    let route = ROUTE.replace("PORT", &backend.to_string());
     step(
         5,
         "The platform's side: how Tyk is reached, and a Gateway",
         "A Secret and an OperatorContext are the connection; a GatewayClass names it; a Gateway is of that class.",
     );
-    tyk.class("tyk", "routewright.dev/tyk")?;
+    let class = ("tyk", "routewright.dev/tyk");
+    site.apply(&tyk::build_class(PLATFORM, class, (&api.url, &api.secret), json!({})).to_string())?;
     note("The Secret \"tyk\" has TYK_MODE, TYK_URL, TYK_AUTH and TYK_ORG. What refers to it:");
     let spec = [
         "-n",
@@ -145,10 +178,10 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
         "-o",
     ];
     let each = r#"jsonpath={range .items[*]}{.kind}: {.spec}{"\n"}{end}"#;
-    kubectl(cluster, &[&spec[..], &[each]].concat())?;
-    apply(cluster, GATEWAY)?;
+    kubectl(site, &[&spec[..], &[each]].concat())?;
+    apply(site, &GATEWAY.replace("PORT", &site.address.port().to_string()))?;
     says(
-        cluster,
+        site,
         PLATFORM,
         "gateway/public",
         "/status/conditions",
@@ -156,24 +189,14 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
         "True",
     )
     .await?;
-    kubectl(cluster, &["-n", PLATFORM, "get", "gatewayclass,gateway"])?;
+    kubectl(site, &["-n", PLATFORM, "get", "gatewayclass,gateway"])?;
 
     step(
         6,
-        "An application, and nothing that leads to it",
-        "A Pod that answers with what it was asked, and its Service.",
+        "Nothing leads to the application yet",
+        "It answers with what it was asked, behind the Service \"web\".",
     );
-    cluster.load_part(Part::TestApp).await?;
-    cluster.apply(&application().to_string())?;
-    cluster.kubectl([
-        "-n",
-        NAMESPACE,
-        "wait",
-        "--for=condition=Ready",
-        "pod/web",
-        "--timeout=120s",
-    ])?;
-    let answer = request(tyk).await?;
+    let answer = request(site).await?;
     expect(&answer, 404, "before there is a route")?;
     note("FAILS, as it should: Tyk knows no such host and path.");
 
@@ -183,12 +206,12 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
         "Routewright writes one API into Tyk, has it loaded, asks whether it is served, and then says so on the route.",
     );
     let begun = Instant::now();
-    apply(cluster, ROUTE)?;
-    accepted(cluster, "True").await?;
+    apply(site, &route)?;
+    accepted(site, "True").await?;
     note(format!("Accepted after {}. What Tyk has now:", seconds(begun)));
-    show(tyk).await?;
-    kubectl(cluster, &SAID)?;
-    let answer = request(tyk).await?;
+    show(site, api).await?;
+    kubectl(site, &SAID)?;
+    let answer = request(site).await?;
     expect(&answer, 200, "with an accepted route")?;
     note("The application, through Tyk.");
 
@@ -209,15 +232,15 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
         "-p",
         headers,
     ];
-    kubectl(cluster, &patch)?;
-    accepted(cluster, "False").await?;
-    kubectl(cluster, &SAID)?;
-    let answer = request(tyk).await?;
+    kubectl(site, &patch)?;
+    accepted(site, "False").await?;
+    kubectl(site, &SAID)?;
+    let answer = request(site).await?;
     expect(&answer, 404, "with a refused route")?;
     note("FAILS, as it should. Back to the route as it was:");
-    apply(cluster, ROUTE)?;
-    accepted(cluster, "True").await?;
-    let answer = request(tyk).await?;
+    apply(site, &route)?;
+    accepted(site, "True").await?;
+    let answer = request(site).await?;
     expect(&answer, 200, "with the route as it was")?;
 
     if keep {
@@ -230,14 +253,13 @@ async fn story(cluster: &'static Cluster, tyk: &Tyk, keep: bool) -> Result<()> {
         "It stays, by a finalizer, until its API is gone from Tyk.",
     );
     kubectl(
-        cluster,
+        site,
         &["-n", NAMESPACE, "delete", "httproute", "shop", "--timeout=60s"],
     )?;
-    show(tyk).await?;
-    if !tyk.apis().await?.is_empty() {
+    if show(site, api).await? > 0 {
         return Err(Error::other("an API is left in Tyk after its route is gone"));
     }
-    let answer = request(tyk).await?;
+    let answer = request(site).await?;
     expect(&answer, 404, "after the route is gone")?;
     note("FAILS again, and nothing is left in Tyk.");
     Ok(())
@@ -266,15 +288,15 @@ fn application() -> Value {
 }
 
 /// Applies a manifest, shown as it is.
-fn apply(cluster: &Cluster, manifest: &str) -> Result<()> {
+fn apply(site: &Site<'_>, manifest: &str) -> Result<()> {
     note("$ kubectl apply -f - <<'END'");
     note(manifest);
     note("END");
-    cluster.apply(manifest).map(drop)
+    site.apply(manifest).map(drop)
 }
 
 /// Runs kubectl, and shows command and output.
-fn kubectl(cluster: &Cluster, words: &[&str]) -> Result<()> {
+fn kubectl(site: &Site<'_>, words: &[&str]) -> Result<()> {
     let shown: Vec<String> = words
         .iter()
         .map(|word| match word.contains(['{', '[', ' ']) {
@@ -283,14 +305,14 @@ fn kubectl(cluster: &Cluster, words: &[&str]) -> Result<()> {
         })
         .collect();
     note(format!("$ kubectl {}", shown.join(" ")));
-    note(cluster.kubectl(words)?);
+    note(site.kubectl(words)?);
     Ok(())
 }
 
 /// The request of the demo, shown with its answer.
-async fn request(tyk: &Tyk) -> Result<Answer> {
-    note(format!("$ curl -H 'Host: {HOST}' http://{}{PATH}", tyk.address));
-    let answer = tyk.get(HOST, PATH).await?;
+async fn request(site: &Site<'_>) -> Result<Answer> {
+    note(format!("$ curl -H 'Host: {HOST}' http://{}{PATH}", site.address));
+    let answer = site.fetch(HOST, PATH).await?;
     note(format!("HTTP {} {}", answer.status, answer.text().trim()));
     Ok(answer)
 }
@@ -305,17 +327,19 @@ fn expect(answer: &Answer, status: u16, when: &str) -> Result<()> {
     )))
 }
 
-/// The APIs that Tyk has, by id, with what they listen on and lead to.
-async fn show(tyk: &Tyk) -> Result<()> {
+/// Shows the APIs that Tyk has, with what they listen on and lead to. Returns their number.
+async fn show(site: &Site<'_>, control: &ControlApi) -> Result<usize> {
     note(format!(
         "$ curl -H \"x-tyk-authorization: $SECRET\" {}/tyk/apis/oas",
-        tyk.url()
+        control.url
     ));
-    let apis = tyk.apis().await?;
+    let headers = [("Host", "tyk"), ("X-Tyk-Authorization", &control.secret)];
+    let answer = site.request(control.address, "/tyk/apis/oas", &headers).await?;
+    let apis = tyk::read_apis(&answer)?;
     if apis.is_empty() {
         note("[]");
     }
-    for (id, api) in apis {
+    for (id, api) in &apis {
         let text = |pointer: &str| api.pointer(pointer).and_then(Value::as_str).unwrap_or("-");
         note(format!(
             "{id}: {}{} -> {}",
@@ -324,47 +348,39 @@ async fn show(tyk: &Tyk) -> Result<()> {
             text("/x-tyk-api-gateway/upstream/url"),
         ));
     }
-    Ok(())
+    Ok(apis.len())
 }
 
-async fn accepted(cluster: &'static Cluster, status: &str) -> Result<()> {
+async fn accepted(site: &Site<'_>, status: &str) -> Result<()> {
     let conditions = "/status/parents/0/conditions";
-    says(
-        cluster,
-        NAMESPACE,
-        "httproute/shop",
-        conditions,
-        "Accepted",
-        status,
-    )
-    .await
+    says(site, NAMESPACE, "httproute/shop", conditions, "Accepted", status).await
 }
 
 /// Waits until an object says this of its present generation.
 async fn says(
-    cluster: &'static Cluster,
+    site: &Site<'_>,
     namespace: &'static str,
     object: &'static str,
     conditions: &str,
     type_: &str,
     status: &str,
 ) -> Result<()> {
-    wait::eventually(&format!("{type_} {status} of {object}"), PATIENCE, || async {
-        let read = move || cluster.kubectl(["-n", namespace, "get", object, "-o", "json"]);
-        let found = blocking(read).await.map_err(|e| e.to_string())?;
-        let found: Value = serde_json::from_str(&found).map_err(|e| e.to_string())?;
-        let list = found.pointer(conditions).and_then(Value::as_array);
-        let current = |c: &&Value| {
+    let is_said = |found: &Value| {
+        let mut list = found
+            .pointer(conditions)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        list.any(|c| {
             c.get("type").is_some_and(|t| t == type_)
+                && c.get("status").is_some_and(|s| s == status)
                 && c.get("observedGeneration") == found.pointer("/metadata/generation")
-        };
-        match list.into_iter().flatten().find(current) {
-            Some(c) if c.get("status").is_some_and(|s| s == status) => Ok(()),
-            _ => Err(found.get("status").map(Value::to_string).unwrap_or_default()),
-        }
-    })
+        })
+    };
+    site.until(
+        &format!("{type_} {status} of {object}"),
+        (namespace, object),
+        is_said,
+    )
     .await
 }
-
-/// Port of the Gateway; the demo's text has it too.
-const _: () = assert!(tyk::HTTP == 80);

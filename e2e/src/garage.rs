@@ -1,6 +1,10 @@
 //! A real Garage for tests: as a Deployment with the Services that a Garage operator makes, or as a process on the
 //! loopback for tests without a cluster. Talks to its Admin API and S3; asserts nothing.
 
+pub mod nodes;
+mod prepared;
+mod relay;
+
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -62,8 +66,11 @@ enum Place {
     Local {
         child: Child,
         dir: PathBuf,
+        ip: Ipv4Addr,
         ports: Ports,
     },
+    /// A process on the loopback that the caller runs.
+    Prepared(Ports),
 }
 
 /// Ports of a process.
@@ -85,9 +92,18 @@ impl std::fmt::Debug for Garage {
 }
 
 fn config(meta: &str, root_domain: &str, ip: &str, ports: Ports) -> String {
+    let cluster = format!(
+        "replication_factor = 1\nrpc_public_addr = \"127.0.0.1:{}\"",
+        ports.rpc
+    );
+    config_in_cluster(meta, root_domain, ip, ports, &cluster)
+}
+
+/// `cluster` holds the settings for replication and for the address at which other nodes reach this one.
+fn config_in_cluster(meta: &str, root_domain: &str, ip: &str, ports: Ports, cluster: &str) -> String {
     format!(
         "metadata_dir = \"{meta}/meta\"\ndata_dir = \"{meta}/data\"\ndb_engine = \"sqlite\"\n\
-         replication_factor = 1\nrpc_bind_addr = \"{ip}:{rpc}\"\nrpc_public_addr = \"127.0.0.1:{rpc}\"\n\
+         {cluster}\nrpc_bind_addr = \"{ip}:{rpc}\"\n\
          [s3_api]\ns3_region = \"{REGION}\"\napi_bind_addr = \"{ip}:{s3}\"\n\
          [s3_web]\nbind_addr = \"{ip}:{web}\"\nroot_domain = \"{root_domain}\"\n\
          [admin]\napi_bind_addr = \"{ip}:{admin}\"\n",
@@ -224,11 +240,12 @@ impl Garage {
                 config(&dir.display().to_string(), root_domain, "127.0.0.1", ports),
             )
             .at("write", &file)?;
-            let child = start_local(&program, &dir, &token)?;
+            let child = start_local(&program, &dir, &token, &["--single-node"])?;
             let mut garage = Self {
                 place: Place::Local {
                     child,
                     dir: dir.clone(),
+                    ip: Ipv4Addr::LOCALHOST,
                     ports,
                 },
                 name: "local".to_owned(),
@@ -248,7 +265,7 @@ impl Garage {
     /// Whether Garage ran as a local process that has exited.
     fn ended(&mut self) -> bool {
         match &mut self.place {
-            Place::Cluster { .. } => false,
+            Place::Cluster { .. } | Place::Prepared(_) => false,
             Place::Local { child, .. } => child.try_wait().is_ok_and(|status| status.is_some()),
         }
     }
@@ -260,17 +277,25 @@ impl Garage {
 
     /// Where a port lies: of the Service in a cluster, of the loopback otherwise.
     pub fn address(&self, port: u16) -> SocketAddr {
-        match &self.place {
-            Place::Cluster { ip, .. } => SocketAddr::new(*ip, port),
-            Place::Local { ports, .. } => {
-                let local = match port {
-                    S3 => ports.s3,
-                    WEB => ports.web,
-                    ADMIN => ports.admin,
-                    other => other,
-                };
-                SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), local)
-            }
+        let (ip, ports) = match &self.place {
+            Place::Cluster { ip, .. } => return SocketAddr::new(*ip, port),
+            Place::Local { ip, ports, .. } => (*ip, ports),
+            Place::Prepared(ports) => (Ipv4Addr::LOCALHOST, ports),
+        };
+        let local = match port {
+            S3 => ports.s3,
+            WEB => ports.web,
+            ADMIN => ports.admin,
+            other => other,
+        };
+        SocketAddr::new(IpAddr::V4(ip), local)
+    }
+
+    /// The URL of the Admin API, as an operator beside this Garage reaches it.
+    pub(crate) fn admin_url(&self) -> String {
+        match self.place {
+            Place::Cluster { .. } => format!("http://{}.{}.svc:{ADMIN}", self.name, self.namespace),
+            _ => format!("http://{}", self.address(ADMIN)),
         }
     }
 
@@ -312,7 +337,7 @@ impl Garage {
         }
         match &self.place {
             Place::Cluster { cluster, ip } => cluster.request(*ip, port, method, path, &all, body).await,
-            Place::Local { .. } => {
+            Place::Local { .. } | Place::Prepared(_) => {
                 let (method, path) = (method.to_owned(), path.to_owned());
                 crate::cluster::blocking(move || {
                     let all: Vec<(&str, &str)> = all.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
@@ -406,10 +431,8 @@ impl Garage {
     /// # Errors
     /// When Garage refuses.
     pub async fn put(&self, alias: &str, object: &str, key: &Key, body: &[u8]) -> Result<()> {
-        let (host, path) = (self.address(S3).to_string(), format!("/{alias}/{object}"));
-        let mut headers = s3::sign(key, REGION, "PUT", &host, &path, body, &s3::stamp());
-        headers.push(("Content-Type".to_owned(), "text/html".to_owned()));
-        let answer = self.http(S3, "PUT", &path, &headers, body.to_vec()).await?;
+        let path = format!("/{alias}/{object}");
+        let answer = self.s3_put(&path, key, body).await?;
         if answer.status == 200 {
             return Ok(());
         }
@@ -418,6 +441,17 @@ impl Garage {
             answer.status,
             answer.text()
         )))
+    }
+
+    /// Sends a signed PUT to the S3 API. A path without an object creates a bucket.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub async fn s3_put(&self, path: &str, key: &Key, body: &[u8]) -> Result<Answer> {
+        let host = self.address(S3).to_string();
+        let mut headers = s3::sign(key, REGION, "PUT", &host, path, body, &s3::stamp());
+        headers.push(("Content-Type".to_owned(), "text/html".to_owned()));
+        self.http(S3, "PUT", path, &headers, body.to_vec()).await
     }
 
     /// Puts `index.html` into the bucket with this alias, with a key made for it.
@@ -446,16 +480,15 @@ impl Garage {
     }
 }
 
-fn start_local(program: &Path, dir: &Path, token: &str) -> Result<Child> {
+/// Processes with one token share their RPC secret.
+fn start_local(program: &Path, dir: &Path, token: &str, flags: &[&str]) -> Result<Child> {
     let log = dir.join("garage.log");
     let out = fs::File::create(&log).at("create", &log)?;
     let err = out.try_clone().at("open", &log)?;
     let mut c = Command::new(program);
-    c.arg("-c")
-        .arg(dir.join("garage.toml"))
-        .args(["server", "--single-node"]);
+    c.arg("-c").arg(dir.join("garage.toml")).arg("server").args(flags);
     c.env("GARAGE_ADMIN_TOKEN", token)
-        .env("GARAGE_RPC_SECRET", format!("{0}{0}", random_token()?));
+        .env("GARAGE_RPC_SECRET", format!("{token}{token}"));
     c.stdin(Stdio::null())
         .stdout(out)
         .stderr(err)

@@ -3,7 +3,7 @@
 //! `tools` builds programs, `image` packs them, `node` runs Kubernetes in namespaces of its own, `audit` reads what
 //! was asked of it; `cluster` is what scenarios see of it, `operator`, `garage`, `contour` and `tyk` are what they put on it,
 //! `reader` what the documentation's reader finds on it; `external`, `workbench`, `outage` and `reset` serve other clusters;
-//! `proof` puts known faults back for the simulator to find; `tiers` runs all tests, `demo`, `demo_tyk` and `bench` show the product. Its behaviour is stated by the scenarios in `tests/`,
+//! `proof` puts known faults back for the simulator to find; `tiers` runs all tests, `demo`, `demo_tyk` and `bench` show the product, the demos also on a `local` cluster. Its behaviour is stated by the scenarios in `tests/`,
 //! not here.
 #![cfg_attr(
     test,
@@ -31,6 +31,7 @@ pub mod garage;
 pub mod image;
 pub mod kind;
 mod lanes;
+pub mod local;
 pub mod net;
 pub mod node;
 pub mod operator;
@@ -41,11 +42,15 @@ pub mod reader;
 pub mod reset;
 pub mod s3;
 pub mod sh;
+mod site;
 pub mod stage;
 pub mod tiers;
 mod times;
 pub mod tools;
+pub mod transparency;
 pub mod tyk;
+pub mod tyk_fleet;
+pub mod tyk_managed;
 pub mod wait;
 pub mod workbench;
 

@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use routewright_e2e::cluster::{self, Cluster};
+use routewright_e2e::demo::Chapter;
+use routewright_e2e::local::{self, prebuilt};
 use routewright_e2e::node::{self, Node, Options, Service, clean_stale};
 use routewright_e2e::sh::{self, say};
 use routewright_e2e::tiers::{self, Tier, Wanted};
 use routewright_e2e::tools::{PATIENCE, Part, Tools};
 use routewright_e2e::tyk::Which;
 use routewright_e2e::{
-    Error, Result, bench, catalog, conformance, demo, demo_tyk, external, proof, reader, reset,
+    Error, Result, bench, catalog, conformance, demo, demo_tyk, external, proof, reader, reset, transparency,
 };
 
 /// Scenarios on a real cluster, and that cluster by hand: a single-node Kubernetes in Linux namespaces of its own,
@@ -44,8 +46,9 @@ enum What {
     Scenarios,
     /// The main job on a cluster of its own: a request that fails, then comes back through an Ingress and an HTTPRoute.
     ///
-    /// `demo tyk`: an HTTPRoute that Tyk serves, and one that is refused; with the stand-in for Tyk, or with a Tyk Gateway if
-    /// `TYK_GATEWAY_BIN` and `TYK_GATEWAY_TEMPLATES` give one. `E2E_KUBECONFIG` or `E2E_CLUSTER=kind` selects another cluster.
+    /// `demo tyk`: an HTTPRoute that the stand-in for Tyk serves, and one that is refused. Both need no root and no Go.
+    /// `TYK_GATEWAY_BIN` with `TYK_GATEWAY_TEMPLATES` gives a real Tyk Gateway, and `E2E_KUBECONFIG` or `E2E_CLUSTER=kind`
+    /// another cluster; each implies --pods.
     Demo {
         /// Which part of the product.
         #[arg(value_enum, default_value_t = Chapter::Website)]
@@ -53,7 +56,25 @@ enum What {
         /// Leave the cluster running.
         #[arg(long)]
         keep: bool,
+        /// End the cluster that --keep has left.
+        #[arg(long, conflicts_with_all = ["keep", "pods"])]
+        stop: bool,
+        /// Run Pods and the Helm chart, on a node that is built from source. Needs root and Go.
+        #[arg(long)]
+        pods: bool,
+        /// The version of Kubernetes.
+        #[arg(
+            long,
+            value_enum,
+            default_value = "1.34",
+            value_name = "VERSION",
+            conflicts_with = "pods"
+        )]
+        kubernetes: Kubernetes,
     },
+    /// The application of the demo of Tyk.
+    #[command(hide = true)]
+    Echo { address: std::net::SocketAddr },
     /// Play histories of the whole operator in simulated time: `sim --seeds 10000 --from 1`, `sim --seed 7` replays one and
     /// tells it line by line, `sim --proof [NAME]` puts known faults back, one by one, and finds them. `sim --help` lists the rest.
     #[command(disable_help_flag = true)]
@@ -66,8 +87,8 @@ enum What {
     /// buckets. `tyk`: Gateway API on Tyk, compared with Envoy Gateway; `tyk-alone`: without Envoy Gateway. `keys`:
     /// buckets and keys, against raw calls of Garage's Admin API.
     Bench {
-        /// How many buckets, one measurement each; or `tyk` or `tyk-alone`, then any of the parts `race`, `edits`, `growth`
-        /// and `served`, and numbers of routes in place of the usual ones; or `keys`, then a number (1000).
+        /// How many buckets, one measurement each; or `tyk` or `tyk-alone`, then any of the parts `race`, `edits`, `growth`,
+        /// `served` and `requests`, and numbers of routes in place of the usual ones; or `keys`, then a number (1000).
         #[arg(value_name = "WHAT", default_values_t = ["1000".to_owned(), "10000".to_owned()])]
         what: Vec<String>,
     },
@@ -80,9 +101,23 @@ enum What {
         /// Enable every extension of Gateway API on Tyk, and skip no test.
         #[arg(long)]
         extensions: bool,
+        /// Let Routewright run a Tyk for each Gateway; implies --extensions.
+        #[arg(long)]
+        managed: bool,
         /// Only these tests of the suite, without a report.
         #[arg(long, value_name = "TEST", num_args = 1.., value_delimiter = ',')]
         test: Vec<String>,
+    },
+    /// Check on a real Tyk Gateway that requests come through unchanged, or that the route's status says otherwise.
+    ///
+    /// Needs `TYK_GATEWAY_BIN` and `TYK_GATEWAY_TEMPLATES`, and no cluster. `ROUTEWRIGHT_BINARY` selects another operator.
+    Transparency {
+        /// Only the tests whose names start with this, such as `requests`, `requests_without`, `edits` or `listeners`.
+        #[arg(default_value = "", hide_default_value = true)]
+        part: String,
+        /// Only the scenarios whose name, `shape/definition/neighbour`, matches this regular expression.
+        #[arg(long, value_name = "PATTERN")]
+        only: Option<String>,
     },
     /// Build what a node consists of, or everything, into the cache.
     Tools {
@@ -126,13 +161,13 @@ enum What {
     Attend,
 }
 
-/// Which half of the product a demo shows.
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Chapter {
-    /// A website in a Garage bucket is made reachable.
-    Website,
-    /// Gateway API on Tyk.
-    Tyk,
+/// The versions of Kubernetes that a demo without Pods can run.
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Kubernetes {
+    #[value(name = "1.33")]
+    Older,
+    #[value(name = "1.34")]
+    Newer,
 }
 
 /// The gateway that serves the routes of the suite.
@@ -171,8 +206,27 @@ fn run(cli: Cli) -> Result<ExitCode> {
             // A closed pipe is the reader's decision.
             let _ = writeln!(std::io::stdout(), "{lines}");
         }
-        What::Demo { chapter, keep } if external::is_selected() => return show_on_external(chapter, keep),
-        What::Demo { chapter, keep } => return show(chapter, keep),
+        What::Demo { stop: true, .. } => local::demo::stop(&cli.name)?,
+        What::Demo { chapter, keep, .. } if external::is_selected() => {
+            return show_on_external(chapter, keep);
+        }
+        What::Demo {
+            chapter,
+            keep,
+            pods,
+            kubernetes,
+            ..
+        } => {
+            if pods || (chapter == Chapter::Tyk && Which::given()?.is_some()) {
+                return show(chapter, keep);
+            }
+            let kubernetes = match kubernetes {
+                Kubernetes::Older => prebuilt::KUBERNETES_1_33,
+                Kubernetes::Newer => prebuilt::KUBERNETES_1_34,
+            };
+            runtime()?.block_on(local::demo::show(&cli.name, chapter, kubernetes, keep))?;
+        }
+        What::Echo { address } => local::tyk::serve_echo(address)?,
         What::Sim { words } => {
             if let [first, rest @ ..] = words.as_slice()
                 && first == "--proof"
@@ -190,8 +244,25 @@ fn run(cli: Cli) -> Result<ExitCode> {
         What::Conformance {
             against,
             extensions,
+            managed,
             test: tests,
-        } => return conform(against, &conformance::RunOptions { extensions, tests }),
+        } => {
+            let extensions = extensions || managed;
+            return conform(
+                against,
+                &conformance::RunOptions {
+                    extensions,
+                    managed,
+                    tests,
+                },
+            );
+        }
+        What::Transparency { part, only } => {
+            return Ok(ExitCode::from(u8::from(!transparency::run(
+                &part,
+                only.as_deref(),
+            )?)));
+        }
         What::Tools { all } => {
             let tools = Tools::open()?;
             let parts: &[Part] = if all { &Part::ALL } else { &Part::NODE };
@@ -347,6 +418,12 @@ fn measure(what: &[String]) -> Result<ExitCode> {
         })?;
         let mut c = sh::command(program, std::env::args_os().skip(1));
         return status(c.env(PROFILE, "release"));
+    }
+    if let Some(selection) = &tyk
+        && let Some(folder) = bench::tyk::run_without_cluster(selection)?
+    {
+        say(format!("results in {}", folder.display()));
+        return Ok(ExitCode::SUCCESS);
     }
     let cluster = own_node("routewright-bench")?;
     let runtime = runtime()?;

@@ -40,6 +40,17 @@ impl NetNs {
         .join()
         .unwrap_or_else(|_| Err(std::io::Error::other("the connecting thread panicked")))
     }
+
+    /// Opens a free port on the loopback of the namespace.
+    pub(crate) fn listen(&self) -> std::io::Result<TcpListener> {
+        let ns = Arc::clone(&self.0);
+        std::thread::spawn(move || {
+            move_into_link_name_space(ns.as_fd(), Some(LinkNameSpaceType::Network))?;
+            TcpListener::bind(("127.0.0.1", 0))
+        })
+        .join()
+        .unwrap_or_else(|_| Err(std::io::Error::other("the listening thread panicked")))
+    }
 }
 
 /// A port of 127.0.0.1 that leads to an address inside the namespace, until dropped.

@@ -304,17 +304,7 @@ impl Operator {
     /// # Errors
     /// When the Pod has no operator process.
     pub fn process_of_pod(&self, pod: &str) -> Result<Process> {
-        let wanted = format!("POD_NAME={pod}");
-        let folder = Path::new("/proc");
-        let is_it = |pid: i32| {
-            let file = |name: &str| fs::read(folder.join(pid.to_string()).join(name)).unwrap_or_default();
-            file("comm") == b"routewright\n"
-                && file("environ").split(|b| *b == 0).any(|v| v == wanted.as_bytes())
-        };
-        let pids = fs::read_dir(folder).at("read", folder)?.flatten();
-        let pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-        let found = pids.into_iter().find(|pid| is_it(*pid)).and_then(Process::of);
-        found.ok_or_else(|| Error::other(format!("no process of Pod {pod}")))
+        Process::of_pod(pod, "routewright")
     }
 
     /// Everything that it has logged.

@@ -164,9 +164,11 @@ fn search(program: &Path, fault: &Fault, shorten: bool) -> Result<Option<String>
         c.env(SWITCH, switch);
         sh::output(c)
     };
-    let mut from = 1;
+    let text = fs::read_to_string(&fault.patch).at("read", &fault.patch)?;
+    let mut from = find_first_seed(&text);
+    let end = from + SEEDS;
     let (seed, rule) = loop {
-        let (first, count) = (from.to_string(), (SEEDS + 1 - from).to_string());
+        let (first, count) = (from.to_string(), (end - from).to_string());
         let searched = play(
             &fault.name,
             &[
@@ -203,6 +205,13 @@ fn search(program: &Path, fault: &Fault, shorten: bool) -> Result<Option<String>
     Ok(Some(format!("{seed} | {rule}")))
 }
 
+/// The search begins at seed 1, unless the second line of the patch is `First seed: N`.
+fn find_first_seed(patch: &str) -> u32 {
+    let line = patch.lines().nth(1).unwrap_or_default();
+    let seed = line.strip_prefix("First seed: ");
+    seed.and_then(|seed| seed.parse().ok()).unwrap_or(1)
+}
+
 /// The lowest seed that the simulator reports with a rule, and that rule. Histories end in any order.
 fn first_violation(text: &str) -> Option<(u32, &str)> {
     let reports = text.lines().zip(text.lines().skip(1)).filter_map(|(head, next)| {
@@ -228,6 +237,15 @@ mod tests {
                 "{name} has no switch"
             );
         }
+    }
+
+    #[test]
+    fn a_patch_can_name_the_first_seed_of_its_search() {
+        assert_eq!(find_first_seed("A fault.\ndiff --git"), 1);
+        assert_eq!(
+            find_first_seed("A fault.\nFirst seed: 2000000000\ndiff --git"),
+            2_000_000_000
+        );
     }
 
     #[test]

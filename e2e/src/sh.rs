@@ -2,6 +2,7 @@
 //! Nothing here knows Kubernetes.
 
 use std::ffi::OsStr;
+use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -10,7 +11,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Error, Result};
+use crate::error::{Error, IoContext, Result};
 
 /// One line on the terminal, past the capture of the test harness: builds and skips must be seen.
 pub fn say(line: impl AsRef<str>) {
@@ -198,6 +199,23 @@ impl Process {
         stat(self.pid).is_some_and(|f| f.get(19).is_some_and(|s| s == &self.start.to_string()))
     }
 
+    /// Finds a program of a Pod of the test node. It is seen from here because the node is made of namespaces only.
+    ///
+    /// # Errors
+    /// When the Pod has no such process.
+    pub fn of_pod(pod: &str, program: &str) -> Result<Self> {
+        let (wanted, folder) = (format!("HOSTNAME={pod}"), Path::new("/proc"));
+        let is_it = |pid: i32| {
+            let file = |name: &str| fs::read(folder.join(pid.to_string()).join(name)).unwrap_or_default();
+            file("comm").trim_ascii_end() == program.as_bytes()
+                && file("environ").split(|b| *b == 0).any(|v| v == wanted.as_bytes())
+        };
+        let pids = fs::read_dir(folder).at("read", folder)?.flatten();
+        let mut pids = pids.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+        let found = pids.find(|pid| is_it(*pid)).and_then(Self::of);
+        found.ok_or_else(|| Error::other(format!("no process of Pod {pod}")))
+    }
+
     /// Sends a signal, to this process or to none: the handle is opened before the start time is compared.
     ///
     /// # Errors
@@ -249,15 +267,15 @@ impl Process {
 
     /// The process that has the pid `inner` in the pid namespace of `member`.
     pub fn inside(member: Process, inner: i32) -> Option<Self> {
-        let namespace = |pid: i32| std::fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
+        let namespace = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
         let wanted = namespace(member.pid)?;
         let inner = inner.to_string();
-        std::fs::read_dir("/proc")
+        fs::read_dir("/proc")
             .ok()?
             .flatten()
             .filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok())
             .filter(|pid| {
-                let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+                let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
                 let ids = status
                     .lines()
                     .find_map(|l| l.strip_prefix("NSpid:"))
@@ -298,7 +316,7 @@ pub(crate) fn stat(pid: i32) -> Option<Vec<String>> {
 
 /// The state letters of the threads that have not ended.
 fn threads(pid: i32) -> Vec<String> {
-    let tasks = std::fs::read_dir(format!("/proc/{pid}/task"));
+    let tasks = fs::read_dir(format!("/proc/{pid}/task"));
     let states = tasks.into_iter().flatten().flatten().filter_map(|task| {
         let state = fields(&task.path().join("stat"))?.into_iter().next()?;
         (state != "Z" && state != "X").then_some(state)
@@ -307,7 +325,7 @@ fn threads(pid: i32) -> Vec<String> {
 }
 
 fn fields(stat: &Path) -> Option<Vec<String>> {
-    let text = std::fs::read_to_string(stat).ok()?;
+    let text = fs::read_to_string(stat).ok()?;
     let (_, rest) = text.rsplit_once(')')?;
     Some(rest.split_whitespace().map(str::to_owned).collect())
 }
@@ -348,11 +366,7 @@ mod tests {
             .spawn()
             .unwrap();
         let process = Process::of(i32::try_from(child.id()).unwrap()).unwrap();
-        let counts = || {
-            std::fs::metadata(&file)
-                .map(drop)
-                .map_err(|error| error.to_string())
-        };
+        let counts = || fs::metadata(&file).map(drop).map_err(|error| error.to_string());
         wait_for(
             "the first count",
             Duration::from_secs(60),
@@ -364,14 +378,14 @@ mod tests {
             // When it is frozen, then the file stays as it is
             process.freeze().unwrap();
             assert_eq!(threads(process.pid), ["T"]);
-            let then = std::fs::read(&file).ok();
+            let then = fs::read(&file).ok();
             std::thread::sleep(Duration::from_millis(2));
-            assert_eq!(std::fs::read(&file).ok(), then);
+            assert_eq!(fs::read(&file).ok(), then);
             process.thaw().unwrap();
         }
         process.signal(Signal::KILL).unwrap();
         child.wait().unwrap();
-        std::fs::remove_file(&file).unwrap();
+        fs::remove_file(&file).unwrap();
         assert!(process.freeze().is_err());
     }
 

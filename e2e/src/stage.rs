@@ -42,6 +42,7 @@ fn resource(kind: &str) -> ApiResource {
         "OperatorContext" | "TykOasApiDefinition" => ("tyk.tyk.io", "v1alpha1"),
         "CustomResourceDefinition" => ("apiextensions.k8s.io", "v1"),
         "ClusterRole" | "Role" => ("rbac.authorization.k8s.io", "v1"),
+        "Deployment" => ("apps", "v1"),
         "Lease" => ("coordination.k8s.io", "v1"),
         _ => ("", "v1"),
     };

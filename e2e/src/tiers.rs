@@ -196,10 +196,15 @@ fn run_tier(tier: Tier, built: &[Program], words: &[String]) -> Result<Count> {
     }
 }
 
+/// An optimised incremental build that is interrupted can leave a cache with which every later build fails to link.
+const FROM_SCRATCH: (&str, &str) = ("CARGO_INCREMENTAL", "0");
+
 /// Runs the simulator's tier. `is_background`: at the lowest priority, with a prefix before each line.
 fn run_simulator(words: &[String], is_background: bool) -> Result<Count> {
     let mut replay = sh::command("cargo", ["test", "--profile", "sim"]);
-    replay.args(["-p", "routewright-sim", "--test", "replay"]);
+    replay
+        .args(["-p", "routewright-sim", "--test", "replay"])
+        .envs([FROM_SCRATCH]);
     let mut count = Count::default();
     for (name, mut c) in [
         ("simulator: build and replays", replay),
@@ -208,6 +213,7 @@ fn run_simulator(words: &[String], is_background: bool) -> Result<Count> {
         if is_background {
             let mut nice = sh::command("nice", ["-n", "19"]);
             nice.arg(c.get_program()).args(c.get_args());
+            nice.envs([FROM_SCRATCH]);
             c = nice;
         }
         run_tests(name, is_background, from_repository(c), &mut count)?;
@@ -262,7 +268,7 @@ pub fn simulator(words: &[String]) -> Command {
         "--",
     ];
     let mut c = sh::command("cargo", build);
-    c.args(words).current_dir(repository());
+    c.args(words).current_dir(repository()).envs([FROM_SCRATCH]);
     c
 }
 

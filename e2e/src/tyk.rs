@@ -77,6 +77,19 @@ impl Which {
         Ok(Some(Self::Real { program, templates }))
     }
 
+    /// Returns the program and the templates of the given gateway, for work that the stand-in cannot do.
+    ///
+    /// # Errors
+    /// As [`Self::given`], and [`Error::Missing`] when no gateway is given.
+    pub fn require() -> Result<(PathBuf, PathBuf)> {
+        match Self::given()? {
+            Some(Self::Real { program, templates }) => Ok((program, templates)),
+            _ => Err(Error::Missing(
+                "TYK_GATEWAY_BIN and TYK_GATEWAY_TEMPLATES: a Tyk Gateway and its templates".to_owned(),
+            )),
+        }
+    }
+
     /// In a few words.
     pub fn name(&self) -> &'static str {
         match self {
@@ -93,6 +106,8 @@ pub struct Setup {
     pub has_extensions: bool,
     /// The stand-in takes as long as Tyk Gateway: 4.1 ms to write an API, one after the other, and 0.5 ms per API for a reload.
     pub takes_time: bool,
+    /// The stand-in reloads five times a second, and not once as Tyk Gateway does.
+    pub is_quick: bool,
 }
 
 /// A Tyk that runs.
@@ -211,23 +226,18 @@ impl Tyk {
     ///
     /// # Errors
     /// When the API server refuses.
-    pub fn class_with(&self, name: &str, controller: &str, mut spec: Value) -> Result<()> {
-        let ns = &self.namespace;
-        if let Some(spec) = spec.as_object_mut() {
-            spec.insert("secretRef".to_owned(), json!({"name": NAME}));
-            spec.insert("dataPlane".to_owned(), json!({"serviceRef": {"name": NAME}}));
-        }
-        let metadata = json!({"name": NAME, "namespace": ns});
-        let objects = json!([
-            {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {
-                "TYK_MODE": "ce", "TYK_URL": self.url(), "TYK_AUTH": self.secret, "TYK_ORG": ORG}},
-            {"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": metadata, "spec": spec},
-            {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": name}, "spec": {
-                "controllerName": controller,
-                "parametersRef": {"group": "tyk.tyk.io", "kind": "OperatorContext", "name": NAME, "namespace": ns}}},
-        ]);
-        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    pub fn class_with(&self, name: &str, controller: &str, spec: Value) -> Result<()> {
+        let list = build_class(
+            &self.namespace,
+            (name, controller),
+            (&self.url(), &self.secret),
+            spec,
+        );
         self.cluster.apply(&list.to_string()).map(drop)
+    }
+
+    pub(crate) fn control_address(&self) -> std::net::SocketAddr {
+        (self.control, CONTROL).into()
     }
 
     /// The credential of the REST API.
@@ -263,14 +273,7 @@ impl Tyk {
     /// # Errors
     /// When the answer is not a list.
     pub async fn apis(&self) -> Result<BTreeMap<String, Value>> {
-        let answer = self.rest("GET", "/tyk/apis/oas", None).await?;
-        let list: Vec<Value> = serde_json::from_slice(&answer.body)
-            .map_err(|e| Error::other(format!("list of APIs: {} {e}", answer.status)))?;
-        let id = |api: &Value| Some(api.pointer("/x-tyk-api-gateway/info/id")?.as_str()?.to_owned());
-        Ok(list
-            .into_iter()
-            .filter_map(|api| Some((id(&api)?, api)))
-            .collect())
+        read_apis(&self.rest("GET", "/tyk/apis/oas", None).await?)
     }
 
     /// A request to the data plane over plain HTTP.
@@ -296,6 +299,40 @@ impl Tyk {
         })
         .await
     }
+}
+
+/// Reads Tyk's list of APIs, by id.
+pub(crate) fn read_apis(answer: &Answer) -> Result<BTreeMap<String, Value>> {
+    let list: Vec<Value> = serde_json::from_slice(&answer.body)
+        .map_err(|e| Error::other(format!("list of APIs: {} {e}", answer.status)))?;
+    let id = |api: &Value| Some(api.pointer("/x-tyk-api-gateway/info/id")?.as_str()?.to_owned());
+    Ok(list
+        .into_iter()
+        .filter_map(|api| Some((id(&api)?, api)))
+        .collect())
+}
+
+/// Returns a List of a GatewayClass and its connection. `spec` has further fields of the OperatorContext.
+pub(crate) fn build_class(
+    ns: &str,
+    (name, controller): (&str, &str),
+    (url, secret): (&str, &str),
+    mut spec: Value,
+) -> Value {
+    if let Some(spec) = spec.as_object_mut() {
+        spec.insert("secretRef".to_owned(), json!({"name": NAME}));
+        spec.insert("dataPlane".to_owned(), json!({"serviceRef": {"name": NAME}}));
+    }
+    let metadata = json!({"name": NAME, "namespace": ns});
+    let objects = json!([
+        {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {
+            "TYK_MODE": "ce", "TYK_URL": url, "TYK_AUTH": secret, "TYK_ORG": ORG}},
+        {"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": metadata, "spec": spec},
+        {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": name}, "spec": {
+            "controllerName": controller,
+            "parametersRef": {"group": "tyk.tyk.io", "kind": "OperatorContext", "name": NAME, "namespace": ns}}},
+    ]);
+    json!({"apiVersion": "v1", "kind": "List", "items": objects})
 }
 
 /// Returns a Service that selects the Tyk of a namespace.
@@ -367,6 +404,9 @@ fn of_double(namespace: &str, secret: &str, setup: Setup) -> Vec<Value> {
     let mut args = format!("--listen 0.0.0.0:{CONTROL} --data 0.0.0.0:8000 --tls 0.0.0.0:8443");
     if setup.takes_time {
         args.push_str(" --write-cost 4100 --load-cost 500");
+    }
+    if setup.is_quick {
+        args.push_str(" --tick 200");
     }
     if setup.has_extensions {
         let (from, to) = OWN_PORTS.into_inner();

@@ -15,7 +15,7 @@ async fn with_extensions_the_whole_core_passes() {
     scenario("with_extensions_the_whole_core_passes", async |s| {
         let options = conformance::RunOptions {
             extensions: true,
-            tests: Vec::new(),
+            ..Default::default()
         };
         let outcome = conformance::run(s.cluster, Which::Double, options).await?;
         assert_eq!(outcome.wrong(), Vec::<String>::new(), "{}", outcome.table());

@@ -61,11 +61,13 @@ async fn the_tyk_quick_start_and_the_page_about_authentication_work_on_an_empty_
         for status in ["200", "401", "403"] {
             assert!(statuses.contains(&status), "{statuses:?}");
         }
-        // And the preview has named the id that the API got
+        // And the preview has named the ids that the APIs got
         let annotation = &of_checks[0].outputs[0];
         let (ids, _) = annotation.split_once(';').expect("ids and a digest");
-        let (_, id) = ids.split_once('=').expect("a connection and an id");
-        assert!(printed.contains(&format!("gwapi-{id}")), "{annotation} is not in:\n{printed}");
+        let (_, ids) = ids.split_once('=').expect("a connection and ids");
+        for id in ids.split(',') {
+            assert!(printed.contains(&format!("gwapi-{id}")), "{annotation} is not in:\n{printed}");
+        }
         // And Tyk serves nothing of the deleted route, and nothing of the release is left
         assert_eq!(of_checks[2].outputs, ["404"]);
         let left = ["get", "clusterrole,clusterrolebinding,gatewayclass", "-o", "name"];

@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::error::Result;
-use crate::tyk::{OWN_PORTS, Tyk, build_service};
+use crate::error::{Error, Result};
+use crate::node::addr;
+use crate::tyk::{OWN_PORTS, Tyk, Which, build_service};
+use crate::tyk_managed::load_images;
 
 const NAMESPACE: &str = "gateway-conformance-infra";
 
@@ -61,4 +63,25 @@ pub(super) async fn apply(cluster: &Cluster, tyk: &Tyk, class: &str, controller:
     cluster.apply(&json!({"apiVersion": "v1", "kind": "List", "items": services}).to_string())?;
     tyk.class_with(class, controller, spec)?;
     cluster.address(&tyk.namespace, SHARED.0).await
+}
+
+/// Loads the images of managed data planes. Returns an address that the node's load balancer gives only on request, and the
+/// chart's values.
+pub(super) async fn prepare_managed(
+    cluster: &'static Cluster,
+    which: Which,
+    class: &str,
+) -> Result<(IpAddr, Value)> {
+    let settings = load_images(cluster, which).await?;
+    if settings.get("redis").is_none() {
+        return Err(Error::Missing(
+            "redis-server in PATH (Debian: apt-get install redis-server)".to_owned(),
+        ));
+    }
+    let usable = format!("{}.5", addr::LOAD_BALANCERS).parse();
+    let managed = json!({"enabled": true, "className": class, "replicas": 1, "settings": settings});
+    Ok((
+        usable.map_err(|e| Error::other(format!("the usable address: {e}")))?,
+        json!({"tyk": {"managed": managed}}),
+    ))
 }

@@ -75,6 +75,14 @@ async fn a_bucket_of_another_namespace_lives_by_a_grant_and_dies_without_one() {
         };
         away.apply(bucket(json!({}))).await?;
         says(&away, "GarageBucket", "docs", "False/GrantDenied").await?;
+        // A misspelt selector would select every namespace if the API server dropped it
+        home.apply(json!({
+            "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageReferenceGrant", "metadata": {"name": "typo"},
+            "spec": {"from": [{"kind": "GarageBucket", "namespaceSelector": {"matchLabel": {"team": "blue"}}}]},
+        }))
+        .await?;
+        let names_typo = |object: &Value| object["status"].to_string().contains("matchLabel is unknown").then_some(());
+        away.until("the misspelt field", "GarageBucket", "docs", names_typo).await?;
         // and a grant by label, to all that is here, makes no difference before the namespace has the label
         home.apply(json!({
             "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageReferenceGrant", "metadata": {"name": "blue"},
@@ -109,6 +117,17 @@ async fn a_bucket_of_another_namespace_lives_by_a_grant_and_dies_without_one() {
         home.delete("GarageBucket", "thief").await?;
         home.gone("GarageBucket", "thief").await?;
         assert_eq!(garage.bucket_id("handbook").await?, id);
+        // A tenant adopts a bucket without an object only when a grant lists its id
+        let spare = garage.create_website("spare").await?;
+        let mut adopter = bucket(json!({"bucketId": spare}));
+        adopter["metadata"]["name"] = json!("spare");
+        away.apply(adopter).await?;
+        says(&away, "GarageBucket", "spare", "False/BucketScopeDenied").await?;
+        let to = json!([{"kind": "GarageCluster", "bucketIds": [spare]}]);
+        home.merge("GarageReferenceGrant", "blue", json!({"spec": {"to": to}})).await?;
+        says(&away, "GarageBucket", "spare", "True/BucketReady").await?;
+        away.delete("GarageBucket", "spare").await?;
+        away.gone("GarageBucket", "spare").await?;
         // When the grant goes, then nothing more is changed
         home.delete("GarageReferenceGrant", "blue").await?;
         let denied = says(&away, "GarageBucket", "docs", "False/GrantDenied").await?;

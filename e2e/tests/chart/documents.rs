@@ -291,6 +291,8 @@ fn summary(table: &Rights) -> String {
 const TYK: &str = "tyk.enabled=true";
 /// Brings rights only together with [`TYK`].
 const LISTENER_SETS: &str = "tyk.extensions={listener-sets}";
+/// Implies [`TYK`] and [`LISTENER_SETS`].
+const MANAGED: &str = "tyk.managed.enabled=true";
 /// Everything off.
 const NOTHING: &str = "leaderElection.enabled=false";
 /// Makes Roles of what has a namespace.
@@ -303,7 +305,8 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     // Given the rights with every switch on, for all namespaces and for one
     let on: Vec<&str> = SWITCHES.iter().map(|(_, set)| *set).collect();
-    let all = granted(&[on.as_slice(), &[LISTENER_SETS]].concat());
+    let all = granted(&[on.as_slice(), &[MANAGED]].concat());
+    let managed = granted(&[NOTHING, MANAGED]);
     let with_sets = granted(&[NOTHING, TYK, LISTENER_SETS]);
     let some = on.iter().copied().filter(|set| *set != TYK).chain([NARROW]);
     let narrow = granted(&some.collect::<Vec<_>>());
@@ -330,11 +333,14 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
         );
         let (group, resource) = resource.split_once('/').unwrap();
         let here = (kind.clone(), right.clone());
-        let by: Vec<&str> = alone
+        let mut by: Vec<&str> = alone
             .iter()
             .filter(|(_, brings)| brings.contains(&here))
             .map(|(name, _)| *name)
             .collect();
+        if managed.contains(&here) && !with_sets.contains(&here) {
+            by.push("`tyk.managed.enabled`");
+        }
         let when = match (base.contains(&here), by.as_slice()) {
             // A switch may take rights too: Tyk alone needs none on Garage's kinds.
             (true, _) => {
@@ -383,7 +389,7 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     same("docs/src/reference/rbac.md", "rights", &text);
     // And the whole of it as rules
-    let objects = render(&[on.as_slice(), &[HOOKS, LISTENER_SETS]].concat()).unwrap();
+    let objects = render(&[on.as_slice(), &[HOOKS, MANAGED]].concat()).unwrap();
     let mut yaml = "```yaml\n".to_owned();
     for role in objects
         .iter()

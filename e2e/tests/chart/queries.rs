@@ -16,7 +16,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 17] = [
+const CASES: [(&str, &str, &str, &str); 19] = [
     ("NobodyLeads", "routewright_leader{", "1+0x60", "0+0x60"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x60", "1+0x30 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x60", "0+1x60"),
@@ -26,11 +26,13 @@ const CASES: [(&str, &str, &str, &str); 17] = [
     ("ExposuresNotReady", r#"routewright_exposures{kind="Ingress",reason="NotReady","#, "0+0x60", "1+0x60"),
     ("KeysNotReady", r#"routewright_garage_keys{reason="GrantDenied","#, "0+0x60", "1+0x60"),
     ("KeysReplaced", r#"routewright_garage_key_changes_total{change="KeyReplaced","#, "3+0x60", "0+1x60"),
+    ("KeysLeft", "routewright_garage_keys_left_total{", "3+0x60", "0+1x60"),
     ("QueueGrows", r#"workqueue_depth{controller="a","#, "100+0x60", "101+0x60"),
     ("Undecodable", r#"routewright_cache_undecodable{kind="HTTPRoute","#, "0+0x60", "1+0x60"),
     ("Restarts", r#"routewright_controller_restarts_total{controller="a","#, "5+0x60", "0+1x60"),
     ("TykNotConnected", r#"routewright_tyk_classes{condition="Connected",status="False",reason="Unreachable","#, "0+0x60", "1+0x60"),
     ("TykDown", r#"routewright_tyk_connections{mode="ce",state="down","#, "0+0x60", "1+0x60"),
+    ("TykReplicaOutOfSync", r#"routewright_tyk_replicas{tyk_namespace="tyk",tyk_pod="a",state="behind","#, "0+0x60", "1+0x60"),
     ("TykTroubled", r#"routewright_tyk_apis{mode="ce",state="troubled","#, "0+0x60", "1+0x60"),
     ("TykDrifts", r#"routewright_tyk_drifts_total{mode="ce",drift="missing","#, "50+0x60", "0+1x60"),
     ("GatewaysNotProgrammed", r#"routewright_tyk_gateways{condition="Programmed",status="False",reason="Pending","#, "0+0x60", "1+0x60"),

@@ -144,6 +144,7 @@ fn common_settings_and_the_namespace_reach_every_object() {
     // Some objects exist only with watched namespaces, or in place of others.
     let mut narrow = wide.clone();
     narrow["watchNamespaces"] = json!(["team"]);
+    narrow["tyk"]["managed"]["enabled"] = json!(false);
     narrow["prometheusRule"]["selector"] = json!("job=\"a\"");
     for (section, enabled) in [("tyk", false), ("serviceMonitor", false), ("podMonitor", true)] {
         narrow[section]["enabled"] = json!(enabled);
@@ -198,8 +199,8 @@ fn every_pod_may_work_in_a_namespace_that_denies_all_traffic() {
     let mut seen = BTreeSet::new();
     for object in objects.iter().filter(|object| pod_of(object).is_some()) {
         let expected: &[i64] = match title(object).as_str() {
-            "Deployment routewright" => &[53, 443, 3000, 3128, 3903, 6443, 8080],
-            "Job routewright-tyk-cleanup" => &[53, 443, 3000, 3128, 6443, 8080],
+            "Deployment routewright" => &[53, 443, 3000, 3128, 3903, 6443, 8080, 63096],
+            "Job routewright-tyk-cleanup" => &[53, 443, 3000, 3128, 6443, 8080, 63096],
             "Pod routewright-test" => &[53, 8081],
             _ => &[53, 443, 6443],
         };

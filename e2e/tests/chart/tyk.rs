@@ -205,6 +205,10 @@ async fn what_was_made_in_tyk_goes_with_the_release() {
             "list pods 200",
             "list tykoasapidefinitions 200",
             "patch deployments/scale 200",
+            "list services 200",
+            "watch services 200",
+            "list endpointslices 200",
+            "watch endpointslices 200",
         ];
         assert_eq!(used, expected.map(str::to_owned).into());
         // And everything can be deleted

@@ -157,6 +157,20 @@
     nameOverride: {set: edge, at: [Deployment/spec/selector/matchLabels], has: {app.kubernetes.io/name: edge}}
     fullnameOverride: {set: front, at: [Deployment/metadata/name]}
 
+- base: {hooksRunBy: argocd, networkPolicy: {enabled: true}}
+  values:
+    tyk.managed.enabled:
+      set: true
+      at: [operator/spec/containers/0/env, Job routewright-tyk-cleanup/spec/template/spec/containers/0/env]
+      has: [{name: ENABLE_TYK_MANAGED, value: "true"}, {name: TYK_EXTENSIONS, value: all}]
+
+- base: {tyk: {managed: {enabled: true}}}
+  values:
+    tyk.managed.className: {set: edge, at: [GatewayClass/metadata/name]}
+    tyk.managed.gatewayNamespaces: {set: [a, b], at: [GatewayClass/metadata/annotations], has: {routewright.dev/gateway-namespaces: "a,b"}}
+    tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}
+    tyk.managed.settings: {set: {serviceType: NodePort}, at: [OperatorContext/spec/managed]}
+
 # The Jobs can start with the longest name, and with references that were written for the operator's Pod.
 - base: {hooksRunBy: argocd, tyk: {enabled: true}}
   values:

@@ -45,8 +45,17 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
     let after = state::read(site, &operator).await?;
     effects.extend(compare(&before, &after));
 
-    // And whatever is announced, nothing is deleted, and no credential or API id is added or changed
+    // And whatever is announced, nothing is deleted, and no credential or id that a key can name is added or changed
+    let is_about_open_api = |line: &str| {
+        let id = line.split([' ', ':']).find(|word| word.starts_with("gwapi-"));
+        let name = format!("api {}", id.unwrap_or_default());
+        let api = before.get(&name).or(after.get(&name));
+        api.is_some_and(|api| api["x-tyk-api-gateway"]["server"]["authentication"]["enabled"] != true)
+    };
     let is_forbidden = |line: &&String| {
+        if is_about_open_api(line) {
+            return false;
+        }
         let starts = [
             "deletes ",
             "adds api ",
@@ -93,12 +102,14 @@ async fn start_operator(site: &Site, operator: &mut Operator, state: &State) -> 
     // The recorded conditions are healthy already, so they do not show that the operator has looked.
     let buckets = || select(state, "bucket").map(|(alias, bucket)| (text(&bucket["id"]), alias));
     let keys = select(state, "GarageKey").map(|(_, key)| text(&key["status"]["accessKeyId"]));
-    let ids: Vec<&str> = buckets().map(|(id, _)| id).chain(keys).collect();
+    // A bucket is read by its id or by its alias.
+    let reads = buckets().map(|(id, alias)| vec![id.to_owned(), format!("globalAlias={alias}")]);
+    let reads: Vec<_> = reads.chain(keys.map(|id| vec![id.to_owned()])).collect();
     wait::eventually("the operator reads every bucket and key", SOON, || async {
         let calls = read_garage_calls(site).map_err(|e| e.to_string())?;
-        let calls = calls[garage_seen..].concat();
-        let unread = ids.iter().find(|id| !calls.contains(**id));
-        unread.map_or(Ok(()), |id| Err(format!("not {id}")))
+        let is_called = |name: &String| calls[garage_seen..].iter().any(|call| call.contains(name));
+        let unread = reads.iter().find(|names| !names.iter().any(is_called));
+        unread.map_or(Ok(()), |names| Err(format!("not {names:?}")))
     })
     .await?;
     looked_by(operator, &CONTROLLERS).await?;

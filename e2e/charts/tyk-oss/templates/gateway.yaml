@@ -1,5 +1,5 @@
 {{- $name := printf "%s-tyk-gateway" .Release.Name }}
-{{- $image := (index .Values "tyk-gateway").gateway.image }}
+{{- $gateway := (index .Values "tyk-gateway").gateway }}
 apiVersion: v1
 kind: Secret
 metadata: {name: tyk-operator-conf}
@@ -20,6 +20,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: gateway-{{ $name }}}
 spec:
+  replicas: {{ $gateway.replicaCount }}
   selector:
     matchLabels: {app: gateway-{{ $name }}}
   template:
@@ -29,11 +30,9 @@ spec:
       terminationGracePeriodSeconds: 1
       containers:
         - name: gateway
-          image: docker.tyk.io/tyk-gateway/tyk-gateway:{{ $image.tag }}
+          image: docker.tyk.io/tyk-gateway/tyk-gateway:{{ $gateway.image.tag }}
           env:
             - name: TYK_DOUBLE_SECRET
               valueFrom:
                 secretKeyRef: {name: tyk-operator-conf, key: TYK_AUTH}
-          readinessProbe:
-            httpGet: {path: /hello, port: 8080}
-            periodSeconds: 1
+          readinessProbe: {{ toJson $gateway.readinessProbe }}

@@ -41,6 +41,7 @@ impl Reloads {
 pub(super) struct Installation {
     pub(super) client: kube::Client,
     pub(super) ns: String,
+    pub(super) controller: String,
     pub(super) tyk: Tyk,
     pub(super) operator: Operator,
 }
@@ -67,6 +68,7 @@ impl Installation {
         Ok(Self {
             client,
             ns,
+            controller,
             tyk,
             operator,
         })

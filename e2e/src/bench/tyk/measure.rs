@@ -94,8 +94,8 @@ pub(super) struct Served {
 /// Creates routes at once, restarts the operator, and deletes the routes. Then repeats the writes without the operator.
 pub(super) async fn measure_race(cluster: &'static Cluster, count: usize) -> Result<Burst> {
     let setup = Setup {
-        has_extensions: false,
         takes_time: true,
+        ..Setup::default()
     };
     let mut site = Installation::start(cluster, "tyk", Which::Double, setup).await?;
     let (user, mut log) = (site.operator.user(), Tail::new(cluster)?);
@@ -133,7 +133,7 @@ pub(super) async fn measure_growth(
     let label = format!("{count}-{}", if has_extensions { "extended" } else { "plain" });
     let setup = Setup {
         has_extensions,
-        takes_time: false,
+        ..Setup::default()
     };
     let site = Installation::start(cluster, &label, Which::Double, setup).await?;
     let (user, mut log) = (site.operator.user(), Tail::new(cluster)?);

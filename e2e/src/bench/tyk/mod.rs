@@ -1,10 +1,12 @@
 //! `cargo bench-local tyk`: chooses and runs the benchmarks of Gateway API on Tyk. Figures are written down and never asserted.
 
+mod fleet;
 mod installation;
 mod measure;
 mod objects;
 mod peer;
 mod raw;
+mod requests;
 mod tables;
 
 use std::fs;
@@ -30,6 +32,12 @@ enum Benchmark {
     Growth,
     /// 1, 100 and 1 000 routes until a real gateway serves them.
     Served,
+    /// The cost of a request in a real gateway, with 10 and 1 000 routes.
+    Requests,
+    /// The memory for 5 000 routes on one and on five Pods.
+    Replicas,
+    /// The time to fill a new Pod with 1 000 routes.
+    Fill,
 }
 
 /// The benchmarks that the command line asks for.
@@ -37,7 +45,7 @@ enum Benchmark {
 pub struct Selection {
     has_peer: bool,
     benchmarks: Vec<Benchmark>,
-    /// Numbers of routes; empty for the usual ones. `race` and `edits` take the first.
+    /// Numbers of routes; empty for the usual ones. `race`, `edits`, `replicas` and `fill` take the first.
     counts: Vec<usize>,
 }
 
@@ -58,10 +66,14 @@ impl Selection {
                 ("edits", _) => benchmarks.push(Benchmark::Edits),
                 ("growth", _) => benchmarks.push(Benchmark::Growth),
                 ("served", _) => benchmarks.push(Benchmark::Served),
+                ("requests", _) => benchmarks.push(Benchmark::Requests),
+                ("replicas", _) => benchmarks.push(Benchmark::Replicas),
+                ("fill", _) => benchmarks.push(Benchmark::Fill),
                 (_, Ok(count @ 1..)) => counts.push(count),
                 _ => {
-                    let message =
-                        format!("{word:?}: write race, edits, growth, served or a number of routes");
+                    let message = format!(
+                        "{word:?}: write race, edits, growth, served, requests, replicas, fill or a number of routes"
+                    );
                     return Err(Error::other(message));
                 }
             }
@@ -89,7 +101,20 @@ impl Selection {
     }
 }
 
-/// Runs the selected benchmarks and writes the results of each; returns their folder.
+/// Runs the selected benchmark that needs no cluster. Returns the folder of the results if no other one is selected.
+///
+/// # Errors
+/// When something does not run; never for a figure.
+pub fn run_without_cluster(selection: &Selection) -> Result<Option<PathBuf>> {
+    if !selection.benchmarks.contains(&Benchmark::Requests) {
+        return Ok(None);
+    }
+    let folder = requests::run(selection.counts_or(&[10, 1_000]))?;
+    let is_done = selection.benchmarks.iter().all(|one| *one == Benchmark::Requests);
+    Ok(is_done.then_some(folder))
+}
+
+/// Runs the other selected benchmarks and writes the results of each; returns their folder.
 ///
 /// # Errors
 /// When something does not run; never for a figure.
@@ -123,6 +148,20 @@ pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<Pat
                 write_results(&folder, "growth", json!(all), &tables::format_growth(&all))?;
             }
         }
+    }
+    if wants(Benchmark::Replicas) {
+        let one = fleet::measure_peaks(cluster, selection.count_or(5_000), 1).await?;
+        let five = fleet::measure_peaks(cluster, one.routes, 5).await?;
+        write_results(
+            &folder,
+            "replicas",
+            json!([one, five]),
+            &tables::format_peaks(one, five),
+        )?;
+    }
+    if wants(Benchmark::Fill) {
+        let fill = fleet::measure_fill(cluster, Which::given()?.unwrap_or(Which::Double), count).await?;
+        write_results(&folder, "fill", json!(fill), &tables::format_fill(&fill))?;
     }
     if let Some(which) = real {
         let all = measure::measure_served(cluster, which, selection.counts_or(&[1, 100, 1_000])).await?;

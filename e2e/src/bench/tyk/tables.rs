@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use super::fleet::{Fill, Peaks};
 use super::installation::Reloads;
 use super::measure::{Burst, Edits, Growth, Served};
 use super::peer::Peer;
@@ -169,6 +170,34 @@ pub(super) fn format_served(all: &[Served]) -> String {
         );
     }
     text
+}
+
+pub(super) fn format_peaks(few: Peaks, many: Peaks) -> String {
+    let row = |what: &str, few: f64, many: f64| {
+        format!("| {what} | {few:.1} MiB | {many:.1} MiB | {:.2} |\n", many / few)
+    };
+    format!(
+        "| peak memory, {} routes | {} Pod | {} Pods | ratio |\n|---|---|---|---|\n{}{}",
+        few.routes,
+        few.replicas,
+        many.replicas,
+        row("after the creation", few.creation, many.creation),
+        row("after a rollout", few.rollout, many.rollout)
+    )
+}
+
+pub(super) fn format_fill(fill: &Fill) -> String {
+    let Fill {
+        routes,
+        gateway,
+        operator,
+        raw,
+    } = fill;
+    format!(
+        "| a new Pod of | routes | operator | raw calls | ratio |\n|---|---|---|---|---|\n\
+         | {gateway} | {routes} | {operator:.1} s | {raw:.1} s | {:.2} |\n",
+        operator / raw
+    )
 }
 
 #[cfg(test)]

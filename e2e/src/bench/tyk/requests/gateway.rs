@@ -1,0 +1,122 @@
+//! A Tyk Gateway with its own Redis on loopback, for one set of documents. Both end when the value is dropped.
+
+use std::fs::{self, File};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::error::{Error, IoContext, Result};
+use crate::tools::PATIENCE;
+use crate::{net, sh, times};
+
+const SECRET: &str = "secret-of-the-benchmark";
+
+/// A process that is killed when the value is dropped.
+struct Running(Child);
+
+impl Running {
+    fn start(mut command: Command, folder: &Path, log: &str) -> Result<Self> {
+        let path = folder.join(log);
+        let log = File::create(&path).at("create", &path)?;
+        command.current_dir(folder).stdin(Stdio::null());
+        command.stdout(log.try_clone().at("open", &path)?).stderr(log);
+        command.spawn().map(Self).at("start", command.get_program())
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+pub(super) struct Gateway {
+    pub(super) address: SocketAddr,
+    tyk: Running,
+    _redis: Running,
+}
+
+fn find_free_address() -> Result<SocketAddr> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
+    listener
+        .and_then(|listener| listener.local_addr())
+        .at("bind", "127.0.0.1")
+}
+
+fn wait_until(what: &str, probe: impl FnMut() -> Result<(), String>) -> Result<()> {
+    sh::wait_for(what, PATIENCE, Duration::from_millis(50), probe)
+}
+
+impl Gateway {
+    /// Empties `folder`, which then holds the configuration, the documents and the logs.
+    pub(super) fn start(
+        program: &Path,
+        templates: &Path,
+        folder: &Path,
+        documents: &[Value],
+    ) -> Result<Self> {
+        let _ = fs::remove_dir_all(folder);
+        fs::create_dir_all(folder.join("apps")).at("create", folder)?;
+        let store = find_free_address()?;
+        let mut redis = sh::command("redis-server", ["--bind", "127.0.0.1", "--save", ""]);
+        redis.args(["--port", &store.port().to_string()]);
+        let redis = Running::start(redis, folder, "redis.log")?;
+        wait_until("Redis listens", || {
+            TcpStream::connect(store).map(drop).map_err(|e| e.to_string())
+        })?;
+        let address = find_free_address()?;
+        let config = json!({
+            "listen_address": "127.0.0.1", "listen_port": address.port(), "secret": SECRET,
+            "template_path": templates.canonicalize().at("find", templates)?, "app_path": "apps",
+            "use_db_app_configs": false, "allow_insecure_configs": true, "enable_analytics": false, "log_level": "warn",
+            "storage": {"type": "redis", "host": "127.0.0.1", "port": store.port()},
+            "enable_custom_domains": true, "ignore_canonical_mime_header_key": true, "max_idle_connections_per_host": 100,
+            "http_server_options": {
+                "enable_strict_routes": true, "enable_path_prefix_matching": true, "enable_path_suffix_matching": true,
+            },
+        });
+        fs::write(folder.join("tyk.json"), config.to_string()).at("write to", folder)?;
+        let mut tyk = sh::command(
+            program.canonicalize().at("find", program)?,
+            ["--conf", "tyk.json"],
+        );
+        // Variables of the gateway that surround the benchmark must not change it.
+        tyk.env_clear();
+        let gateway = Self {
+            address,
+            tyk: Running::start(tyk, folder, "gateway.log")?,
+            _redis: redis,
+        };
+        wait_until("the gateway is ready", || {
+            gateway.control("GET", "/ready", "").map_err(|e| e.to_string())
+        })?;
+        for document in documents {
+            gateway.control("POST", "/tyk/apis/oas", &document.to_string())?;
+        }
+        // A blocking reload of thousands of APIs would outlast the client's timeout. The warm-up waits for the APIs.
+        gateway.control("GET", "/tyk/reload/", "")?;
+        Ok(gateway)
+    }
+
+    fn control(&self, method: &str, path: &str, body: &str) -> Result<()> {
+        let headers = [("Host", "127.0.0.1"), ("X-Tyk-Authorization", SECRET)];
+        let answer = net::request_here(self.address, method, path, &headers, body.as_bytes())?;
+        match answer.status {
+            200 => Ok(()),
+            status => Err(Error::other(format!(
+                "{method} {path}: {status} {}",
+                answer.text()
+            ))),
+        }
+    }
+
+    /// Returns the CPU time of Tyk's process so far, in user and kernel mode.
+    pub(super) fn read_cpu(&self) -> Result<Duration> {
+        times::read_process_cpu(self.tyk.0.id())
+            .ok_or_else(|| Error::other("the gateway has no entry in /proc"))
+    }
+}

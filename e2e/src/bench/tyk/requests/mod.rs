@@ -1,0 +1,115 @@
+//! `cargo bench-local tyk requests`: Tyk's CPU time per request for routes, compared with hand-written APIs. Needs no cluster.
+
+mod gateway;
+mod load;
+mod rows;
+
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde_json::json;
+
+use self::gateway::Gateway;
+use self::load::{Backend, Sample};
+use self::rows::{Row, Setup};
+use crate::bench::folder;
+use crate::error::{Error, Result};
+use crate::operator;
+use crate::sh::{self, say};
+use crate::tyk::Which;
+
+/// Seconds of load for each row, and again for its baseline.
+const SECONDS: &str = "BENCH_SECONDS";
+
+/// The figures of one row for one number of routes.
+#[derive(Debug, Serialize)]
+struct Figures {
+    row: &'static str,
+    routes: usize,
+    apis: usize,
+    measured: Sample,
+    baseline: Sample,
+}
+
+/// Measures every row for each number of routes, and writes the results. Returns their folder.
+///
+/// # Errors
+/// A program is missing, a route is refused, or a request fails; never for a figure.
+pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
+    if sh::which("wrk").is_none() {
+        return Err(Error::Missing(
+            "wrk in PATH, as the load generator (Debian: apt-get install wrk)".to_owned(),
+        ));
+    }
+    let (program, templates) = Which::require()?;
+    let seconds = match std::env::var(SECONDS).map(|text| text.parse()) {
+        Err(_) => 2,
+        Ok(Ok(seconds @ 1..)) => seconds,
+        Ok(_) => return Err(Error::other(format!("{SECONDS} must be a whole number above 0"))),
+    };
+    let (operator, folder, backend) = (operator::binary()?, folder()?, Backend::start()?);
+    let start =
+        |name: &str, documents: &[_]| Gateway::start(&program, &templates, &folder.join(name), documents);
+    let mut all = Vec::new();
+    for &routes in counts {
+        // A gateway of its own, because every loaded API slows Tyk's search for the others.
+        let baseline = start("tyk-baseline", &rows::write_by_hand(routes, backend.port))?;
+        for setup in Setup::ALL {
+            let documents = setup.translate(&operator, routes, backend.port)?;
+            let gateway = start("tyk-routes", &documents)?;
+            for row in setup.rows() {
+                say(format!("{routes} routes: {}", row.name));
+                let (measured, baseline) = measure_row([&gateway, &baseline], row, routes, seconds, &folder)?;
+                all.push(Figures {
+                    row: row.name,
+                    routes,
+                    apis: documents.len(),
+                    measured,
+                    baseline,
+                });
+            }
+        }
+        super::write_results(&folder, "requests", json!(all), &format_table(&all))?;
+    }
+    Ok(folder)
+}
+
+/// Alternates between the two gateways each second, so that a busy machine slows both alike.
+fn measure_row(
+    gateways: [&Gateway; 2],
+    row: &Row,
+    routes: usize,
+    seconds: u32,
+    folder: &Path,
+) -> Result<(Sample, Sample)> {
+    let ([ours, by_hand], plain) = (gateways, &row.to_baseline());
+    load::warm_up(ours, row, routes)?;
+    load::warm_up(by_hand, plain, routes)?;
+    let (mut measured, mut baseline) = (Sample::default(), Sample::default());
+    for _ in 0..seconds {
+        baseline.add_second(by_hand, plain, routes, folder)?;
+        measured.add_second(ours, row, routes, folder)?;
+    }
+    Ok((measured, baseline))
+}
+
+fn format_table(all: &[Figures]) -> String {
+    let mut table = "| routes | kind of route | APIs | CPU per request | × hand-written | requests a second | × hand-written |\n\
+                     |---|---|---|---|---|---|---|\n"
+        .to_owned();
+    for Figures {
+        row,
+        routes,
+        apis,
+        measured,
+        baseline,
+    } in all
+    {
+        let (cpu, rate) = (measured.cpu_micros_per_request(), measured.rate());
+        let (cpu_ratio, rate_ratio) = (cpu / baseline.cpu_micros_per_request(), rate / baseline.rate());
+        table.push_str(&format!(
+            "| {routes} | {row} | {apis} | {cpu:.0} µs | {cpu_ratio:.2} | {rate:.0} | {rate_ratio:.2} |\n"
+        ));
+    }
+    table
+}

@@ -1,0 +1,254 @@
+//! The measured kinds of routes: their manifests, their requests, and the hand-written APIs that they are compared with.
+
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::error::{Error, Result};
+use crate::sh;
+
+/// The number of the backend of every rule without conditions.
+const STABLE: usize = 0;
+const CANARY: usize = 1;
+const ORIGIN: &str = "https://page.test";
+
+/// One line of the table: the request that each host gets.
+pub(super) struct Row {
+    pub(super) name: &'static str,
+    pub(super) path: &'static str,
+    pub(super) header: (&'static str, &'static str),
+    /// The number of the backend that must answer.
+    pub(super) backend: usize,
+}
+
+const fn build_row(name: &'static str) -> Row {
+    Row {
+        name,
+        path: "/app/x",
+        header: ("Accept", "*/*"),
+        backend: STABLE,
+    }
+}
+
+impl Row {
+    /// Returns the same request for the hand-written APIs, which have one path and one backend.
+    pub(super) fn to_baseline(&self) -> Self {
+        Self {
+            header: self.header,
+            ..build_row(self.name)
+        }
+    }
+}
+
+/// The routes that every host has while one gateway runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Setup {
+    Default,
+    Plain,
+    Header,
+    Cors,
+    Definition,
+    Neighbour,
+}
+
+pub(super) fn name_host(n: usize) -> String {
+    format!("h{n}.bench.test")
+}
+
+fn build_object(api_version: &str, kind: &str, (namespace, name): (&str, &str), spec: Value) -> Value {
+    json!({"apiVersion": api_version, "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
+}
+
+fn build_route(namespace: &str, n: usize, rules: Value) -> Value {
+    let spec = json!({"parentRefs": [{"namespace": "infra", "name": "edge"}], "hostnames": [name_host(n)], "rules": rules});
+    build_object(
+        "gateway.networking.k8s.io/v1",
+        "HTTPRoute",
+        (namespace, &format!("r{n}")),
+        spec,
+    )
+}
+
+/// Builds the class, the Gateway, and the Services `b0` and `b1` of both teams.
+fn list_platform(ports: [u16; 2]) -> Vec<Value> {
+    let api = "gateway.networking.k8s.io/v1";
+    let context = json!({"env": {"mode": "ce", "url": "http://tyk.infra:8080", "auth": "unused"},
+                         "dataPlane": {"serviceRef": {"name": "tyk"}}, "gateway": {"rawHeaderNames": true}});
+    let parameters =
+        json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": "infra", "name": "tyk"});
+    let listener = json!({"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}});
+    let mut objects = vec![
+        build_object(
+            "tyk.tyk.io/v1alpha1",
+            "OperatorContext",
+            ("infra", "tyk"),
+            context,
+        ),
+        json!({"apiVersion": api, "kind": "GatewayClass", "metadata": {"name": "tyk"},
+               "spec": {"controllerName": "routewright.dev/tyk", "parametersRef": parameters}}),
+        build_object(
+            api,
+            "Gateway",
+            ("infra", "edge"),
+            json!({"gatewayClassName": "tyk", "listeners": [listener]}),
+        ),
+        build_object(
+            "v1",
+            "Service",
+            ("infra", "tyk"),
+            json!({"clusterIP": "10.0.0.1", "ports": [{"port": 80}]}),
+        ),
+    ];
+    for namespace in ["shop", "lab"] {
+        for (number, port) in ports.into_iter().enumerate() {
+            let spec = json!({"clusterIP": "10.0.0.2", "ports": [{"port": port}]});
+            objects.push(build_object(
+                "v1",
+                "Service",
+                (namespace, &format!("b{number}")),
+                spec,
+            ));
+        }
+    }
+    objects
+}
+
+/// Builds a definition that adds one request header, so that its row shows the cost of attaching and not of a middleware.
+fn build_definition(n: usize) -> [Value; 2] {
+    let name = format!("r{n}");
+    let headers = json!({"enabled": true, "add": [{"name": "X-Team", "value": "shop"}]});
+    let document = json!({"openapi": "3.0.3", "info": {"title": name, "version": "1"}, "paths": {},
+                          "x-tyk-api-gateway": {"middleware": {"global": {"transformRequestHeaders": headers}}}});
+    let spec = json!({"tykOAS": {"configmapRef": {"name": name, "keyName": "oas.json"}},
+                      "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name}]});
+    [
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "shop", "name": name},
+               "data": {"oas.json": document.to_string()}}),
+        build_object(
+            "tyk.tyk.io/v1alpha1",
+            "TykOasApiDefinition",
+            ("shop", &name),
+            spec,
+        ),
+    ]
+}
+
+impl Setup {
+    pub(super) const ALL: [Self; 6] = [
+        Self::Default,
+        Self::Plain,
+        Self::Header,
+        Self::Cors,
+        Self::Definition,
+        Self::Neighbour,
+    ];
+
+    pub(super) fn rows(self) -> &'static [Row] {
+        match self {
+            Self::Default => const { &[build_row("plain, no extensions")] },
+            Self::Plain => const { &[build_row("plain")] },
+            Self::Header => {
+                const {
+                    &[
+                        build_row("own header condition, default rule"),
+                        Row {
+                            header: ("X-Canary", "1"),
+                            backend: CANARY,
+                            ..build_row("own header condition, header rule")
+                        },
+                    ]
+                }
+            }
+            Self::Cors => {
+                const {
+                    &[Row {
+                        header: ("Origin", ORIGIN),
+                        ..build_row("CORS filter")
+                    }]
+                }
+            }
+            Self::Definition => const { &[build_row("attached definition")] },
+            Self::Neighbour => {
+                const {
+                    &[
+                        build_row("path shared with a neighbour's header match"),
+                        Row {
+                            path: "/other/x",
+                            ..build_row("another path of that host")
+                        },
+                    ]
+                }
+            }
+        }
+    }
+
+    fn list_objects(self, n: usize, [stable, canary]: [u16; 2]) -> Vec<Value> {
+        let to_stable = json!([{"name": "b0", "port": stable}]);
+        let app = json!({"path": {"value": "/app"}});
+        let plain = json!({"matches": [app], "backendRefs": to_stable});
+        let by_header = json!({"matches": [{"path": {"value": "/app"}, "headers": [{"name": "X-Canary", "value": "1"}]}],
+                               "backendRefs": [{"name": "b1", "port": canary}]});
+        let own = |rules| build_route("shop", n, rules);
+        match self {
+            Self::Default | Self::Plain => vec![own(json!([plain]))],
+            Self::Header => vec![own(json!([by_header, plain]))],
+            Self::Cors => {
+                let filter = json!({"type": "CORS", "cors": {"allowOrigins": [ORIGIN], "allowMethods": ["GET", "PUT"]}});
+                vec![own(
+                    json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}]),
+                )]
+            }
+            Self::Definition => build_definition(n)
+                .into_iter()
+                .chain([own(json!([plain]))])
+                .collect(),
+            Self::Neighbour => {
+                let both =
+                    json!([{"matches": [app, {"path": {"value": "/other"}}], "backendRefs": to_stable}]);
+                vec![own(both), build_route("lab", n, json!([by_header]))]
+            }
+        }
+    }
+
+    /// Returns the documents that the operator would write, with loopback in place of the Services' names.
+    pub(super) fn translate(self, operator: &Path, routes: usize, ports: [u16; 2]) -> Result<Vec<Value>> {
+        let mut objects = list_platform(ports);
+        objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports)));
+        let mut command = sh::command(operator, ["translate", "-o", "json", "-f", "-"]);
+        command
+            .args((self != Self::Default).then_some("--extensions=all"))
+            .env_clear();
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+        let mut printed = sh::run_with_input(command, &list.to_string())?;
+        for service in ["b0.shop", "b1.shop", "b1.lab"] {
+            printed = printed.replace(&format!("{service}.svc.cluster.local"), "127.0.0.1");
+        }
+        let mut printed: Value = printed
+            .parse()
+            .map_err(|e| Error::other(format!("translate printed no JSON: {e}")))?;
+        let apis = printed
+            .get_mut("apis")
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten();
+        Ok(apis
+            .filter_map(|api| api.get_mut("document").map(Value::take))
+            .collect())
+    }
+}
+
+/// Builds one API for each host, without middleware.
+pub(super) fn write_by_hand(routes: usize, [stable, _]: [u16; 2]) -> Vec<Value> {
+    let build = |n| {
+        let id = format!("by-hand-{n}");
+        json!({
+            "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
+            "x-tyk-api-gateway": {
+                "info": {"id": id, "name": id, "state": {"active": true}},
+                "server": {"listenPath": {"value": "/app"}, "customDomain": {"enabled": true, "name": name_host(n)}},
+                "upstream": {"url": format!("http://127.0.0.1:{stable}"), "preserveHostHeader": {"enabled": true}},
+            },
+        })
+    };
+    (0..routes).map(build).collect()
+}

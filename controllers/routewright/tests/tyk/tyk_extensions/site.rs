@@ -28,10 +28,14 @@ pub(crate) fn yaml(text: &str) -> Value {
 pub(crate) fn object(api_version: &str, kind: &str, key: &str, age: usize, spec: Value) -> Value {
     let (namespace, name) = key.split_once('/').map_or((None, key), |(a, b)| (Some(a), b));
     let created = format!("2026-01-01T00:{:02}:{:02}Z", age / 60, age % 60);
-    json!({
-        "apiVersion": api_version, "kind": kind, "spec": spec,
+    let mut object = json!({
+        "apiVersion": api_version, "kind": kind,
         "metadata": {"namespace": namespace, "name": name, "creationTimestamp": created},
-    })
+    });
+    if !spec.is_null() {
+        object["spec"] = spec;
+    }
+    object
 }
 
 /// Builds a route. Its parent is the Gateway `infra/edge` unless the spec names one.
@@ -64,6 +68,7 @@ pub(crate) fn service(key: &str, authority: &str) -> [Value; 2] {
     let spec = json!({"clusterIP": "None", "ports": [{"port": 80}]});
     let mut slice = object("discovery.k8s.io/v1", "EndpointSlice", key, 0, Value::Null);
     slice["metadata"]["labels"] = json!({"kubernetes.io/service-name": slice["metadata"]["name"]});
+    slice["addressType"] = json!("IPv4");
     slice["ports"] = json!([{"port": address.port()}]);
     slice["endpoints"] = json!([{"addresses": [address.ip().to_string()]}]);
     [object("v1", "Service", key, 0, spec), slice]

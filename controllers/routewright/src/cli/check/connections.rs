@@ -7,7 +7,7 @@ use super::tyk_settings::check_settings;
 use crate::cli::{
     diagnosis::{
         conditions::{explain_conditions, is_unreported},
-        find_class_context,
+        find_class_context, is_managed,
         link::{Health, Link},
         remedies::{CONNECTION, add_step},
     },
@@ -83,6 +83,10 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
             }
         }
         let subject = format!("Tyk of OperatorContext {context}");
+        if is_managed(snapshot, &context) {
+            links.push(Link::ok(subject, "managed; each Gateway reports its own"));
+            continue;
+        }
         let reply = allows_probes.then(|| {
             snapshot.ask(Query::Tyk {
                 context: context.clone(),

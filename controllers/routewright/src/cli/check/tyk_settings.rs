@@ -33,8 +33,26 @@ const REQUIRED: [Switch; 2] = [
     ),
 ];
 
+/// Only attached definitions need these, so a missing one is a warning.
+const ADVISED: [Switch; 2] = [
+    (
+        "http_server_options.enable_path_prefix_matching",
+        "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHPREFIXMATCHING",
+        "a definition's ignoreAuthentication on /public also opens /admin/public",
+    ),
+    (
+        "http_server_options.enable_path_suffix_matching",
+        "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHSUFFIXMATCHING",
+        "a definition's ignoreAuthentication on /public also opens /publicity",
+    ),
+];
+
 /// The switches that a context declares, by their field in `spec.gateway`.
-const DECLARED: [(&str, Switch); 2] = [
+const DECLARED: [(&str, Switch); 3] = [
+    (
+        "javascript",
+        ("enable_jsvm", "TYK_GW_ENABLEJSVM", "redirects answer 500"),
+    ),
     (
         "rawHeaderNames",
         (
@@ -94,7 +112,11 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
     let declared = DECLARED
         .into_iter()
         .filter(|(field, _)| *spec.at("gateway").at(field) == true);
-    for switch @ (path, variable, _) in REQUIRED.into_iter().chain(declared.map(|(_, switch)| switch)) {
+    for switch @ (path, variable, _) in REQUIRED
+        .into_iter()
+        .chain(ADVISED)
+        .chain(declared.map(|(_, switch)| switch))
+    {
         let value = configuration
             .at(path)
             .as_bool()
@@ -107,14 +129,38 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
         &service,
     ));
     if pods.len() > 1 && is_open_source {
-        let message = format!(
-            "{} open-source gateways run, and each write reaches only one",
-            pods.len()
-        );
-        let link = Link::warning(format!("Service {service}"), "SeveralReplicas", message);
-        links.push(link.with_remedy("Mount one shared volume at app_path, or run one replica."));
+        links.extend(judge_replicas(
+            spec.at("gateway"),
+            gateway_url,
+            &service,
+            pods.len(),
+        ));
     }
     links
+}
+
+/// Warns if the operator cannot find several open-source gateways, or cannot keep a new one out of traffic.
+fn judge_replicas(gateway: &Value, url: &str, service: &Key, count: usize) -> Option<Link> {
+    let subject = format!("Service {service}");
+    if gateway.at("controlServiceRef").is_null() && parse_service_url(url).is_none() {
+        let message = format!(
+            "{count} open-source gateways run, and each write reaches only one unless the url names their Service"
+        );
+        let link = Link::warning(subject, "SeveralReplicas", message);
+        return Some(
+            link.with_remedy("Name their Service in spec.gateway.controlServiceRef of the OperatorContext."),
+        );
+    }
+    (*gateway.at("readinessMarker") != true).then(|| {
+        Link::warning(
+            subject,
+            "NoReadinessMarker",
+            "a new Pod gets traffic before it has the routes",
+        )
+        .with_remedy(
+            "Set spec.gateway.readinessMarker in the OperatorContext, and give the Pods the marker's probe.",
+        )
+    })
 }
 
 fn read_switch(pod: &Value, variable: &str) -> Option<bool> {
@@ -125,7 +171,7 @@ fn read_switch(pod: &Value, variable: &str) -> Option<bool> {
 }
 
 fn judge_switch(
-    (path, variable, consequence): Switch,
+    switch @ (path, variable, consequence): Switch,
     value: Option<bool>,
     service: &Key,
     can_show: bool,
@@ -133,8 +179,11 @@ fn judge_switch(
     let subject = format!("{} of {service}", path.trim_start_matches("http_server_options."));
     match value {
         Some(true) => Link::ok(subject, "true"),
-        Some(false) => Link::broken(subject, "SettingDisabled", consequence)
-            .with_remedy(format!("Set {variable}=true on the Tyk gateway.")),
+        Some(false) => match ADVISED.contains(&switch) {
+            true => Link::warning(subject, "SettingDisabled", consequence),
+            false => Link::broken(subject, "SettingDisabled", consequence),
+        }
+        .with_remedy(format!("Set {variable}=true on the Tyk gateway.")),
         None => {
             let mut remedy =
                 format!("Check that Tyk's configuration file sets it to true. Otherwise {consequence}.");

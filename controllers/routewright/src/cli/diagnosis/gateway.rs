@@ -10,7 +10,7 @@ use super::{
     operator::Needed,
     remedies::LISTENER,
 };
-use crate::cli::snapshot::{Fields, Gap, kinds};
+use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
 
 /// A route's view of its parent.
 #[derive(Clone, Copy)]
@@ -36,6 +36,13 @@ pub(super) struct Entrance<'a> {
 pub fn find_class_context(class: &Value) -> Option<Key> {
     let parameters = class.at("spec.parametersRef");
     (parameters.text("group") == TYK_GROUP).then(|| parameters.target(""))
+}
+
+/// Whether a class's context asks for managed data planes, and so names no Tyk. The commands do not follow the generated
+/// contexts: a tenant can edit those, and would choose where the user's rights send a Secret.
+pub fn is_managed(snapshot: &Snapshot, context: &Key) -> bool {
+    let found = snapshot.get(kinds::CONTEXT, context);
+    found.is_ok_and(|context| !context.at("spec.managed").is_null())
 }
 
 /// Whether a GatewayClass is meant for Routewright, under any controllerName.

@@ -20,7 +20,7 @@ mod traffic;
 mod url;
 mod verdict;
 
-pub use gateway::{find_class_context, is_tyk_class};
+pub use gateway::{find_class_context, is_managed, is_tyk_class};
 pub use request::Request;
 pub use route::find_parent_entry;
 pub use traffic::count_ready;

@@ -8,7 +8,9 @@ use serde_json::Value;
 use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
-    gateway::{Attachment, Entrance, find_class_context, read_scheme, walk_gateway, walk_listener_set},
+    gateway::{
+        Attachment, Entrance, find_class_context, is_managed, read_scheme, walk_gateway, walk_listener_set,
+    },
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
     request::{Request, build_url},
@@ -175,6 +177,9 @@ fn add_documents(chain: &mut Chain<'_>, route: &Value, class: &Value) {
     let Some(context) = find_class_context(class).filter(|_| !ids.is_empty() && chain.may_probe()) else {
         return;
     };
+    if is_managed(chain.snapshot, &context) {
+        return;
+    }
     let subject = "APIs in Tyk";
     let link = match chain.snapshot.ask(Query::Tyk {
         context,

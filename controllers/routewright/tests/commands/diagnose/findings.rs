@@ -122,6 +122,7 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
     let env = json!([
         {"name": "TYK_GW_ENABLECUSTOMDOMAINS", "value": "true"},
         {"name": "TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES", "value": "false"},
+        {"name": "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHSUFFIXMATCHING", "value": "false"},
     ]);
     terminal.add_pod("cache", "redis", json!([]));
     terminal.add_pod("gateway-1", "gateway", env.clone());
@@ -130,6 +131,7 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "✓ enable_custom_domains of tyk/gateway",
         "✗ enable_strict_routes of tyk/gateway: SettingDisabled",
         "Set TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES=true",
+        "! enable_path_suffix_matching of tyk/gateway: SettingDisabled",
     ];
     let one = terminal.run("check --pre").await;
     assert!(!one.has(1, &parts).out.contains("SeveralReplicas"), "{}", one.out);
@@ -139,6 +141,24 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "2 open-source gateways run",
     ];
     terminal.run("check --pre").await.has(1, &parts);
+    // When the context names their Service, then only the marker is missing
+    let declare = |gateway| {
+        terminal.server.edit(
+            "OperatorContext",
+            "tyk",
+            "main",
+            json!({"spec": {"gateway": gateway}}),
+        )
+    };
+    declare(json!({"controlServiceRef": {"name": "gateway"}}));
+    terminal
+        .run("check --pre")
+        .await
+        .has(1, &["! Service tyk/gateway: NoReadinessMarker"]);
+    declare(json!({"readinessMarker": true, "javascript": true}));
+    let marked = terminal.run("check --pre").await;
+    marked.has(1, &["? enable_jsvm of tyk/gateway"]);
+    assert!(!marked.out.contains("! Service tyk/gateway"), "{}", marked.out);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -169,6 +189,19 @@ async fn check_reads_the_configuration_of_tyk_only_if_every_pod_shows_it() {
         "TYK_GW_ENABLECONFIGINSPECTION=true",
     ];
     terminal.run("check --pre").await.has(0, &parts);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_asks_no_tyk_for_a_managed_class() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let managed = json!({"spec": {"managed": {}, "env": null, "secretRef": null, "dataPlane": null}});
+    terminal.server.edit("OperatorContext", "tyk", "main", managed);
+    terminal
+        .run("check --pre")
+        .await
+        .has(0, &["✓ Tyk of OperatorContext tyk/main: managed"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

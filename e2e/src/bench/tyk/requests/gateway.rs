@@ -75,6 +75,7 @@ impl Gateway {
             "use_db_app_configs": false, "allow_insecure_configs": true, "enable_analytics": false, "log_level": "warn",
             "storage": {"type": "redis", "host": "127.0.0.1", "port": store.port()},
             "enable_custom_domains": true, "ignore_canonical_mime_header_key": true, "max_idle_connections_per_host": 100,
+            "enable_http_profiler": true,
             "http_server_options": {
                 "enable_strict_routes": true, "enable_path_prefix_matching": true, "enable_path_suffix_matching": true,
             },

@@ -44,6 +44,8 @@ impl Row {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Setup {
     Default,
+    /// Without `host-case`, which makes a pattern of each hostname.
+    LiteralHosts,
     Plain,
     Header,
     Cors,
@@ -134,8 +136,9 @@ fn build_definition(n: usize) -> [Value; 2] {
 }
 
 impl Setup {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::Default,
+        Self::LiteralHosts,
         Self::Plain,
         Self::Header,
         Self::Cors,
@@ -146,6 +149,7 @@ impl Setup {
     pub(super) fn rows(self) -> &'static [Row] {
         match self {
             Self::Default => const { &[build_row("plain, no extensions")] },
+            Self::LiteralHosts => const { &[build_row("plain, only precedence")] },
             Self::Plain => const { &[build_row("plain")] },
             Self::Header => {
                 const {
@@ -190,7 +194,7 @@ impl Setup {
                                "backendRefs": [{"name": "b1", "port": canary}]});
         let own = |rules| build_route("shop", n, rules);
         match self {
-            Self::Default | Self::Plain => vec![own(json!([plain]))],
+            Self::Default | Self::LiteralHosts | Self::Plain => vec![own(json!([plain]))],
             Self::Header => vec![own(json!([by_header, plain]))],
             Self::Cors => {
                 let filter = json!({"type": "CORS", "cors": {"allowOrigins": [ORIGIN], "allowMethods": ["GET", "PUT"]}});
@@ -215,9 +219,12 @@ impl Setup {
         let mut objects = list_platform(ports);
         objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports)));
         let mut command = sh::command(operator, ["translate", "-o", "json", "-f", "-"]);
-        command
-            .args((self != Self::Default).then_some("--extensions=all"))
-            .env_clear();
+        let extensions = match self {
+            Self::Default => None,
+            Self::LiteralHosts => Some("--extensions=precedence"),
+            _ => Some("--extensions=all"),
+        };
+        command.args(extensions).env_clear();
         let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
         let mut printed = sh::run_with_input(command, &list.to_string())?;
         for service in ["b0.shop", "b1.shop", "b1.lab"] {

@@ -25,6 +25,8 @@ use crate::audit::AuditLog;
 use crate::error::{Error, IoContext, Result};
 use crate::external::Relay;
 use crate::kind::Kind;
+use crate::local::control_plane::ControlPlane;
+use crate::local::prebuilt::{self, Prebuilt};
 use crate::net::{Answer, Forward, build_head, request, request_here};
 use crate::node::{Node, Options, addr, kubeconfig};
 use crate::outage::{ApiProxy, ApiServer};
@@ -72,6 +74,10 @@ enum Backend {
     Existing {
         audit: Option<AuditLog>,
     },
+    Prebuilt {
+        plane: ControlPlane,
+        audit: AuditLog,
+    },
 }
 
 static SHARED: tokio::sync::OnceCell<Cluster> = tokio::sync::OnceCell::const_new();
@@ -95,6 +101,9 @@ impl Cluster {
 
     fn start() -> Result<Self> {
         let var = |name| std::env::var(name).ok().filter(|v: &String| !v.is_empty());
+        if let Some(version) = var(prebuilt::VERSION_VARIABLE) {
+            return Self::prebuilt(&version);
+        }
         match (var("E2E_KUBECONFIG"), var("E2E_CLUSTER").as_deref()) {
             (Some(file), _) => Self::existing(Path::new(&file)),
             (None, None | Some("node")) => Self::node(&Options::default()),
@@ -175,6 +184,19 @@ impl Cluster {
         Ok(cluster)
     }
 
+    fn prebuilt(version: &str) -> Result<Self> {
+        let kubernetes = prebuilt::find_kubernetes(version)?;
+        let plane = ControlPlane::start(&Prebuilt::open()?, kubernetes, &crate::operator::binary()?)?;
+        let (kubeconfig, scratch) = (plane.kubeconfig.clone(), plane.processes.folder().to_owned());
+        let audit = plane.open_audit_log();
+        Self::new(
+            Backend::Prebuilt { plane, audit },
+            Tools::open()?,
+            kubeconfig,
+            scratch,
+        )
+    }
+
     fn existing(kubeconfig: &Path) -> Result<Self> {
         let kubeconfig = kubeconfig.canonicalize().at("find", kubeconfig)?;
         let scratch = std::env::temp_dir().join(format!("routewright-e2e-{}", std::process::id()));
@@ -225,6 +247,14 @@ impl Cluster {
                 "the harness's own node; a scenario that needs it belongs in LEFT_OUT of e2e/src/catalog.rs"
                     .to_owned(),
             )),
+        }
+    }
+
+    /// Returns the control plane of a cluster that has nothing else.
+    pub fn control_plane(&self) -> Option<&ControlPlane> {
+        match &self.backend {
+            Backend::Prebuilt { plane, .. } => Some(plane),
+            _ => None,
         }
     }
 
@@ -306,7 +336,7 @@ impl Cluster {
     pub fn audit(&self) -> Result<AuditLog> {
         match &self.backend {
             Backend::Node { node, .. } => Ok(node.audit()),
-            Backend::Kind { audit, .. } => Ok(audit.clone()),
+            Backend::Kind { audit, .. } | Backend::Prebuilt { audit, .. } => Ok(audit.clone()),
             Backend::Existing { audit } => audit
                 .clone()
                 .ok_or(Error::Unavailable("the audit log (E2E_AUDIT_LOG)")),
@@ -491,6 +521,7 @@ impl Cluster {
             Backend::Node { node, .. } => node.import(std::slice::from_ref(&archive))?,
             Backend::Kind { kind, .. } => kind.load(&archive)?,
             Backend::Existing { .. } => external::load_image(&archive)?,
+            Backend::Prebuilt { .. } => return Err(Error::Unavailable("a cluster that runs Pods")),
         }
         loaded.push(archive);
         Ok(())
@@ -780,7 +811,7 @@ impl Cluster {
                 }
             }
             Backend::Kind { kind, .. } => drop(kind.logs(&folder)),
-            Backend::Existing { .. } => {}
+            Backend::Existing { .. } | Backend::Prebuilt { .. } => {}
         }
         copy_logs(&self.scratch, &folder);
         folder
@@ -800,7 +831,7 @@ impl Cluster {
                 }
                 Ok(())
             }
-            Backend::Existing { .. } => Ok(()),
+            Backend::Existing { .. } | Backend::Prebuilt { .. } => Ok(()),
         }
     }
 }

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use crate::audit::AuditLog;
 use crate::counts::SKIPPED;
 use crate::error::{Error, IoContext, Result};
+use crate::local::prebuilt::VERSION_VARIABLE;
 use crate::sh::{self, Process, say};
 
 fn read_variable(name: &str) -> Option<String> {
@@ -22,6 +23,7 @@ fn read_variable(name: &str) -> Option<String> {
 /// Whether the environment selects a cluster other than the harness's own node.
 pub fn is_selected() -> bool {
     read_variable("E2E_KUBECONFIG").is_some()
+        || read_variable(VERSION_VARIABLE).is_some()
         || read_variable("E2E_CLUSTER").is_some_and(|name| name != "node")
 }
 

@@ -10,6 +10,7 @@ use crate::cluster::target_folder;
 use crate::counts::{Count, run_tests};
 use crate::error::{Error, Result};
 use crate::external;
+use crate::local::prebuilt::{KUBERNETES, VERSION_VARIABLE};
 use crate::programs::Program;
 use crate::sh::say;
 
@@ -27,6 +28,9 @@ const SHARDS: [(&str, &[&[&str]]); 2] = [
     ("disturbed", &[&["kills", "outages"]]),
 ];
 
+/// The exposure scenarios that need no Pod. A full run repeats these modules on each prebuilt Kubernetes, with Traefik.
+const MATRIX: (&str, &[&str]) = ("contract", &["foreign", "hostile", "requests", "rights", "rows"]);
+
 /// The settings for running the programs of a tier.
 pub(crate) struct Lanes<'a> {
     /// Programs at once.
@@ -42,6 +46,8 @@ struct Job<'a> {
     program: &'a Program,
     name: String,
     arguments: Vec<String>,
+    /// The prebuilt version that it gets instead of a node.
+    kubernetes: Option<&'static str>,
 }
 
 /// The seconds that each job took when it last ran in full, by its name.
@@ -127,12 +133,25 @@ impl<'a> Lanes<'a> {
                 program,
                 name,
                 arguments,
+                kubernetes: None,
             };
+            if self.filter.is_empty()
+                && (&*program.folder, &*program.name) == ("e2e", MATRIX.0)
+                && !external::is_selected()
+            {
+                jobs.extend(KUBERNETES.map(|(version, _)| Job {
+                    kubernetes: Some(version),
+                    ..job(
+                        format!("{} on {version}", program.label()),
+                        select_modules(MATRIX.1),
+                    )
+                }));
+            }
             let is_split = self.lanes > 1 && self.filter.is_empty() && program.folder == "e2e";
             let shards = SHARDS.iter().find(|(name, _)| is_split && *name == program.name);
             let mut rest = self.filter.to_vec();
             for modules in shards.map_or(&[][..], |(_, shards)| shards) {
-                let filters: Vec<String> = modules.iter().map(|module| format!("{module}::")).collect();
+                let filters = select_modules(modules);
                 rest.extend(
                     filters
                         .iter()
@@ -152,7 +171,8 @@ impl<'a> Lanes<'a> {
         let shown = format!("{} -- {}", job.program.shown(), job.arguments.join(" "));
         let shown = shown.trim_end_matches(" -- ");
         say(shown);
-        let command = job.program.command(&job.arguments, &self.environment);
+        let mut command = job.program.command(&job.arguments, &self.environment);
+        command.envs(job.kubernetes.map(|version| (VERSION_VARIABLE, version)));
         match run_tests(&job.name, is_prefixed, command, count) {
             Ok(time) => {
                 say(format!("{} s: {shown}", time.as_secs()));
@@ -165,6 +185,10 @@ impl<'a> Lanes<'a> {
             }
         }
     }
+}
+
+fn select_modules(modules: &[&str]) -> Vec<String> {
+    modules.iter().map(|module| format!("{module}::")).collect()
 }
 
 fn durations_file() -> PathBuf {
@@ -234,7 +258,7 @@ mod tests {
 
     #[test]
     fn every_shard_names_modules_that_exist() {
-        for (program, shards) in SHARDS {
+        for (program, shards) in SHARDS.into_iter().chain([(MATRIX.0, &[MATRIX.1][..])]) {
             for module in shards.concat() {
                 let file = repository().join(format!("e2e/tests/{program}/{module}.rs"));
                 assert!(file.exists(), "{}", file.display());

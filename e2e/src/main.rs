@@ -62,15 +62,9 @@ enum What {
         /// Run Pods and the Helm chart, on a node that is built from source. Needs root and Go.
         #[arg(long)]
         pods: bool,
-        /// The version of Kubernetes.
-        #[arg(
-            long,
-            value_enum,
-            default_value = "1.34",
-            value_name = "VERSION",
-            conflicts_with = "pods"
-        )]
-        kubernetes: Kubernetes,
+        /// The version of Kubernetes: 1.33 or 1.34.
+        #[arg(long, default_value = "1.34", value_name = "VERSION", conflicts_with = "pods")]
+        kubernetes: String,
     },
     /// The application of the demo of Tyk.
     #[command(hide = true)]
@@ -161,15 +155,6 @@ enum What {
     Attend,
 }
 
-/// The versions of Kubernetes that a demo without Pods can run.
-#[derive(Clone, Copy, clap::ValueEnum)]
-enum Kubernetes {
-    #[value(name = "1.33")]
-    Older,
-    #[value(name = "1.34")]
-    Newer,
-}
-
 /// The gateway that serves the routes of the suite.
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Against {
@@ -220,10 +205,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
             if pods || (chapter == Chapter::Tyk && Which::given()?.is_some()) {
                 return show(chapter, keep);
             }
-            let kubernetes = match kubernetes {
-                Kubernetes::Older => prebuilt::KUBERNETES_1_33,
-                Kubernetes::Newer => prebuilt::KUBERNETES_1_34,
-            };
+            let kubernetes = prebuilt::find_kubernetes(&kubernetes)?;
             runtime()?.block_on(local::demo::show(&cli.name, chapter, kubernetes, keep))?;
         }
         What::Echo { address } => local::tyk::serve_echo(address)?,

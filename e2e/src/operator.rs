@@ -199,9 +199,9 @@ impl Operator {
     /// When this operator is no process.
     pub fn sibling(&self) -> Result<Sibling> {
         let mut start = self.running()?.start.clone();
-        let n = NEXT_PORT.load(Ordering::Relaxed);
+        start.place_ports(self.cluster)?;
+        let n = start.metrics;
         start.log = start.log.with_file_name(format!("{}-sibling-{n}.log", self.ns()));
-        start.place_ports();
         start.env.insert("POD_NAME".to_owned(), format!("{RELEASE}-{n}"));
         let process = run(self.cluster, &start, self.ns())?;
         Ok(Sibling {
@@ -491,9 +491,12 @@ impl Start {
         format!("/tmp/{}.pid", self.metrics)
     }
 
-    fn place_ports(&mut self) {
-        self.metrics = NEXT_PORT.fetch_add(2, Ordering::Relaxed);
-        self.probes = self.metrics + 1;
+    fn place_ports(&mut self, cluster: &Cluster) -> Result<()> {
+        let take = || match cluster.control_plane() {
+            Some(plane) => plane.processes.take_address().map(|address| address.port()),
+            None => Ok(NEXT_PORT.fetch_add(1, Ordering::Relaxed)),
+        };
+        (self.metrics, self.probes) = (take()?, take()?);
         self.env.insert(
             "METRICS_ADDR".to_owned(),
             SocketAddr::new(self.address(), self.metrics).to_string(),
@@ -502,6 +505,7 @@ impl Start {
             "PROBE_ADDR".to_owned(),
             SocketAddr::new(self.address(), self.probes).to_string(),
         );
+        Ok(())
     }
 }
 
@@ -618,7 +622,7 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
         probes: 0,
         workbench,
     };
-    start.place_ports();
+    start.place_ports(cluster)?;
     Ok(start)
 }
 

@@ -9,18 +9,20 @@ use serde_json::{Value, json};
 
 use super::prebuilt::{ETCD, KUBECTL, Package, Prebuilt};
 use super::processes::Processes;
+use crate::audit::{self, AuditLog};
 use crate::error::{Error, Result};
 use crate::node::random_token;
 use crate::sh;
 
 /// The namespace of the operator's Lease.
 const OPERATOR_NAMESPACE: &str = "routewright";
+const AUDIT_LOG: &str = "audit.log";
 
 /// A control plane. Everything that was started for it ends when it is dropped.
 #[derive(Debug)]
 pub struct ControlPlane {
-    pub(super) processes: Processes,
-    pub(super) kubeconfig: PathBuf,
+    pub(crate) processes: Processes,
+    pub(crate) kubeconfig: PathBuf,
     pub(super) kubectl: PathBuf,
 }
 
@@ -44,12 +46,14 @@ fn start_api_server(processes: &Processes, program: &Path, etcd: &str) -> Result
     let key = rcgen::KeyPair::generate().map_err(|error| Error::other(format!("a key: {error}")))?;
     processes.write("accounts.key", &key.serialize_pem())?;
     processes.write("accounts.pub", &key.public_key_pem())?;
+    processes.write("audit.yaml", audit::POLICY)?;
     processes.write("tokens.csv", &format!("{token},admin,admin,system:masters\n"))?;
     let flags = format!(
         "--etcd-servers {etcd} --cert-dir pki --bind-address 127.0.0.1 --secure-port {} --advertise-address 127.0.0.1 \
          --endpoint-reconciler-type none --service-cluster-ip-range 127.0.1.0/24 --token-auth-file tokens.csv \
          --authorization-mode RBAC --service-account-key-file accounts.pub --service-account-signing-key-file accounts.key \
-         --service-account-issuer https://kubernetes.default.svc.cluster.local --profiling=false",
+         --service-account-issuer https://kubernetes.default.svc.cluster.local --profiling=false \
+         --audit-policy-file audit.yaml --audit-log-path {AUDIT_LOG} --audit-log-maxsize 4000",
         address.port()
     );
     processes.start(
@@ -96,6 +100,10 @@ impl ControlPlane {
         let manager = prebuilt.program(kubernetes, "kube-controller-manager")?;
         plane.start_client("kube-controller-manager", sh::command(manager, flags.split(' ')))?;
         Ok(plane)
+    }
+
+    pub(crate) fn open_audit_log(&self) -> AuditLog {
+        AuditLog::new(self.processes.folder().join(AUDIT_LOG))
     }
 
     fn build_kubectl<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Command {

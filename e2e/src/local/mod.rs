@@ -7,5 +7,6 @@ pub mod control_plane;
 pub mod demo;
 pub mod prebuilt;
 mod processes;
+pub mod traefik;
 pub mod tyk;
 mod website;

@@ -27,15 +27,19 @@ const fn pin(spec: &'static str, sha256: &'static str) -> Package {
 }
 
 /// The API server and the controller manager of Kubernetes 1.33.
-pub const KUBERNETES_1_33: Package = pin(
+const KUBERNETES_1_33: Package = pin(
     "kubernetes-server=1.33.4=hc050d84_0",
     "a961963d4f91b4763933e3ca79fe67572a9a3a3826b1dfea4e159d0aca2f4cb9",
 );
 /// The same of Kubernetes 1.34.
-pub const KUBERNETES_1_34: Package = pin(
+const KUBERNETES_1_34: Package = pin(
     "kubernetes-server=1.34.3=h6950dcc_0",
     "631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907",
 );
+/// The versions of Kubernetes, by name.
+pub(crate) const KUBERNETES: [(&str, Package); 2] = [("1.33", KUBERNETES_1_33), ("1.34", KUBERNETES_1_34)];
+/// Set to one of those names, scenarios get a control plane without Pods.
+pub(crate) const VERSION_VARIABLE: &str = "E2E_KUBERNETES";
 /// kubectl.
 pub const KUBECTL: Package = pin(
     "kubernetes-client=1.34.3=h6950dcc_0",
@@ -66,6 +70,18 @@ const GO: Package = pin(
     "go=1.26.3=h1a1113d_0",
     "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da",
 );
+
+/// Returns the package of a version of Kubernetes.
+///
+/// # Errors
+/// When that version is not pinned; the message lists those that are.
+pub fn find_kubernetes(version: &str) -> Result<Package> {
+    let found = KUBERNETES.into_iter().find(|(name, _)| *name == version);
+    found.map(|(_, package)| package).ok_or_else(|| {
+        let known = KUBERNETES.map(|(name, _)| name).join(" or ");
+        Error::other(format!("Kubernetes {version} is not prebuilt; choose {known}"))
+    })
+}
 
 impl Package {
     /// The name of its folder in the cache, and of its record there.

@@ -5,7 +5,7 @@
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{PipeReader, PipeWriter, pipe};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -23,13 +23,14 @@ const WATCHED: &str = r#"exec 3<&0; (read -r _ <&3; kill -KILL 0) & exec "$@" </
 const JANITOR: &str = r#"read -r _; for _ in 1 2 3 4 5; do sleep 0.2; rm -rf "$0" && exit; done"#;
 
 #[derive(Debug)]
-pub(super) struct Processes {
+pub(crate) struct Processes {
     folder: PathBuf,
     reader: PipeReader,
     writer: Option<PipeWriter>,
     /// Each with the name of its log.
     children: Mutex<Vec<(String, Child)>>,
-    ports: Mutex<std::ops::Range<u16>>,
+    /// A UDP socket on each port that was given out. It keeps other owners away until the program listens.
+    claims: Mutex<Vec<UdpSocket>>,
 }
 
 impl Processes {
@@ -41,14 +42,12 @@ impl Processes {
             .create(&folder)
             .at("create", &folder)?;
         let (reader, writer) = pipe().at("open", "a pipe")?;
-        // Below the ports that the kernel hands out. Demos that run at the same time start at different places.
-        let first = 20_000 + 16 * u16::try_from(std::process::id() % 700).unwrap_or_default();
         let all = Self {
             folder,
             reader,
             writer: Some(writer),
             children: Mutex::default(),
-            ports: Mutex::new(first..32_000),
+            claims: Mutex::default(),
         };
         let mut janitor = sh::command("sh", ["-c", JANITOR]);
         janitor.arg(&all.folder);
@@ -56,7 +55,7 @@ impl Processes {
         Ok(all)
     }
 
-    pub(super) fn folder(&self) -> &Path {
+    pub(crate) fn folder(&self) -> &Path {
         &self.folder
     }
 
@@ -67,16 +66,21 @@ impl Processes {
     }
 
     /// Returns a free address on loopback, another one each time.
-    pub(super) fn take_address(&self) -> Result<SocketAddr> {
-        let mut ports = self
-            .ports
+    pub(crate) fn take_address(&self) -> Result<SocketAddr> {
+        let claim = |port: u16| {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+            let claim = UdpSocket::bind(address).ok()?;
+            TcpListener::bind(address).ok().map(|_| (address, claim))
+        };
+        // Below the ports that the kernel and the other tests hand out.
+        let free = (12_000..14_000).find_map(claim);
+        let (address, claim) = free.ok_or_else(|| Error::other("no port between 12000 and 14000 is free"))?;
+        let mut claims = self
+            .claims
             .lock()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        let mut addresses = ports
-            .by_ref()
-            .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-        let free = addresses.find(|address| TcpListener::bind(address).is_ok());
-        free.ok_or_else(|| Error::other("no port between 20000 and 32000 is free"))
+        claims.push(claim);
+        Ok(address)
     }
 
     fn list_children(&self) -> std::sync::MutexGuard<'_, Vec<(String, Child)>> {
@@ -153,5 +157,19 @@ impl Drop for Processes {
         for (_, child) in self.list_children().iter_mut() {
             let _ = child.wait();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_owners_get_different_ports_before_anything_listens() {
+        let owners = [Processes::new().unwrap(), Processes::new().unwrap()];
+        assert_ne!(
+            owners[0].take_address().unwrap(),
+            owners[1].take_address().unwrap()
+        );
     }
 }

@@ -1,59 +1,17 @@
 //! Traefik and Garage beside a control plane, for the demo of a website.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Instant;
 
 use serde_json::json;
 
 use super::control_plane::{ControlPlane, build_namespace, build_service};
-use super::prebuilt::{GARAGE, Prebuilt, TRAEFIK};
+use super::prebuilt::{GARAGE, Prebuilt};
+use super::traefik::{self, NAME};
 use crate::demo::{self, Entrances, NAMESPACE, ROOT_DOMAIN, note, seconds, step};
 use crate::error::Result;
 use crate::garage::{Garage, WEB};
-use crate::sh;
 use crate::site::{Site, Venue};
-
-/// The name of the classes, the Gateway, its Service and their namespace.
-const NAME: &str = "traefik";
-
-fn start_traefik(plane: &ControlPlane, program: &Path) -> Result<SocketAddr> {
-    let address = plane.processes.take_address()?;
-    plane.publish(NAME, NAME, address)?;
-    let api = "gateway.networking.k8s.io/v1";
-    let listener = json!({"name": "web", "protocol": "HTTP", "port": address.port(), "allowedRoutes": {"namespaces": {"from": "All"}}});
-    plane.apply_all(&[
-        json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": NAME},
-            "spec": {"controller": "traefik.io/ingress-controller"}}),
-        json!({"apiVersion": api, "kind": "GatewayClass", "metadata": {"name": NAME},
-            "spec": {"controllerName": "traefik.io/gateway-controller"}}),
-        json!({"apiVersion": api, "kind": "Gateway", "metadata": {"namespace": NAME, "name": NAME},
-            "spec": {"gatewayClassName": NAME, "listeners": [listener]}}),
-    ])?;
-    // The API server refuses an endpoint on loopback, so Traefik must connect to the cluster IP of a Service.
-    let config = json!({
-        "global": {"checkNewVersion": false, "sendAnonymousUsage": false},
-        "entryPoints": {"web": {"address": address}},
-        "providers": {
-            "providersThrottleDuration": "100ms",
-            "kubernetesIngress": {"nativeLBByDefault": true, "ingressEndpoint": {"publishedService": format!("{NAME}/{NAME}")}},
-            "kubernetesGateway": {"nativeLBByDefault": true, "statusAddress": {"ip": address.ip()}},
-        },
-    });
-    plane.processes.write("traefik.yaml", &config.to_string())?;
-    plane.start_client(NAME, sh::command(program, ["--configFile", "traefik.yaml"]))?;
-    let is_programmed = [
-        "-n",
-        NAME,
-        "wait",
-        "gateway",
-        NAME,
-        "--for=condition=Programmed",
-        "--timeout=2s",
-    ];
-    plane.wait_for("Traefik's Gateway", &is_programmed)?;
-    Ok(address)
-}
 
 async fn start_garage(plane: &ControlPlane, program: &Path) -> Result<Garage> {
     let processes = &plane.processes;
@@ -87,7 +45,7 @@ pub(super) async fn show(
         "A gateway: it serves Ingresses of class \"traefik\" and routes of Gateway \"traefik\", on one port.",
     );
     let begun = Instant::now();
-    let address = start_traefik(plane, &prebuilt.program(TRAEFIK, "traefik")?)?;
+    let address = traefik::start(plane)?;
     note(format!("answers on {address} after {}", seconds(begun)));
 
     step(4, "Garage", "The object store that holds the page.");

@@ -1,5 +1,6 @@
 //! Rows of the table of conditions that only a real API server, or a real gateway, can show.
 
+use routewright_e2e::local::traefik;
 use routewright_e2e::operator::Operator;
 use routewright_e2e::sh::say;
 use routewright_e2e::stage::{Kind, Stage, both};
@@ -44,7 +45,10 @@ async fn an_alias_is_waited_for() {
 async fn a_route_says_what_its_gateway_says() {
     scenario("a_route_says_what_its_gateway_says", async |s| {
         // Given a real gateway, and a bucket whose backend is in another namespace
-        contour::install(s.cluster).await?;
+        let (namespace, real) = match s.cluster.control_plane() {
+            Some(plane) => traefik::start(plane).map(|_| (traefik::NAME, traefik::NAME))?,
+            None => contour::install(s.cluster).await.map(|_| (contour::NAMESPACE, contour::GATEWAY))?,
+        };
         let stage = Stage::new(&s).await?;
         let elsewhere = s.cluster.namespace("elsewhere").await?;
         let there = Stage::in_namespace(&s, elsewhere.name()).await?;
@@ -58,7 +62,7 @@ async fn a_route_says_what_its_gateway_says() {
         stage.usual_garage().await?;
         let exposure = |gateway: &str| {
             json!({
-                "gateway": {"parentRefs": [{"name": gateway, "namespace": contour::NAMESPACE}]},
+                "gateway": {"parentRefs": [{"name": gateway, "namespace": namespace}]},
                 "backendRef": {"name": "garage", "namespace": elsewhere.name(), "port": 3902},
             })
         };
@@ -67,7 +71,7 @@ async fn a_route_says_what_its_gateway_says() {
         let said = stage.says("site", "NotReady", "absent").await?;
         say(format!("no such Gateway: {}", said["message"]));
         // When it does, but no grant lets the route use the backend, then the condition has the gateway's own words
-        stage.expose("site", &exposure(contour::GATEWAY)).await?;
+        stage.expose("site", &exposure(real)).await?;
         let words = stage
             .until("refused by the gateway", "HTTPRoute", "site-website", |route| {
                 let conditions = route.pointer("/status/parents/0/conditions")?.as_array()?;

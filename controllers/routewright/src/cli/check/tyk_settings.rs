@@ -252,6 +252,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn replicas_behind_an_external_url_need_the_name_of_their_service() {
+        let judge = |gateway| judge_replicas(&gateway, "https://tyk.example.com", &Key::new("tyk", "gw"), 2);
+        assert_eq!(judge(json!({})).unwrap().reason, "SeveralReplicas");
+        assert!(judge(json!({"controlServiceRef": {"name": "gw"}, "readinessMarker": true})).is_none());
+    }
+
+    #[test]
     fn a_port_is_refused_only_by_a_whitelist_that_lacks_it() {
         let allowed = json!({"http": {"ports": [80], "ranges": [{"from": 9000, "to": 9001}]}});
         let mut configuration = json!({"disable_ports_whitelist": false, "ports_whitelist": allowed});

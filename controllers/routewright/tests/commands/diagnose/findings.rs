@@ -134,28 +134,19 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "! enable_path_suffix_matching of tyk/gateway: SettingDisabled",
     ];
     let one = terminal.run("check --pre").await;
-    assert!(!one.has(1, &parts).out.contains("SeveralReplicas"), "{}", one.out);
+    assert!(
+        !one.has(1, &parts).out.contains("! Service tyk/gateway"),
+        "{}",
+        one.out
+    );
     terminal.add_pod("gateway-2", "gateway", env);
-    let parts = [
-        "! Service tyk/gateway: SeveralReplicas",
-        "2 open-source gateways run",
-    ];
-    terminal.run("check --pre").await.has(1, &parts);
-    // When the context names their Service, then only the marker is missing
-    let declare = |gateway| {
-        terminal.server.edit(
-            "OperatorContext",
-            "tyk",
-            "main",
-            json!({"spec": {"gateway": gateway}}),
-        )
-    };
-    declare(json!({"controlServiceRef": {"name": "gateway"}}));
+    // The url names a Service, so only the marker is missing
     terminal
         .run("check --pre")
         .await
         .has(1, &["! Service tyk/gateway: NoReadinessMarker"]);
-    declare(json!({"readinessMarker": true, "javascript": true}));
+    let declared = json!({"spec": {"gateway": {"readinessMarker": true, "javascript": true}}});
+    terminal.server.edit("OperatorContext", "tyk", "main", declared);
     let marked = terminal.run("check --pre").await;
     marked.has(1, &["? enable_jsvm of tyk/gateway"]);
     assert!(!marked.out.contains("! Service tyk/gateway"), "{}", marked.out);

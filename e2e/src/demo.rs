@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, repository};
+use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::garage::{Garage, GarageOptions, PAGE, WEB};
 use crate::operator::Operator;
@@ -131,18 +131,8 @@ pub(crate) fn build_operator() -> Result<()> {
     if var("ROUTEWRIGHT_BINARY").is_some() {
         return Ok(());
     }
-    let profile = var("E2E_PROFILE").unwrap_or_else(|| "dev".to_owned());
-    let words = [
-        "build",
-        "--profile",
-        &profile,
-        "-p",
-        "routewright",
-        "--bin",
-        "routewright",
-    ];
-    let mut c = sh::command("cargo", words);
-    let status = c.current_dir(repository()).status();
+    let mut c = crate::operator::prepare_build("routewright", "routewright");
+    let status = c.status();
     match status {
         Ok(status) if status.success() => Ok(()),
         _ => Err(Error::other(format!(

@@ -16,7 +16,7 @@ use crate::error::{Error, IoContext, Result};
 use crate::local::prebuilt::VERSION_VARIABLE;
 use crate::sh::{self, Process, say};
 
-fn read_variable(name: &str) -> Option<String> {
+pub(crate) fn read_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 

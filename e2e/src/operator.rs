@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::error::{Error, IoContext, Result};
 use crate::sh::{self, Process, say};
 use crate::tools::PATIENCE;
 use crate::workbench::Workbench;
-use crate::{external, image, wait};
+use crate::{external, image, programs, wait};
 
 /// Release name, and so the name of the Deployment and the service account.
 pub const RELEASE: &str = "routewright";
@@ -38,24 +39,30 @@ pub fn binary() -> Result<PathBuf> {
     built("ROUTEWRIGHT_BINARY", "routewright", "routewright")
 }
 
+/// Returns the command that builds a program. It shares the libraries of this process, which has the features of the whole
+/// workspace. With `E2E_PROFILE`, the program gets only its own features, as in a release.
+pub(crate) fn prepare_build(package: &str, program: &str) -> Command {
+    let mut c = sh::command("cargo", ["build", "--bin", program]);
+    match external::read_variable("E2E_PROFILE") {
+        Some(profile) => c.args(["--profile", &profile, "-p", package]),
+        None => c.args(programs::FEATURES),
+    };
+    c.current_dir(repository());
+    c
+}
+
 /// A program of the workspace: the one that the environment variable names, else built by Cargo: in the `dev` profile,
 /// whose dependencies the tests have built already, or the one that `E2E_PROFILE` names; figures want `release`.
 ///
 /// # Errors
 /// When the build fails.
 pub fn built(variable: &str, package: &str, program: &str) -> Result<PathBuf> {
-    let var = |name| std::env::var(name).ok().filter(|v: &String| !v.is_empty());
-    if let Some(path) = var(variable).map(PathBuf::from) {
+    if let Some(path) = external::read_variable(variable).map(PathBuf::from) {
         return path.canonicalize().at("find", &path);
     }
-    let profile = var("E2E_PROFILE").unwrap_or_else(|| "dev".to_owned());
-    say(format!("building {program} (cargo build --profile {profile})"));
-    let mut c = sh::command(
-        "cargo",
-        ["build", "--profile", &profile, "-p", package, "--bin", program],
-    );
-    c.args(["--message-format", "json-render-diagnostics"])
-        .current_dir(repository());
+    let mut c = prepare_build(package, program);
+    say(sh::shown(&c));
+    c.args(["--message-format", "json-render-diagnostics"]);
     let text = sh::run(c)?;
     let artifact = text
         .lines()

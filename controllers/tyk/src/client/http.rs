@@ -123,7 +123,7 @@ impl Http {
             let _ = url.set_ip_host(dial.address.ip());
         }
         let _ = url.set_port(Some(dial.address.port()));
-        self.client = pools.build_direct(name, dial.address, insecure)?;
+        self.client = pools.build_direct(&url, dial.address, insecure)?;
         self.dial = Some((dial.clone(), url));
         Ok(())
     }

@@ -118,16 +118,18 @@ impl Pools {
         .map_err(|error| TykError::new(NoConnection, format!("HTTP client: {}", describe_error(&error))))
     }
 
-    /// Builds the client of one replica, which ends with that replica. `name` is the host name for TLS.
+    /// Builds the client of one replica, which ends with that replica. A host name in `url` leads to `address`.
     pub(super) fn build_direct(
         &self,
-        name: Option<&str>,
+        url: &reqwest::Url,
         address: SocketAddr,
         insecure: bool,
     ) -> Result<Client, TykError> {
-        self.build(insecure, |builder| match name {
-            Some(name) => builder.no_proxy().resolve(name, address),
-            None => builder.no_proxy(),
+        self.build(insecure, |builder| match (url.scheme(), url.domain()) {
+            // Reading the system's certificates blocks the thread, once for each Pod.
+            ("http", _) => builder.no_proxy().tls_certs_only([]),
+            (_, Some(name)) => builder.no_proxy().resolve(name, address),
+            (_, None) => builder.no_proxy(),
         })
     }
 

@@ -9,6 +9,7 @@ mod crash;
 mod crowd;
 mod dashboard;
 mod dropped;
+mod fallback;
 mod faults;
 mod life;
 mod order;

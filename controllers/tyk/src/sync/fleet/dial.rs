@@ -65,26 +65,26 @@ impl Connector for ReplicaConnector {
     }
 }
 
-async fn answers(connector: &dyn Connector, connection: &Connection) -> bool {
-    let probe = async { connector.connect(connection).await?.get(UNKNOWN_ID).await };
-    matches!(timeout(TRIAL_LIMIT, probe).await, Ok(Ok(_)))
+async fn answers(client: &dyn TykClient) -> bool {
+    matches!(timeout(TRIAL_LIMIT, client.get(UNKNOWN_ID)).await, Ok(Ok(_)))
 }
 
-/// Returns whether to dial the replicas (`true`) or the URL; `None` if neither answers. The URL is asked first: a replica
+/// Returns whether to dial the replicas (`true`) or the URL; `None` if that stays open. The URL is asked first: a replica
 /// that has just started then answers too.
 pub(super) async fn compare_ways(
     connector: Arc<dyn Connector>,
     connection: Arc<Connection>,
     replicas: Vec<Replica>,
 ) -> Option<bool> {
-    let url_answers = answers(&*connector, &connection).await;
-    let probes = replicas.iter().map(async |replica| {
-        answers(
-            &ReplicaConnector::new(&connector, replica, &Arc::default()),
-            &connection,
-        )
-        .await
-    });
+    // A client needs the API server and the processor. Neither may count against a Pod, so all clients come first.
+    let by_url = connector.connect(&connection).await.ok()?;
+    let mut by_address = Vec::new();
+    for replica in &replicas {
+        let direct = ReplicaConnector::new(&connector, replica, &Arc::default());
+        by_address.push(direct.connect(&connection).await.ok()?);
+    }
+    let url_answers = answers(&*by_url).await;
+    let probes = by_address.iter().map(|client| answers(&**client));
     match join_all(probes).await.contains(&true) {
         true => Some(true),
         false => url_answers.then_some(false),

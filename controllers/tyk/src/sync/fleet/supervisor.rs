@@ -38,7 +38,7 @@ use crate::{
 const POD_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
 /// First and longest wait between two comparisons of the Pods' addresses with the URL.
 const TRIAL_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
-/// The comparisons after each change of the roster, while the URL works.
+/// The comparisons after each change of the roster, while the URL can stand in for the only Pod.
 const MAX_TRIALS: u32 = 5;
 /// A member's actor ends with the member, not by itself.
 const FOREVER: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
@@ -273,7 +273,12 @@ impl FleetSupervisor {
                     .any(|standing| *standing == Standing::Ready)
                     && !members.iter().any(|member| member.is_up())
             }
-            false => !self.roster.replicas.is_empty() && self.trials < MAX_TRIALS,
+            // Pods that wait for their routes do not change the roster, so nothing else would end the fallback.
+            false => match self.roster.replicas.len() {
+                0 => false,
+                1 => self.trials < MAX_TRIALS,
+                _ => true,
+            },
         };
         if !is_needed || self.trial.is_some() {
             return None;
@@ -291,7 +296,9 @@ impl FleetSupervisor {
         self.trial = None;
         self.trials = self.trials.saturating_add(1);
         self.trial_at = Instant::now() + doubled(TRIAL_BACKOFF.0, TRIAL_BACKOFF.1, self.trials);
-        if is_direct.is_some_and(|is_direct| is_direct != self.is_direct) {
+        let has_pod_answered =
+            self.is_direct && self.fleet.list_members().iter().any(|member| member.is_up());
+        if !has_pod_answered && is_direct.is_some_and(|is_direct| is_direct != self.is_direct) {
             self.is_direct = !self.is_direct;
             if !self.is_direct {
                 warn!(tyk = %self.fleet.latest().url, "the Pods of Tyk do not answer at their addresses; its URL is used");

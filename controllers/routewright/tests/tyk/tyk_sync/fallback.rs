@@ -1,0 +1,135 @@
+//! The choice between the addresses of a gateway's Pods and its URL, on a paused clock.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use futures::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
+use routewright_tyk::{
+    client::{
+        Bundle, TykClient, TykError,
+        gateway::GatewayClient,
+        http::{Access, Dial, Limits, Pools},
+    },
+    metrics::TykMeter,
+    objects::{Fingerprint, Key},
+    sync::{
+        ActorPool, Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings,
+        Syncing as _,
+    },
+    verdict::{CertificateUse, Connection, Mode},
+};
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// Two ready Pods of an empty gateway, whose URL always answers.
+struct Pods {
+    pools: Pools,
+    /// The time that the client of a Pod takes to build.
+    delay: Duration,
+}
+
+impl Pods {
+    fn build_client(&self, connection: &Connection) -> (GatewayClient, Access) {
+        let access = Access {
+            url: connection.url.clone(),
+            org: String::new(),
+            credential: "secret".to_owned(),
+            insecure: false,
+        };
+        let client = GatewayClient::new(&self.pools, &access, Arc::new(|| true), TykMeter::default());
+        (client.unwrap(), access)
+    }
+}
+
+#[async_trait]
+impl Connector for Pods {
+    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::new(self.build_client(connection).0))
+    }
+
+    async fn connect_to(&self, connection: &Connection, dial: &Dial) -> Result<Arc<dyn TykClient>, TykError> {
+        sleep(self.delay).await;
+        let (client, access) = self.build_client(connection);
+        Ok(Arc::new(client.dial(&self.pools, &access, dial)?))
+    }
+
+    async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
+        panic!("no route has a certificate")
+    }
+}
+
+impl Discovery for Pods {
+    fn follow(&self, _: &Connection) -> BoxStream<'static, Roster> {
+        let pod = |n: u8| Replica {
+            name: format!("pod-{n}"),
+            uid: n.to_string(),
+            address: ([127, 0, 0, n], 8080).into(),
+        };
+        let roster = Roster {
+            service: Some(Key::new("tyk", "gateway")),
+            replicas: [1, 2].map(|n| (pod(n), Standing::Ready)).into(),
+        };
+        stream::iter([roster]).boxed()
+    }
+}
+
+/// Returns the ways that the fleet reports within ten minutes. The addresses are silent for the first `outage` seconds.
+async fn list_ways(delay: u64, outage: u64) -> Vec<&'static str> {
+    let open_at = Instant::now() + Duration::from_secs(outage);
+    let pools = Pools::new(None, Limits::default())
+        .unwrap()
+        .through(Arc::new(move |request| {
+            Box::pin(async move {
+                if request.url().domain().is_none() {
+                    sleep_until(open_at).await;
+                }
+                let answer = http::Response::builder().status(404);
+                Ok(answer
+                    .body(r#"{"status":"error","message":"API not found"}"#)
+                    .unwrap()
+                    .into())
+            })
+        }));
+    let pods = Arc::new(Pods {
+        pools,
+        delay: Duration::from_secs(delay),
+    });
+    let settings = SyncSettings {
+        idle: Duration::from_secs(3600),
+        ..SyncSettings::default()
+    };
+    let pool = ActorPool::new(pods.clone(), Arc::new(|_: &Key| ()), Arc::new(|| true), settings);
+    let fleets = Fleets::new(pool, pods);
+    let connection = Arc::new(Connection {
+        url: "http://localhost:8080".to_owned(),
+        org: String::new(),
+        mode: Mode::OpenSource,
+        context: Key::new("tyk", "context"),
+        fingerprint: Fingerprint("one".to_owned()),
+        fleet: Default::default(),
+    });
+    fleets.sweep(&connection);
+    let mut ways = Vec::new();
+    for _ in 0..1200 {
+        sleep(Duration::from_millis(500)).await;
+        match fleets.report(&connection) {
+            FleetReport::NotAddressable(_) => ways.push("url"),
+            FleetReport::Replicas(..) => ways.push("addresses"),
+            _ => {}
+        }
+    }
+    ways.dedup();
+    ways
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_api_server_does_not_count_against_the_pods() {
+    assert_eq!(list_ways(5, 0).await, ["addresses"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_url_stands_in_only_until_the_addresses_answer() {
+    assert_eq!(list_ways(0, 200).await, ["url", "addresses"]);
+}

@@ -265,11 +265,33 @@ impl Stand {
                 || key["status"]["overlapEndsAt"].is_string()
         };
         if self.object().as_ref().is_some_and(is_waiting) {
-            let ahead = self.seconds_ahead.fetch_add(30, Ordering::SeqCst);
-            let change = json!({"spec": {"s3Api": {"bindPort": 1024 + ahead % 60_000}}});
-            self.server.edit("GarageCluster", "web", "garage", change);
+            self.advance_clock();
         }
         self.is_settled()
+    }
+
+    /// Moves the operator's clock past a doubt, and makes it look again.
+    fn advance_clock(&self) {
+        let ahead = self.seconds_ahead.fetch_add(30, Ordering::SeqCst);
+        let change = json!({"spec": {"s3Api": {"bindPort": 1024 + ahead % 60_000}}});
+        self.server.edit("GarageCluster", "web", "garage", change);
+    }
+
+    /// Waits for the status of [`Self::widen`]. A withdrawal stays on record until a later answer confirms it.
+    async fn until_widened(&self, is_wide: bool, what: &str) {
+        let hurry = async {
+            loop {
+                // Each look adds calls, and so rounds to a sweep.
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if !is_wide && self.is_settled() {
+                    self.advance_clock();
+                }
+            }
+        };
+        tokio::select! {
+            () = self.until(what, || self.is_settled() && self.is_widened(is_wide)) => {}
+            () = hurry => {}
+        }
     }
 
     async fn until(&self, what: &str, holds: impl Fn() -> bool) {
@@ -523,9 +545,7 @@ async fn sweep_access(is_wide: bool) -> usize {
     stand.create(json!({}));
     let reach = async |is_wide: bool, what: &str| {
         stand.widen(is_wide);
-        stand
-            .until(what, || stand.is_settled() && stand.is_widened(is_wide))
-            .await;
+        stand.until_widened(is_wide, what).await;
     };
     for round in 0.. {
         let (point, is_wide_after) = (round / 2, is_wide == (round % 2 == 0));
@@ -541,7 +561,7 @@ async fn sweep_access(is_wide: bool) -> usize {
         tokio::select! {
             biased;
             () = stand.proxy.cut() => {}
-            () = stand.until(&what, || stand.is_settled() && stand.is_widened(is_wide)) => return point,
+            () = stand.until_widened(is_wide, &what) => return point,
         }
         drop(process);
         stand.widen(is_wide_after);

@@ -488,7 +488,9 @@ impl Member {
     }
 
     fn send_marker(&self, progress: &mut Progress, part: MarkerPart) {
-        if !self.wants_marker || self.serves(part) || Instant::now() < progress.marker_retry_at {
+        // No route waits for a terminating Pod, so it must not begin to pass its probe.
+        let is_late = matches!(part, MarkerPart::Marker) && self.standing() >= Standing::Leaving;
+        if !self.wants_marker || is_late || self.serves(part) || Instant::now() < progress.marker_retry_at {
             return;
         }
         let key = part.key();

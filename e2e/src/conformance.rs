@@ -296,8 +296,8 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     let namespace = cluster.namespace("tyk").await?;
     let setup = crate::tyk::Setup {
         has_extensions: options.extensions,
-        takes_time: false,
         is_quick: true,
+        ..Default::default()
     };
     // A deletion that misses a batch takes two reloads, and Tyk Gateway reloads once a second.
     let isolation = if which == Which::Double { 2 } else { 4 };

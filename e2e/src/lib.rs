@@ -49,6 +49,7 @@ mod times;
 pub mod tools;
 pub mod transparency;
 pub mod tyk;
+mod tyk_chart;
 pub mod tyk_fleet;
 pub mod tyk_managed;
 pub mod wait;

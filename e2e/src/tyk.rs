@@ -15,7 +15,7 @@ use crate::net::Answer;
 use crate::node::random_token;
 use crate::operator;
 use crate::tools::{PATIENCE, Part};
-use crate::{image, sh, wait};
+use crate::{image, sh, tyk_chart, wait};
 
 /// Port of the REST API.
 pub const CONTROL: u16 = 8080;
@@ -108,6 +108,8 @@ pub struct Setup {
     pub takes_time: bool,
     /// The stand-in reloads five times a second, and not once as Tyk Gateway does.
     pub is_quick: bool,
+    /// The chart of `TYK_OSS_CHART`, if that is set, runs the Pods. They serve no HTTPS.
+    pub prefers_chart: bool,
 }
 
 /// A Tyk that runs.
@@ -119,6 +121,8 @@ pub struct Tyk {
     pub which: Which,
     /// Where the data plane answers, on [`HTTP`] and [`HTTPS`].
     pub address: IpAddr,
+    /// The folder of the chart that runs its Pods.
+    pub chart: Option<PathBuf>,
     control: IpAddr,
     secret: String,
 }
@@ -166,12 +170,21 @@ impl Tyk {
         if matches!(which, Which::Real { .. }) {
             cluster.load_part(Part::Envoy).await?;
         }
+        let chart = tyk_chart::find().filter(|_| setup.prefers_chart);
+        if let Some(chart) = &chart {
+            let (program, templates) = Which::require()?;
+            blocking(move || tyk_chart::load_images(cluster, &program, &templates)).await?;
+            tyk_chart::install(cluster, chart, namespace, &secret).await?;
+        }
         let mut objects = match own {
+            _ if chart.is_some() => Vec::new(),
             Which::Double => of_double(namespace, &secret, setup),
             Which::Real { .. } => of_gateway(namespace, &secret, extended)?,
         };
-        let port =
-            |name: &str, port: u16, target: &str| json!({"name": name, "port": port, "targetPort": target});
+        let port = |name: &str, port: u16, target: &str| {
+            let target = chart.as_ref().map_or(json!(target), |_| json!(CONTROL));
+            json!({"name": name, "port": port, "targetPort": target})
+        };
         let service = |name: &str, kind: &str, ports: Value| build_service(namespace, name, kind, ports);
         objects.push(service(
             NAME,
@@ -184,8 +197,8 @@ impl Tyk {
             json!([port("control", CONTROL, "control")]),
         ));
         cluster.apply(&json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())?;
-        cluster.rollout(namespace, &format!("deploy/{NAME}")).await?;
         let tyk = Self {
+            chart,
             cluster,
             namespace: namespace.to_owned(),
             which,
@@ -193,6 +206,9 @@ impl Tyk {
             control: cluster.cluster_ip(namespace, &format!("{NAME}-control")).await?,
             secret,
         };
+        cluster
+            .rollout(namespace, &format!("deploy/{}", tyk.deployment()))
+            .await?;
         wait::eventually("the REST API of Tyk", PATIENCE, || async {
             match tyk.rest("GET", "/tyk/apis/oas", None).await {
                 Ok(answer) if answer.status == 200 => Ok(()),
@@ -202,6 +218,11 @@ impl Tyk {
         })
         .await?;
         Ok(tyk)
+    }
+
+    /// Name of the Deployment of its Pods.
+    pub fn deployment(&self) -> &'static str {
+        self.chart.as_ref().map_or(NAME, |_| tyk_chart::DEPLOYMENT)
     }
 
     /// URL of the REST API, from inside the cluster.

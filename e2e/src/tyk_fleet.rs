@@ -9,10 +9,16 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::error::Result;
-use crate::tyk::{NAME, Tyk, Which};
+use crate::tyk::{CONTROL, NAME, Tyk, Which};
+use crate::tyk_chart;
 
 /// The port of a Pod for plain HTTP.
 pub const POD_PORT: u16 = 8000;
+
+/// Returns [`POD_PORT`], or the one port that the Pods of Tyk's chart have.
+pub fn choose_pod_port(tyk: &Tyk) -> u16 {
+    tyk.chart.as_ref().map_or(POD_PORT, |_| CONTROL)
+}
 
 /// Gives the Deployment replicas that wait for the marker, and that serve until the Service has let them go.
 ///
@@ -25,6 +31,9 @@ pub fn use_marker(
     replicas: usize,
 ) -> Result<()> {
     tyk.class_with(class, controller, json!({"gateway": {"readinessMarker": true}}))?;
+    if let Some(chart) = &tyk.chart {
+        return tyk_chart::use_sample_values(cluster, chart, &tyk.namespace, replicas);
+    }
     let (main, others): (&str, &[&str]) = match tyk.which {
         Which::Double => ("double", &[]),
         Which::Real { .. } => ("gateway", &["plain", "redis"]),

@@ -12,9 +12,9 @@ use std::time::Instant;
 
 use routewright_e2e::sh::{Process, say};
 use routewright_e2e::stage::SOON;
-use routewright_e2e::tyk::{HTTP, NAME, Which};
-use routewright_e2e::tyk_fleet::{self, POD_PORT};
-use routewright_e2e::{Result, scenario, wait};
+use routewright_e2e::tyk::{HTTP, Setup, Which};
+use routewright_e2e::tyk_fleet::{self, choose_pod_port};
+use routewright_e2e::{Result, Scenario, scenario, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -27,6 +27,17 @@ const IN_SYNC: &str = "routewright.dev/ReplicasInSync";
 
 fn host(n: usize) -> String {
     format!("host-{n}.fleet.test")
+}
+
+async fn start(s: &Scenario) -> Result<World> {
+    World::with_setup(
+        s,
+        Setup {
+            prefers_chart: true,
+            ..Setup::default()
+        },
+    )
+    .await
 }
 
 /// Applies the routes, and one without a hostname that would answer any probe.
@@ -69,7 +80,10 @@ async fn settle(world: &World, count: usize) -> Result<()> {
         let counts = ["replicas", "updatedReplicas", "readyReplicas"];
         (is_current && counts.iter().all(|name| status[name] == count)).then_some(())
     };
-    world.stage.until("settled", "Deployment", NAME, settled).await?;
+    world
+        .stage
+        .until("settled", "Deployment", world.tyk.deployment(), settled)
+        .await?;
     wait::eventually("only ready Pods", SOON, || async {
         let pods = list_pods(world).await.map_err(|e| e.to_string())?;
         let is_settled = pods.len() == count && pods.values().all(|(_, is_ready)| *is_ready);
@@ -92,7 +106,10 @@ async fn reports(world: &World, reason: &str, text: &str) -> Result<()> {
 
 async fn pod_answers(world: &World, pod: IpAddr, host: &str, status: u16) -> Result<()> {
     wait::eventually(&format!("{status} for {host} from {pod}"), SOON, || async {
-        let answer = world.cluster.fetch(host, pod, POD_PORT, "/").await;
+        let answer = world
+            .cluster
+            .fetch(host, pod, choose_pod_port(&world.tyk), "/")
+            .await;
         let got = answer.map_err(|e| e.to_string())?.status;
         (got == status).then_some(()).ok_or(got.to_string())
     })
@@ -151,14 +168,22 @@ fn route_versions(world: &World) -> Result<String> {
 }
 
 async fn restart(world: &World) -> Result<()> {
-    kubectl(world, &["rollout", "restart", "deployment", NAME])?;
+    kubectl(
+        world,
+        &["rollout", "restart", "deployment", world.tyk.deployment()],
+    )?;
     settle(world, 3).await
 }
 
 async fn scale(world: &World, count: usize) -> Result<()> {
     kubectl(
         world,
-        &["scale", "deployment", NAME, &format!("--replicas={count}")],
+        &[
+            "scale",
+            "deployment",
+            world.tyk.deployment(),
+            &format!("--replicas={count}"),
+        ],
     )?;
     settle(world, count).await
 }
@@ -167,7 +192,7 @@ async fn scale(world: &World, count: usize) -> Result<()> {
 async fn no_request_fails_while_pods_come_and_go() {
     scenario("no_request_fails_while_pods_come_and_go", async |s| {
         s.cluster.own_node()?;
-        let world = World::new(&s).await?;
+        let world = start(&s).await?;
         apply_routes(&world).await?;
         use_marker(&world)?;
         settle(&world, 3).await?;
@@ -237,7 +262,7 @@ async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
         "a_hanging_pod_and_a_killed_operator_delay_no_other_pod",
         async |s| {
             s.cluster.own_node()?;
-            let mut world = World::new(&s).await?;
+            let mut world = start(&s).await?;
             apply_routes(&world).await?;
             use_marker(&world)?;
             settle(&world, 3).await?;
@@ -245,11 +270,15 @@ async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
             let old: BTreeSet<String> = list_pods(&world).await?.into_keys().collect();
             world.operator.kill()?;
             let stalled = async {
-                kubectl(&world, &["rollout", "restart", "deployment", NAME])?;
-                let has_new = |deployment: &Value| (deployment["status"]["replicas"] == 5).then_some(());
+                kubectl(
+                    &world,
+                    &["rollout", "restart", "deployment", world.tyk.deployment()],
+                )?;
+                let has_new =
+                    |deployment: &Value| (deployment["status"]["replicas"].as_u64() > Some(3)).then_some(());
                 world
                     .stage
-                    .until("two new Pods", "Deployment", NAME, has_new)
+                    .until("a new Pod", "Deployment", world.tyk.deployment(), has_new)
                     .await?;
                 wait::throughout("only the old Pods are ready", WATCHED, || async {
                     let pods = list_pods(&world).await.map_err(|e| e.to_string())?;
@@ -299,7 +328,7 @@ async fn without_the_marker_every_pod_gets_and_loses_each_route() {
         "without_the_marker_every_pod_gets_and_loses_each_route",
         async |s| {
             s.cluster.own_node()?;
-            let world = World::new(&s).await?;
+            let world = start(&s).await?;
             apply_routes(&world).await?;
             // When the only Pod is replaced, then the new one is filled
             let old = list_pods(&world).await?.pop_first().unwrap().0;
@@ -308,7 +337,10 @@ async fn without_the_marker_every_pod_gets_and_loses_each_route() {
                 let mut pods = list_pods(&world).await.map_err(|e| e.to_string())?;
                 pods.remove(&old);
                 let (_, (address, _)) = pods.pop_first().ok_or("no new Pod")?;
-                let answer = world.cluster.fetch(&host(0), address, POD_PORT, "/").await;
+                let answer = world
+                    .cluster
+                    .fetch(&host(0), address, choose_pod_port(&world.tyk), "/")
+                    .await;
                 answer.map(|_| address).map_err(|e| e.to_string())
             })
             .await?;
@@ -334,7 +366,7 @@ async fn without_the_marker_every_pod_gets_and_loses_each_route() {
                     statuses.push(
                         world
                             .cluster
-                            .fetch("new.fleet.test", *address, POD_PORT, "/")
+                            .fetch("new.fleet.test", *address, choose_pod_port(&world.tyk), "/")
                             .await?
                             .status,
                     );
@@ -360,7 +392,7 @@ async fn without_the_marker_every_pod_gets_and_loses_each_route() {
                 assert_eq!(
                     world
                         .cluster
-                        .fetch(&host(0), *address, POD_PORT, "/")
+                        .fetch(&host(0), *address, choose_pod_port(&world.tyk), "/")
                         .await?
                         .status,
                     404

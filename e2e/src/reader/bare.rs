@@ -4,17 +4,16 @@
 //! downloads with local copies. It must create no Kubernetes object: the pages do that.
 
 use std::fmt::Write as _;
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::steps::{FinishedStep, Step};
 use crate::cluster::{Cluster, Scenario, blocking, may_start_node, repository, scenario_on};
-use crate::error::{Error, IoContext, Result};
+use crate::error::{Error, Result};
 use crate::image::{self, Image};
 use crate::node::Options;
 use crate::tools::Part;
 use crate::tyk::{self, Which};
+use crate::tyk_chart::{self, REDIS_IMAGE, TYK_IMAGE, load};
 use crate::{operator, sh};
 
 const CONTOUR_URL: &str = "https://raw.githubusercontent.com/projectcontour/contour/v1.33.8";
@@ -24,10 +23,6 @@ const TYK_CHART: &str = "tyk-oss --repo https://helm.tyk.io/public/helm/charts/ 
 
 const CONTOUR_IMAGE: &str = "ghcr.io/projectcontour/contour:v1.33.8";
 const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.38.9";
-const TYK_IMAGE: &str = "docker.tyk.io/tyk-gateway/tyk-gateway:v5.14.0";
-const REDIS_IMAGE: &str = "docker.io/library/redis:7.4-alpine";
-/// The init container of Tyk's chart runs `sh`, `mkdir` and `touch`.
-const BUSYBOX_IMAGE: &str = "docker.io/library/busybox:1.32";
 
 /// Separates the outputs of two commands.
 const SEPARATOR: &str = "== next command ==";
@@ -106,7 +101,7 @@ pub async fn load_for_garage(cluster: &'static Cluster) -> Result<()> {
 /// When an image cannot be made, or `TYK_OSS_CHART` is set without a gateway.
 pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
     cluster.load_part(Part::GatewayApi).await?;
-    blocking(move || match (find_real_chart(), Which::given()?) {
+    blocking(move || match (tyk_chart::find(), Which::given()?) {
         (None, _) => {
             // The stand-in needs no Redis, so a process that sleeps takes its place.
             tag(cluster, image::PAUSE, REDIS_IMAGE)?;
@@ -115,45 +110,14 @@ pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
                 &Image::new(TYK_IMAGE).program(&tyk::double()?, "/tyk-double"),
             )
         }
-        (Some(_), Some(Which::Real { program, templates })) => load_real_tyk(cluster, &program, &templates),
+        (Some(_), Some(Which::Real { program, templates })) => {
+            tyk_chart::load_images(cluster, &program, &templates)
+        }
         (Some(_), _) => Err(Error::Missing(
             "TYK_GATEWAY_BIN, because TYK_OSS_CHART is set".to_owned(),
         )),
     })
     .await
-}
-
-fn load_real_tyk(cluster: &Cluster, program: &Path, templates: &Path) -> Result<()> {
-    let find = |name: &str| sh::which(name).ok_or_else(|| Error::Missing(format!("{name} in PATH")));
-    let stripped = cluster.scratch().join("tyk");
-    sh::run(sh::command("strip", [Path::new("-o"), &stripped, program]))?;
-    let gateway = Image::new(TYK_IMAGE)
-        .folder(templates, "/opt/tyk-gateway/templates")?
-        .text("/opt/tyk-gateway/tyk.conf", "{}")
-        .program(&stripped, "/opt/tyk-gateway/tyk");
-    load(cluster, &gateway)?;
-    load(
-        cluster,
-        &Image::new(REDIS_IMAGE).program(&find("redis-server")?, "/redis-server"),
-    )?;
-    let mut busybox = Image::new(BUSYBOX_IMAGE);
-    for name in ["mkdir", "touch", "sh"] {
-        busybox = busybox.program(&find(name)?, &format!("/bin/{name}"));
-    }
-    load(cluster, &busybox)
-}
-
-fn find_real_chart() -> Option<PathBuf> {
-    let folder = std::env::var_os("TYK_OSS_CHART");
-    folder.filter(|folder| !folder.is_empty()).map(PathBuf::from)
-}
-
-fn load(cluster: &Cluster, image: &Image) -> Result<()> {
-    let name = image.reference().replace(['/', ':'], "-");
-    let archive = cluster.scratch().join(format!("{name}.tar"));
-    image.write(&archive)?;
-    cluster.load(&archive)?;
-    fs::remove_file(&archive).at("remove", &archive)
 }
 
 fn tag(cluster: &Cluster, image: &str, name: &str) -> Result<()> {
@@ -214,7 +178,7 @@ fn replace_downloads(cluster: &Cluster, mut script: String) -> Result<String> {
     let tools = cluster.tools();
     let contour = tools.go_module("contour", "github.com/projectcontour/contour")?;
     let gateway_api = tools.go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
-    let tyk_chart = find_real_chart().unwrap_or_else(|| repository().join("e2e/charts/tyk-oss"));
+    let tyk_chart = tyk_chart::find().unwrap_or_else(|| repository().join("e2e/charts/tyk-oss"));
     for (download, copy) in [
         (CONTOUR_URL, contour),
         (GATEWAY_API_URL, gateway_api.join("config/crd/standard")),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use routewright_e2e::operator::Operator;
 use routewright_e2e::stage::{SOON, Stage, looked_by};
 use routewright_e2e::tools::Part;
-use routewright_e2e::tyk::{HTTP, Tyk, Which};
+use routewright_e2e::tyk::{HTTP, Setup, Tyk, Which};
 use routewright_e2e::{Cluster, Result, Scenario, image, wait};
 use serde_json::{Value, json};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
@@ -42,22 +42,27 @@ pub(crate) struct World {
 impl World {
     /// Beside others of its kind, with no more than `tyk.enabled`.
     pub(crate) async fn new(s: &Scenario) -> Result<Self> {
+        Self::with_setup(s, Setup::default()).await
+    }
+
+    /// Like [`Self::new`], with another Tyk.
+    pub(crate) async fn with_setup(s: &Scenario, setup: Setup) -> Result<Self> {
         let _guard = BUCKETS.clone().read_owned().await;
-        Self::within(s, json!({}), Turn::Shared { _guard }).await
+        Self::within(s, json!({}), setup, Turn::Shared { _guard }).await
     }
 
     /// When the others are done and before more begin, with these values over `tyk.enabled`.
     pub(crate) async fn alone(s: &Scenario, values: Value) -> Result<Self> {
         let _guard = BUCKETS.clone().write_owned().await;
-        Self::within(s, values, Turn::Alone { _guard }).await
+        Self::within(s, values, Setup::default(), Turn::Alone { _guard }).await
     }
 
-    async fn within(s: &Scenario, mut values: Value, turn: Turn) -> Result<Self> {
+    async fn within(s: &Scenario, mut values: Value, setup: Setup, turn: Turn) -> Result<Self> {
         s.cluster.gateway_crds("standard").await?;
         s.cluster.product_crds().await?;
         let class = s.ns().to_owned();
         let controller = controller(&class);
-        let tyk = Tyk::deploy(s.cluster, s.ns(), which()?).await?;
+        let tyk = Tyk::start(s.cluster, s.ns(), which()?, setup).await?;
         tyk.class(&class, &controller)?;
         values["tyk"] = json!({"enabled": true, "controllerName": controller});
         let operator = Operator::process(s.cluster, values).await?;

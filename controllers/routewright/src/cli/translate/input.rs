@@ -253,7 +253,7 @@ fn parse_yaml(
     Some((place, value))
 }
 
-/// Replaces the parser's words for a limit by a sentence with the remedy.
+/// Replaces the parser's words for a limit or an option by a sentence with the remedy.
 fn explain_limit(message: String) -> String {
     match message.split_once("budget breached: ") {
         Some((_, which)) if which.starts_with("Depth") => {
@@ -266,7 +266,10 @@ fn explain_limit(message: String) -> String {
         None if message.contains("alias replay") => {
             "aliases expand to more than the limit of 1000000 values; use several documents".to_owned()
         }
-        None => message,
+        None => match message.split_once(", set DuplicateKeyPolicy") {
+            Some((what, _)) => format!("{what}; remove one, or put a line with --- between two objects"),
+            None => message,
+        },
     }
 }
 

@@ -7,6 +7,7 @@ mod cluster;
 mod encoding;
 pub mod input;
 mod objects;
+mod rules;
 mod schema;
 mod status;
 mod table;

@@ -24,7 +24,7 @@ use routewright_tyk::objects::Kind;
 use schemars::{JsonSchema, generate::SchemaSettings};
 use serde_json::{Value, json};
 
-use super::input::Found;
+use super::{input::Found, rules::find_breaches};
 use crate::cli::{
     nearest::{find_nearest, measure_typo},
     snapshot::{Fields, ObjectKind, kinds},
@@ -135,7 +135,13 @@ pub(super) fn find_faults(Found { place, value }: &Found) -> Vec<String> {
     let (api_version, name) = (value.text("apiVersion"), value.text("kind"));
     let mut faults = Vec::new();
     match KNOWN.iter().find(|known| known.is_read(api_version, name)) {
-        Some(known) => known.check(value, &known.schema, "", &mut faults),
+        Some(known) => {
+            known.check(value, &known.schema, "", &mut faults);
+            // A misspelt field would break a rule too.
+            if faults.is_empty() {
+                faults = find_breaches(value);
+            }
+        }
         // The decoder names these.
         None if api_version.is_empty() || name.is_empty() => {}
         None => faults.extend(KNOWN.iter().find_map(|known| known.correct(api_version, name))),

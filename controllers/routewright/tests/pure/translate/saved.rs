@@ -68,6 +68,8 @@ fn a_slip_is_named_and_never_green() {
         (", hostname: g.test}]", "}], hostname: g.test", 2, "spec.hostname: is unknown here; check its indentation"),
         ("port: 80, target", "port: '80', target", 2, "Service s: spec.ports[0].port: must be a number, but is a text"),
         ("web, port: 8080}]}]}}", "web, port: 8080.0}]}]}}", 2, "backendRefs[0].port: must be a whole number, without a decimal point"),
+        ("web, port: 8080}]}]}}", "web}]}]}}", 2, "shop/r1: spec.rules[0].backendRefs[0].port: must be set for a Service"),
+        ("kind: Service,", "kind: Service, kind: Secret,", 2, "kind; remove one, or put a line with --- between two objects"),
         ("[h1.example.com]", "h1.example.com", 2, "spec.hostnames: must be a list"),
         ("spec: {gatewayClassName: tyk, ", "spec: {", 2, "Gateway g: spec.gatewayClassName: must be set"),
         ("spec: {gatewayClassName: tyk, ", "spec: {gatewayClassName: '', ", 2, "spec.gatewayClassName: must be set"),

@@ -164,6 +164,13 @@ fn expose_website(kubernetes: &str) {
     demo.expect(&why, true, &[&served[..], &["wins GET"]].concat());
     demo.expect("why demo/hello", true, &served);
     demo.expect("translate --from-cluster", true, &["reason: Exposed"]);
+    let missing = format!("{}/missing.html", why.trim_end_matches('/'));
+    demo.expect(&missing, true, &["PageNotFound", "No link is broken"]);
+    demo.expect(
+        "why route/hello -n demo",
+        false,
+        &["did you mean httproute/demo/hello-website?"],
+    );
     // When someone deletes the route, then it comes back
     demo.kubectl("-n demo delete httproute hello-website");
     demo.expect(&why, true, &served);

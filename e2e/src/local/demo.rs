@@ -104,10 +104,14 @@ fn prepare(prebuilt: &Prebuilt, chapter: Chapter, kubernetes: Package) -> Result
 /// The step that failed. Nothing stays then.
 pub async fn show(name: &str, chapter: Chapter, kubernetes: Package, keep: bool) -> Result<()> {
     let (begun, prebuilt) = (Instant::now(), Prebuilt::open()?);
+    let stop = match name {
+        "routewright" => "cargo demo --stop".to_owned(),
+        _ => format!("cargo demo --name {name} --stop"),
+    };
     if keep && find_kept(&prebuilt, name).is_some() {
-        return Err(Error::other(
-            "a kept demo runs already: `cargo demo --stop` ends it",
-        ));
+        return Err(Error::other(format!(
+            "a kept demo runs already: `{stop}` ends it"
+        )));
     }
     let (operator, stand_in) = prepare(&prebuilt, chapter, kubernetes)?;
     step(
@@ -141,7 +145,7 @@ pub async fn show(name: &str, chapter: Chapter, kubernetes: Package, keep: bool)
     tell(format!(
         "\nDone in {}. The cluster stays for {KEPT_HOURS} hours at most, with its logs in {}. To play with:\n  \
          export KUBECONFIG={}\n  curl --noproxy '*' --connect-to ::127.0.0.1: {url}\n  {operator} status\n  \
-         {operator} why {url}\n  {} get httproutes -A\n  cargo demo --stop",
+         {operator} why {url}\n  {} get httproutes -A\n  {stop}",
         seconds(begun),
         kept.1.display(),
         plane.kubeconfig.display(),

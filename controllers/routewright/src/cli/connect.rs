@@ -6,7 +6,7 @@ use std::{fmt, path::PathBuf, time::Duration};
 use clap::Args;
 use kube::{
     Client, Config,
-    config::{KubeConfigOptions, Kubeconfig},
+    config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
 };
 use reconcile_kit::dns::is_dns_label;
 
@@ -192,7 +192,12 @@ async fn find_config(flags: &KubeconfigFlags) -> Result<(Config, String), Failur
     };
     let failed = |why: String| Failure::usage(format!("{named}: {why}"));
     let kubeconfig = read
-        .map_err(|error| failed(one_line(&error)))?
+        .map_err(|error| match &error {
+            KubeconfigError::ReadConfig(why, file) if named.ends_with(&format!(" {}", file.display())) => {
+                failed(why.to_string())
+            }
+            _ => failed(one_line(&error)),
+        })?
         .ok_or_else(|| failed("names no file".to_owned()))?;
     let context = flags.context.clone().or(kubeconfig.current_context.clone());
     let known: Vec<&str> = kubeconfig

@@ -23,22 +23,29 @@ pub fn report_no_deployment(snapshot: &Snapshot) -> Link {
         !lease.text("spec.holderIdentity").is_empty()
             && times.is_some_and(|(now, renewed)| now.duration_since(renewed).abs() < MAX_AGE)
     };
-    match leases.unwrap_or_default().iter().find(is_held) {
-        Some(lease) => {
+    let leases = leases.unwrap_or_default();
+    match (leases.iter().find(is_held), leases.first()) {
+        (Some(lease), _) => {
             let message = format!(
                 "no Deployment was found, but a process holds the {}; its flags and its log are not checked",
                 lease.title()
             );
             Link::warning("Operator", "NoDeployment", message)
         }
-        None => Link::broken(
+        (None, Some(lease)) => {
+            let message = format!(
+                "no Deployment was found, and no process holds the {} any more",
+                lease.title()
+            );
+            Link::broken("Operator", "NotRunning", message)
+                .with_remedy("Start `routewright run` again, or install the chart.")
+        }
+        (None, None) => Link::broken(
             "Operator",
             "NotInstalled",
             "no Deployment of Routewright was found, and no leader",
         )
-        .with_remedy(
-            "Install Routewright, or choose another --context. This command checks the cluster first:",
-        )
+        .with_remedy("Check the cluster and install Routewright, or choose another --context.")
         .with_command("routewright check --pre".to_owned()),
     }
 }

@@ -94,14 +94,12 @@ pub(super) fn add_probe(chain: &mut Chain<'_>, url: &str, address: &str, if_not_
     });
     let reply = reply.map(|status| status.as_u64().unwrap_or_default());
     for link in chain.links.iter_mut().filter(|link| link.message == NO_SELECTOR) {
-        if !matches!(reply, Ok(200..300)) {
-            return;
-        }
-        *link = Link::warning(
-            &link.subject,
-            &link.reason,
-            format!("{NO_SELECTOR}, but the request is answered"),
-        );
+        let outcome = match reply {
+            Ok(200..300) => "but the request is answered",
+            Ok(404) => "so the 404 may come from the gateway",
+            _ => return,
+        };
+        *link = Link::warning(&link.subject, &link.reason, format!("{NO_SELECTOR}, {outcome}"));
     }
     let link = match reply {
         Ok(404) => {

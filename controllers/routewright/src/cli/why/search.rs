@@ -26,7 +26,13 @@ fn suggest(snapshot: &Snapshot, among: impl Iterator<Item = ObjectKind>, key: &K
     let mut near: Vec<_> = among
         .flat_map(list)
         .filter_map(|object| {
-            let distance = measure_typo(&key.name, object.text("metadata.name"))?;
+            // People know the name of a bucket better than that of its Ingress or HTTPRoute.
+            let owners = object
+                .items("metadata.ownerReferences")
+                .iter()
+                .map(|owner| owner.text("name"));
+            let names = owners.chain([object.text("metadata.name")]);
+            let distance = names.filter_map(|name| measure_typo(&key.name, name)).min()?;
             let is_elsewhere = object.text("metadata.namespace") != key.namespace;
             Some((distance, is_elsewhere, spell(object)))
         })

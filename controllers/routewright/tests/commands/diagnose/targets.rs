@@ -167,9 +167,9 @@ async fn an_operator_without_a_deployment_is_known_by_its_lease() {
         (
             "laptop-1",
             now - jiff::SignedDuration::from_mins(5),
-            "✗ Operator: NotInstalled",
+            "✗ Operator: NotRunning",
         ),
-        ("", now, "✗ Operator: NotInstalled"),
+        ("", now, "✗ Operator: NotRunning"),
     ] {
         let spec = json!({"spec": {"holderIdentity": holder, "renewTime": format!("{renewed:.6}")}});
         terminal.server.edit("Lease", "tyk", "routewright-leader", spec);

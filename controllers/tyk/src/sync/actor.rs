@@ -164,8 +164,10 @@ impl Actor {
             false => Some(now + Duration::from_secs(1)),
         };
         let state = self.shared.state();
-        let probe = state.links.next_probe_at();
-        let notification = state.notifications.has_queued().then_some(self.next_notification);
+        // A follower neither probes nor notifies, so these times would stay due.
+        let probe = state.links.next_probe_at().filter(|_| self.is_leader);
+        let notification =
+            (self.is_leader && state.notifications.has_queued()).then_some(self.next_notification);
         let end = state.is_empty().then(|| idle + self.shared.settings().idle);
         let times = [jobs, orphans, checks, probe, notification, end].into_iter();
         let wake = times

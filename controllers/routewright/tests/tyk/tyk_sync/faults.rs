@@ -1,17 +1,23 @@
 //! Tyk that is slow, hangs, fails, refuses, talks nonsense, is away and comes back.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use routewright_tyk::{
     client::TykErrorClass,
     objects::{Fingerprint, Key},
-    sync::{Syncing as _, Trouble},
+    sync::{ActorPool, Syncing as _, Trouble},
     verdict::{Connection, Mode},
 };
 use routewright_tyk_double::{Fault, Side};
 use serde_json::json;
 
-use super::stage::{BOTH, SECRET, Stage, api, id, job, owner, removal, version};
+use super::stage::{BOTH, SECRET, Stage, api, id, job, owner, removal, settings, version};
 
 fn apis(mode: Mode) -> &'static str {
     match mode {
@@ -355,4 +361,22 @@ async fn a_context_that_cannot_be_read_for_a_moment_is_read_again() {
         // and its job is done.
         stage.clean(job("a", vec![api(1, "/a")])).await;
     }
+}
+
+#[tokio::test]
+async fn a_follower_does_not_wake_for_the_probe_of_a_failed_link() {
+    // given a process that loses its lease as it takes a job, and whose link then fails
+    let (stage, looks) = (Stage::new(Mode::OpenSource).await, Arc::new(AtomicUsize::new(0)));
+    stage.given.unanswered.store(usize::MAX, Ordering::SeqCst);
+    let counted = Arc::clone(&looks);
+    let may_write = Arc::new(move || counted.fetch_add(1, Ordering::SeqCst) == 0);
+    let actors = ActorPool::new(stage.given.clone(), Arc::new(|_: &Key| ()), may_write, settings());
+    tokio::time::pause();
+    actors
+        .submit(&stage.connection, job("r", vec![api(1, "/a")]))
+        .await;
+    assert_eq!(stage.given.connects.load(Ordering::SeqCst), 1);
+    // then it looks at its lease about once a second
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert!(looks.load(Ordering::SeqCst) < 60, "{looks:?}");
 }

@@ -19,7 +19,7 @@ use routewright_tyk::{
         ActorPool, Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings,
         Syncing as _,
     },
-    verdict::{CertificateUse, Connection, Mode},
+    verdict::{CertificateUse, Connection, FleetSettings, Mode},
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -76,7 +76,7 @@ impl Discovery for Pods {
 }
 
 /// Returns the ways that the fleet reports within ten minutes. The addresses are silent for the first `outage` seconds.
-async fn list_ways(delay: u64, outage: u64) -> Vec<&'static str> {
+async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static str> {
     let open_at = Instant::now() + Duration::from_secs(outage);
     let pools = Pools::new(None, Limits::default())
         .unwrap()
@@ -108,7 +108,10 @@ async fn list_ways(delay: u64, outage: u64) -> Vec<&'static str> {
         mode: Mode::OpenSource,
         context: Key::new("tyk", "context"),
         fingerprint: Fingerprint("one".to_owned()),
-        fleet: Default::default(),
+        fleet: FleetSettings {
+            has_marker,
+            service: None,
+        },
     });
     fleets.sweep(&connection);
     let mut ways = Vec::new();
@@ -126,10 +129,15 @@ async fn list_ways(delay: u64, outage: u64) -> Vec<&'static str> {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_api_server_does_not_count_against_the_pods() {
-    assert_eq!(list_ways(5, 0).await, ["addresses"]);
+    assert_eq!(list_ways(5, 0, false).await, ["addresses"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_url_stands_in_only_until_the_addresses_answer() {
-    assert_eq!(list_ways(0, 200).await, ["url", "addresses"]);
+    assert_eq!(list_ways(0, 200, false).await, ["url", "addresses"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_url_never_stands_in_for_pods_with_the_marker() {
+    assert_eq!(list_ways(0, 200, true).await, ["addresses"]);
 }

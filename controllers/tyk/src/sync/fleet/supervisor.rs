@@ -239,6 +239,10 @@ impl FleetSupervisor {
 
     /// Lets each member do what is due, and returns when to look again.
     fn advance(&mut self, now: Instant) -> Option<Instant> {
+        if !self.is_direct && !self.may_fall_back() {
+            self.is_direct = true;
+            self.update_members();
+        }
         let (mut members, mut times) = (self.fleet.list_members(), Vec::new());
         let (mut routes, mut lost) = (BTreeSet::new(), Vec::new());
         for member in &mut members {
@@ -262,6 +266,11 @@ impl FleetSupervisor {
         times.into_iter().min()
     }
 
+    /// With the marker each Pod has its own folder, so a write through the URL would vouch for Pods that lack it.
+    fn may_fall_back(&self) -> bool {
+        !self.fleet.latest().fleet.has_marker
+    }
+
     /// Compares the addresses with the URL while ready Pods do not answer, or the URL stands in for them. Returns when the
     /// next comparison is due.
     fn start_trial(&mut self, members: &[Arc<Member>], now: Instant) -> Option<Instant> {
@@ -280,7 +289,7 @@ impl FleetSupervisor {
                 _ => true,
             },
         };
-        if !is_needed || self.trial.is_some() {
+        if !is_needed || !self.may_fall_back() || self.trial.is_some() {
             return None;
         }
         if now < self.trial_at {
@@ -298,7 +307,10 @@ impl FleetSupervisor {
         self.trial_at = Instant::now() + doubled(TRIAL_BACKOFF.0, TRIAL_BACKOFF.1, self.trials);
         let has_pod_answered =
             self.is_direct && self.fleet.list_members().iter().any(|member| member.is_up());
-        if !has_pod_answered && is_direct.is_some_and(|is_direct| is_direct != self.is_direct) {
+        if !has_pod_answered
+            && self.may_fall_back()
+            && is_direct.is_some_and(|is_direct| is_direct != self.is_direct)
+        {
             self.is_direct = !self.is_direct;
             if !self.is_direct {
                 warn!(tyk = %self.fleet.latest().url, "the Pods of Tyk do not answer at their addresses; its URL is used");

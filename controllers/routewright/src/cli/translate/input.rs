@@ -165,7 +165,10 @@ fn parse_documents(source: &Source, text: &str) -> Documents {
         }
         match parse_yaml(source, all.len() + 1, first, &text) {
             Some((place, Ok(value))) => all.push((place, Ok(value))),
-            // A text that is neither is usually meant as JSON.
+            // JSON quotes its keys, so the first one tells which error helps.
+            Some(failed) if !text.trim_start_matches(['{', ' ', '\t', '\n']).starts_with('"') => {
+                all.push(failed)
+            }
             _ => all.extend(json),
         }
     }

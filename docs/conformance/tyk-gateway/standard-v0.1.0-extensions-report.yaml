@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-27T11:54:05Z"
+date: "2026-12-28T23:48:45Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-28T05:07:16Z"
+date: "2026-12-28T21:44:15Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

@@ -224,7 +224,8 @@ fn the_demo_of_tyk_keeps_a_route_that_why_explains() {
     ];
     demo.expect(&format!("why {}", demo.read_after(" why ")), true, &parts);
     let second = sh::run(demo.command("tyk --keep")).unwrap_err().to_string();
-    assert!(second.contains("cargo demo --stop"), "{second}");
+    let stop = format!("cargo demo --name {} --stop", demo.name);
+    assert!(second.contains(&stop), "{second}");
     demo.check_loopback_and_stop();
 }
 

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use crate::cluster::{Cluster, repository};
 use crate::error::{Error, IoContext, Result};
 use crate::image::Image;
-use crate::sh;
+use crate::{external, sh};
 
 /// The Deployment of the release `tyk`.
 pub(crate) const DEPLOYMENT: &str = "gateway-tyk-tyk-gateway";
@@ -42,8 +42,7 @@ pub(crate) fn load_images(cluster: &Cluster, program: &Path, templates: &Path) -
 
 /// Returns the folder that `TYK_OSS_CHART` names.
 pub(crate) fn find() -> Option<PathBuf> {
-    let folder = std::env::var_os("TYK_OSS_CHART");
-    folder.filter(|folder| !folder.is_empty()).map(PathBuf::from)
+    external::read_variable("TYK_OSS_CHART").map(PathBuf::from)
 }
 
 pub(crate) fn load(cluster: &Cluster, image: &Image) -> Result<()> {

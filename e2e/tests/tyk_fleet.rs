@@ -274,11 +274,12 @@ async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
                     &world,
                     &["rollout", "restart", "deployment", world.tyk.deployment()],
                 )?;
+                let surge = if world.tyk.chart.is_some() { 1 } else { 2 };
                 let has_new =
-                    |deployment: &Value| (deployment["status"]["replicas"].as_u64() > Some(3)).then_some(());
+                    |deployment: &Value| (deployment["status"]["replicas"] == 3 + surge).then_some(());
                 world
                     .stage
-                    .until("a new Pod", "Deployment", world.tyk.deployment(), has_new)
+                    .until("the new Pods", "Deployment", world.tyk.deployment(), has_new)
                     .await?;
                 wait::throughout("only the old Pods are ready", WATCHED, || async {
                     let pods = list_pods(&world).await.map_err(|e| e.to_string())?;

@@ -34,7 +34,7 @@ pub fn report_no_deployment(snapshot: &Snapshot) -> Link {
         }
         (None, Some(lease)) => {
             let message = format!(
-                "no Deployment was found, and no process holds the {} any more",
+                "the operator has no Deployment, and its process has stopped renewing the {}",
                 lease.title()
             );
             Link::broken("Operator", "NotRunning", message)

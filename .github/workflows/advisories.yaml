@@ -19,5 +19,5 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: cargo install cargo-deny --version 0.20.2 --locked --debug
+      - run: cargo install cargo-deny --version 0.19.0 --locked --debug
       - run: cargo deny check advisories

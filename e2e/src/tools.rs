@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::error::{Error, IoContext, Result};
+use crate::local::prebuilt::{self, Package, Prebuilt};
 use crate::sh::{self, say};
 
 /// Version of Kubernetes.
@@ -113,6 +114,8 @@ enum Step {
         version: &'static str,
         args: Vec<&'static str>,
     },
+    /// A program of a package of conda-forge.
+    Prebuilt { package: Package, program: &'static str },
     /// One file out of a Python wheel.
     Wheel {
         name: &'static str,
@@ -214,7 +217,7 @@ impl Part {
         match self {
             Part::Kubernetes => 8,
             Part::Garage | Part::EnvoyGateway => 6,
-            Part::Containerd | Part::Contour | Part::Helm => 3,
+            Part::Containerd | Part::Contour => 3,
             Part::Etcd | Part::CoreDns => 2,
             _ => 1,
         }
@@ -229,6 +232,25 @@ impl Part {
             Part::Envoy => &[Need::PIP],
             Part::Garage => &[Need::CARGO, Need::GCC, Need::STRIP],
             _ => &[Need::GO],
+        }
+    }
+
+    /// Returns the options of Go's compiler by pattern of packages; a later pattern wins.
+    ///
+    /// Inlining is most of the time that client-go takes to compile. The benchmarks measure the API server's handling of custom
+    /// resources, etcd and the peer, so those keep every optimisation.
+    fn go_options(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Part::Etcd | Part::EnvoyGateway => &[("all", "")],
+            Part::Kubernetes => &[
+                ("all", ""),
+                ("k8s.io/api/...", "-l"),
+                ("k8s.io/client-go/...", "-l"),
+                ("k8s.io/kubectl/...", "-l"),
+                ("k8s.io/kubernetes/...", "-l"),
+                ("sigs.k8s.io/kustomize/...", "-l"),
+            ],
+            _ => &[("all", "-N -l"), ("std", "")],
         }
     }
 
@@ -306,6 +328,14 @@ impl Part {
             Part::Pause => vec![Step::Cc {
                 source: "pause.c",
                 output: "pause",
+            }],
+            Part::Helm if prebuilt::IS_SUPPORTED => vec![Step::Prebuilt {
+                package: prebuilt::HELM_4,
+                program: "helm",
+            }],
+            Part::Actionlint if prebuilt::IS_SUPPORTED => vec![Step::Prebuilt {
+                package: prebuilt::ACTIONLINT,
+                program: "actionlint",
             }],
             Part::Helm => vec![go(
                 &["helm.sh/helm/v4/cmd/helm"],
@@ -675,6 +705,7 @@ impl Tools {
         remove(&folder)?;
         fs::rename(&work, &folder).at("rename", &work)?;
         fs::write(&last, format!("{seconds:.0}")).at("write", &last)?;
+        crate::times::record(&format!("build of {}", part.name()), begun.elapsed(), None);
         say(format!("built {} in {seconds:.0} s", part.name()));
         Ok(folder)
     }
@@ -734,15 +765,13 @@ impl Tools {
     fn build(&self, part: Part, step: &Step, work: &Path, log: &Path) -> Result<()> {
         let go = |cgo: bool| {
             let mut c = nice("go");
-            // Inlining is most of the time that client-go takes to compile, and no benchmark measures these parts.
-            let inlining = match part {
-                Part::CoreDns | Part::Helm | Part::GatewayApi => " -l",
-                _ => "",
-            };
             // The linker drops the debug information, so the compiler need not write it.
+            let options = part.go_options().iter();
+            let options =
+                options.map(|(pattern, options)| format!(" '-gcflags={pattern}=-dwarf=false {options}'"));
             c.env(
                 "GOFLAGS",
-                format!("-buildvcs=false '-gcflags=all=-dwarf=false{inlining}'"),
+                format!("-buildvcs=false{}", options.collect::<String>()),
             )
             // The compiler collects garbage less often, up to this much memory.
             .envs([("GOGC", "400"), ("GOMEMLIMIT", "3GiB")])
@@ -821,6 +850,12 @@ impl Tools {
                 fs::rename(&binary, work.join(krate)).at("rename", &binary)?;
                 remove(&work.join("root"))
             }
+            Step::Prebuilt { package, program } => {
+                let fetched = Prebuilt::open()?.program(*package, program)?;
+                fs::copy(&fetched, work.join(program))
+                    .at("copy", &fetched)
+                    .map(drop)
+            }
             Step::Wheel {
                 name,
                 version,
@@ -883,6 +918,7 @@ impl Step {
                 format!("go install {package}@{version} {tags} {ldflags} {cgo}\n")
             }
             Step::GoTest { package, output } => format!("go test -c {package} {output}\n"),
+            Step::Prebuilt { package, program } => format!("{package:?} {program}\n"),
             Step::Cc { source, output } => format!("cc {source} {output}\n"),
             Step::CargoInstall { krate, version, args } => {
                 format!("cargo install {krate} {version} {args:?}\n")

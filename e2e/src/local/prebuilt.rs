@@ -14,6 +14,9 @@ use crate::tools::{GATEWAY_API, Tools};
 /// The conda organisation's own library, for a machine without micromamba.
 const RATTLER: &str = "py-rattler==0.28.0";
 
+/// Whether the pinned packages run on this platform.
+pub(crate) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+
 /// One build of a package for linux-64. None of them needs its dependencies on a Linux that can run Rust.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Package {
@@ -60,7 +63,17 @@ pub const TRAEFIK: Package = pin(
     "traefik=3.7.1=h1266ff2_0",
     "3b807f754028a8c3df7e3f3abc88c441b33dc6d85601ec14faaca91b106a448a",
 );
-/// Helm 3. The scenarios build Helm 4.
+/// The linter of GitHub's workflows.
+pub(crate) const ACTIONLINT: Package = pin(
+    "actionlint=1.7.12=h8bc977c_0",
+    "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209",
+);
+/// The Helm of the scenarios.
+pub(crate) const HELM_4: Package = pin(
+    "kubernetes-helm=4.2.0=h519d9b9_0",
+    "3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b",
+);
+/// Helm 3.
 pub const HELM_3: Package = pin(
     "kubernetes-helm=3.19.0=h519d9b9_0",
     "fe3c66055645592d83f85603ad03392cb1df5fa205786f6b3dd5e8548009a899",
@@ -115,7 +128,7 @@ impl Prebuilt {
     /// # Errors
     /// On another platform than Linux on amd64, or when the cache cannot be created.
     pub fn open() -> Result<Self> {
-        if (std::env::consts::OS, std::env::consts::ARCH) != ("linux", "x86_64") {
+        if !IS_SUPPORTED {
             return Err(Error::Missing(
                 "Linux on amd64, for the prebuilt programs; `cargo demo --pods` builds its own".to_owned(),
             ));

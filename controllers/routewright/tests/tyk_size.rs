@@ -158,6 +158,27 @@ async fn memory_of_five_thousand_documents_is_printed() {
     }
 }
 
+#[tokio::test]
+async fn a_further_replica_shares_the_ids_and_owners_of_the_first() {
+    let _alone = COUNTS.lock().await;
+    let stage = Stage::new(Mode::OpenSource).await;
+    let (mut replicas, mut bytes) = (Vec::new(), Vec::new());
+    for _ in 0..2 {
+        let tyk = Arc::new(Ready(Arc::new(Files::default())));
+        // Without the lease the actor checks nothing, so each record stays as the job leaves it.
+        let actors = ActorPool::new(tyk, Arc::new(|_| ()), Arc::new(|| false), settings());
+        let before = TAKEN.load(Ordering::SeqCst);
+        for n in 100_000..101_500 {
+            let job = trusted(&format!("shared-{n}"), vec![api(n, &format!("/p{n}"))]);
+            assert!(actors.submit(&stage.connection, job).await.is_clean());
+        }
+        bytes.push((TAKEN.load(Ordering::SeqCst) - before) / 1_500);
+        replicas.push(actors);
+    }
+    println!("bytes per route in the first and the second replica: {bytes:?}");
+    assert!((200..=500).contains(&bytes[1]), "{bytes:?}");
+}
+
 /// A Tyk that keeps its documents as text and loads them at once.
 #[derive(Clone, Default)]
 struct Files(Arc<std::sync::Mutex<std::collections::HashMap<String, String>>>);

@@ -112,6 +112,10 @@ impl TykClient for GatewayClient {
         Mode::OpenSource
     }
 
+    fn describe(&self) -> String {
+        self.http.describe_pod().unwrap_or_else(|| "Tyk".to_owned())
+    }
+
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
         let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
         let answer = self.http.call(&call, self.http.deadline()).await?;

@@ -134,6 +134,11 @@ impl Http {
         dial.is_some_and(|(dial, _)| !dial.is_alone.load(Ordering::Relaxed))
     }
 
+    pub(super) fn describe_pod(&self) -> Option<String> {
+        let (dial, _) = self.dial.as_ref()?;
+        Some(format!("Pod {} at {}", dial.name, dial.address))
+    }
+
     pub(super) fn deadline(&self) -> Deadline {
         Instant::now() + self.limits.operation
     }
@@ -373,8 +378,8 @@ impl Http {
     pub(super) fn error(&self, class: TykErrorClass, call: &Call<'_>, detail: &str) -> TykError {
         let url = self.base.as_str().trim_end_matches('/');
         let mut detail = self.credential.scrub(detail).to_string();
-        if let Some((dial, _)) = &self.dial {
-            detail = format!("{detail} (Pod {})", dial.name);
+        if let Some(pod) = self.describe_pod() {
+            detail = format!("{detail} ({pod})");
         }
         TykError::new(class, format!("{} {url}{}: {detail}", call.method, call.path))
     }

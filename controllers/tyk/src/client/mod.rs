@@ -132,6 +132,11 @@ pub trait TykClient: Send + Sync + 'static {
     /// Returns the kind of API.
     fn mode(&self) -> Mode;
 
+    /// Names the process that this client calls, for messages.
+    fn describe(&self) -> String {
+        "Tyk".to_owned()
+    }
+
     /// Reads a document; `None` if the id is not found. The open-source gateway shows only *loaded* documents,
     /// so that a write shows after the next [`TykClient::reload`] only.
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError>;

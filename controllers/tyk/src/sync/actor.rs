@@ -247,8 +247,13 @@ impl Actor {
         for (queued, done) in jobs.into_iter().zip(done) {
             // The route's status may rest on an answer from before this job's changes.
             let route = &queued.job.owner.route;
-            if queued.reply.send(done).is_err() && !self.queue.lock().has_route(route) {
-                self.shared.state().notifications.enqueue_route(route);
+            let is_clean = done.is_clean();
+            match queued.reply.send(done) {
+                Ok(()) if is_clean => self.shared.state().fill.record_confirmed(route),
+                Err(_) if !self.queue.lock().has_route(route) => {
+                    self.shared.state().notifications.enqueue_route(route);
+                }
+                _ => {}
             }
         }
     }

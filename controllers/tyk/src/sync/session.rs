@@ -11,6 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 
 use super::{
     reload::{Witness, await_reload},
@@ -75,6 +76,7 @@ pub(super) struct Session<'a> {
     failing: AtomicU32,
     worked: AtomicBool,
     probing: tokio::sync::Mutex<()>,
+    answered_at: Mutex<Instant>,
 }
 
 impl<'a> Session<'a> {
@@ -88,6 +90,7 @@ impl<'a> Session<'a> {
             failing: AtomicU32::new(0),
             worked: AtomicBool::new(false),
             probing: tokio::sync::Mutex::default(),
+            answered_at: Mutex::new(Instant::now()),
         }
     }
 
@@ -137,7 +140,11 @@ impl<'a> Session<'a> {
             return Err(error);
         }
         let used = self.api();
-        let mut answer = ask(Arc::clone(&used)).await;
+        let mut answer = tokio::select! {
+            biased;
+            answer = ask(Arc::clone(&used)) => answer,
+            error = self.detect_hang() => return Err(error),
+        };
         if matches!(&answer, Err(error) if error.class == TykErrorClass::Denied) {
             answer = match self.connect_again(&used).await {
                 Ok(Some(api)) => ask(api).await,
@@ -158,12 +165,43 @@ impl<'a> Session<'a> {
                     }
                 }
             }
-            _ => {
-                self.failing.store(0, Ordering::Relaxed);
-                self.worked.store(true, Ordering::Relaxed);
-            }
+            _ => self.record_answer(),
         }
         answer
+    }
+
+    fn record_answer(&self) {
+        self.failing.store(0, Ordering::Relaxed);
+        self.worked.store(true, Ordering::Relaxed);
+        *self.answered_at.lock() = Instant::now();
+    }
+
+    /// Returns once Tyk answers neither calls nor a probe, and has then stopped all further calls.
+    async fn detect_hang(&self) -> TykError {
+        let Some(silence) = self.seams.settings.probe_after else {
+            return std::future::pending().await;
+        };
+        loop {
+            sleep(silence).await;
+            let _one = self.probing.lock().await;
+            if let Some(error) = self.broken() {
+                return error;
+            }
+            if self.answered_at.lock().elapsed() < silence {
+                continue;
+            }
+            // Any other end of the probe leaves the verdict to the call.
+            let api = self.api();
+            match tokio::time::timeout(PROBE_TIMEOUT, api.get(UNKNOWN_ID)).await {
+                Ok(_) => *self.answered_at.lock() = Instant::now(),
+                Err(_) => {
+                    let message = format!("{}: no answer within {PROBE_TIMEOUT:?}", api.describe());
+                    let error = TykError::new(TykErrorClass::Unreachable, message);
+                    self.break_off(&error);
+                    return error;
+                }
+            }
+        }
     }
 
     /// Stops all further calls.
@@ -178,8 +216,7 @@ impl<'a> Session<'a> {
             return;
         }
         if answers_probe(&self.api()).await {
-            self.failing.store(0, Ordering::Relaxed);
-            self.worked.store(true, Ordering::Relaxed);
+            self.record_answer();
         } else {
             self.break_off(error);
         }

@@ -44,6 +44,8 @@ pub struct SyncSettings {
     pub backoff: (Duration, Duration),
     /// Limits the wait between two probes, but not the back-off of a document.
     pub probe_every: Duration,
+    /// A batch probes Tyk after this time without an answer, and ends if the probe gets none. `None` waits for each call.
+    pub probe_after: Option<Duration>,
     /// The number of routes that are notified at once, and the pause after each such burst.
     pub burst: (usize, Duration),
     /// The waits between the reads of a document that Tyk does not show after a reload.
@@ -84,6 +86,7 @@ impl Default for SyncSettings {
             parallel: 8,
             backoff: (Duration::from_secs(1), Duration::from_secs(60)),
             probe_every: Duration::MAX,
+            probe_after: None,
             burst: (50, Duration::from_millis(100)),
             settle: vec![
                 Duration::from_millis(300),

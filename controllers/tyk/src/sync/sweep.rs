@@ -54,7 +54,7 @@ pub(super) fn record_found(shared: &Shared, found: Vec<(String, Owner)>) {
     let mut is_complete = true;
     for (id, owner) in found {
         match routes.exists(&owner.route) {
-            Some(exists) => shared.state().record_swept(&id.into(), owner, exists, now),
+            Some(exists) => shared.state().record_swept(&id, owner, exists, now),
             None => is_complete = false,
         }
     }

@@ -14,7 +14,7 @@ pub const OWNER: &str = "x-routewright-owner";
 pub const HASH: &str = "x-routewright-hash";
 
 /// The route that an API belongs to. An API with another owner is neither overwritten nor deleted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Owner {
     /// Tells clusters apart that write to one Tyk.
     pub cluster: String,

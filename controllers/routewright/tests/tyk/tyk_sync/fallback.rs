@@ -23,11 +23,26 @@ use routewright_tyk::{
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Two ready Pods of an empty gateway, whose URL always answers.
-struct Pods {
-    pools: Pools,
+/// The Pods of a gateway. Pod `n` has the address 127.0.0.`n`, counted from 1.
+pub(super) struct Pods {
+    pub(super) pools: Pools,
     /// The time that the client of a Pod takes to build.
-    delay: Duration,
+    pub(super) delay: Duration,
+    pub(super) standings: Vec<Standing>,
+}
+
+pub(super) fn connection(has_marker: bool) -> Arc<Connection> {
+    Arc::new(Connection {
+        url: "http://localhost:8080".to_owned(),
+        org: String::new(),
+        mode: Mode::OpenSource,
+        context: Key::new("tyk", "context"),
+        fingerprint: Fingerprint("one".to_owned()),
+        fleet: FleetSettings {
+            has_marker,
+            service: None,
+        },
+    })
 }
 
 impl Pods {
@@ -69,13 +84,14 @@ impl Discovery for Pods {
         };
         let roster = Roster {
             service: Some(Key::new("tyk", "gateway")),
-            replicas: [1, 2].map(|n| (pod(n), Standing::Ready)).into(),
+            replicas: (1..).map(pod).zip(self.standings.clone()).collect(),
         };
         stream::iter([roster]).boxed()
     }
 }
 
-/// Returns the ways that the fleet reports within ten minutes. The addresses are silent for the first `outage` seconds.
+/// Returns the ways that the fleet reports within ten minutes. The URL always answers, and the addresses of its two
+/// Pods are silent for the first `outage` seconds.
 async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static str> {
     let open_at = Instant::now() + Duration::from_secs(outage);
     let pools = Pools::new(None, Limits::default())
@@ -95,6 +111,7 @@ async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static st
     let pods = Arc::new(Pods {
         pools,
         delay: Duration::from_secs(delay),
+        standings: vec![Standing::Ready; 2],
     });
     let settings = SyncSettings {
         idle: Duration::from_secs(3600),
@@ -102,17 +119,7 @@ async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static st
     };
     let pool = ActorPool::new(pods.clone(), Arc::new(|_: &Key| ()), Arc::new(|| true), settings);
     let fleets = Fleets::new(pool, pods);
-    let connection = Arc::new(Connection {
-        url: "http://localhost:8080".to_owned(),
-        org: String::new(),
-        mode: Mode::OpenSource,
-        context: Key::new("tyk", "context"),
-        fingerprint: Fingerprint("one".to_owned()),
-        fleet: FleetSettings {
-            has_marker,
-            service: None,
-        },
-    });
+    let connection = connection(has_marker);
     fleets.sweep(&connection);
     let mut ways = Vec::new();
     for _ in 0..1200 {

@@ -17,5 +17,6 @@ mod orphans;
 mod panics;
 mod patience;
 mod real;
+mod replicas;
 mod stage;
 mod takeover;

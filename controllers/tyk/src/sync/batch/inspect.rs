@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Batch,
+    Batch, GUARD_ID,
     order::Going,
     read::{Occupant, SummaryResult},
 };
@@ -206,6 +206,9 @@ impl Batch<'_> {
         if !same {
             write.lost = true;
             return Some(write);
+        }
+        if *write.id != *GUARD_ID {
+            self.shared.state().fill.record_inherited();
         }
         self.record_served(&write, document);
         None

@@ -6,43 +6,78 @@ use std::collections::BTreeSet;
 use super::Batch;
 use crate::{
     client::{TykError, TykErrorClass},
-    sync::{Trouble, state::Write},
+    sync::{
+        Trouble,
+        state::{DocumentState, Write},
+    },
 };
 
 /// The ids lack the prefix of a route's API, so no sweep takes them for orphans.
 pub(in crate::sync) const GUARD_ID: &str = "routewright-not-ready";
 pub(in crate::sync) const MARKER_ID: &str = "routewright-ready";
 
+fn lost_error() -> TykError {
+    TykError::new(TykErrorClass::Failing, "the Pod of Tyk has lost its APIs")
+}
+
 impl Batch<'_> {
     /// Takes the marker out of `writes`. If the guard is missing, the folder is new, and nothing that is known about it holds.
-    pub(super) fn set_marker_aside(&mut self, writes: &mut Vec<Write>) -> Option<Write> {
+    pub(super) fn set_marker_aside(&mut self, writes: &mut Vec<Write>) {
         let creates = |write: &Write, id: &str| *write.id == *id && !write.exists;
-        let marker = writes.iter().position(|write| creates(write, MARKER_ID));
-        let marker = marker.map(|at| writes.remove(at));
-        if !writes.iter().any(|write| creates(write, GUARD_ID)) {
-            return marker;
+        if let Some(at) = writes.iter().position(|write| creates(write, MARKER_ID)) {
+            self.marker = Some(writes.remove(at));
         }
-        self.shared.state().doubt_documents();
-        self.hold_back(&marker?);
-        None
+        if writes.iter().any(|write| creates(write, GUARD_ID)) {
+            self.creates_guard = true;
+            self.shared.state().doubt_documents();
+        }
     }
 
-    /// Writes the marker if the gateway still shows the guard. Returns the write if Tyk accepted it.
-    pub(super) async fn write_marker(&mut self, marker: Write) -> Vec<Write> {
+    /// Fails unless the gateway shows the guard.
+    async fn find_guard(&self) -> Result<(), TykError> {
         let guard = self.session.call(|api| async move { api.get(GUARD_ID).await });
-        match guard.await {
-            Ok(Some(_)) => return self.write_documents(vec![marker], &BTreeSet::new()).await,
-            Ok(None) => {
-                self.shared.state().doubt_documents();
-                self.hold_back(&marker);
-            }
-            Err(error) => self.fail_write(&marker, error),
+        guard.await?.map(drop).ok_or_else(|| {
+            self.shared.state().doubt_documents();
+            lost_error()
+        })
+    }
+
+    /// Fails if a reload would let the routes of a Pod that is not ready answer its probe.
+    pub(super) async fn check_guard(&self) -> Result<(), TykError> {
+        let needs_guard = self.shared.state().fill.needs_guard;
+        match needs_guard && !self.creates_guard {
+            true => self.find_guard().await,
+            false => Ok(()),
+        }
+    }
+
+    /// Whether Tyk has accepted every route that the marker waits for, in this batch or before.
+    fn has_filled(&self) -> bool {
+        let jobs = self.jobs.iter().zip(self.done.iter().skip(self.orphans.len()));
+        let accepted = jobs.filter(|(queued, done)| !queued.reply.is_closed() && done.is_clean());
+        let routes: BTreeSet<_> = accepted.map(|(queued, _)| &queued.job.owner.route).collect();
+        self.shared.state().fill.is_complete_with(&routes)
+    }
+
+    /// Writes the marker, if the batch has one, as the last document before the reload. Returns the write if Tyk accepted it.
+    pub(super) async fn write_marker(&mut self) -> Vec<Write> {
+        let Some(marker) = self.marker.take() else {
+            return Vec::new();
+        };
+        if !self.has_filled() {
+            // This is no failure: the member sends the marker again once it has every answer.
+            let unsure = DocumentState::Unsure { lost: false };
+            self.shared.state().documents.set_state(MARKER_ID, unsure);
+            return Vec::new();
+        }
+        let guard = match self.creates_guard {
+            true => Err(lost_error()),
+            false => self.find_guard().await,
+        };
+        match guard {
+            Ok(()) => return self.write_documents(vec![marker], &BTreeSet::new()).await,
+            Err(error) => self.report_trouble(&marker, Trouble::Failed(error)),
         }
         Vec::new()
-    }
-
-    fn hold_back(&mut self, marker: &Write) {
-        let error = TykError::new(TykErrorClass::Failing, "the Pod of Tyk has lost its APIs");
-        self.report_trouble(marker, Trouble::Failed(error));
     }
 }

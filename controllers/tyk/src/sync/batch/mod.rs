@@ -66,6 +66,9 @@ struct Batch<'a> {
     changes: usize,
     /// Writes whose documents came back without a part of what was sent. `None` during their second try.
     altered: Option<Vec<Write>>,
+    /// The readiness marker, which waits for all other writes.
+    marker: Option<Write>,
+    creates_guard: bool,
 }
 
 impl Batch<'_> {
@@ -162,6 +165,7 @@ impl Batch<'_> {
             self.wrote = false;
             return Ok(());
         }
+        self.check_guard().await?;
         let began = Instant::now();
         self.session.reload(self.witness.take().as_ref()).await?;
         self.shared.record_reload(began.elapsed());

@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Batch, order, remove::SentRemoval};
+use super::{Batch, GUARD_ID, order, remove::SentRemoval};
 use crate::{
     client::{TykClient, TykError, TykErrorClass},
     sync::{
@@ -78,6 +78,8 @@ pub(in crate::sync) async fn run_batch(
                 witness: None,
                 changes: 0,
                 altered: Some(Vec::new()),
+                marker: None,
+                creates_guard: false,
             };
             let done = AssertUnwindSafe(batch.run()).catch_unwind().await.ok();
             (
@@ -162,9 +164,13 @@ impl Batch<'_> {
             removals.extend(due.removals);
             certificates.extend(due.certificates.into_iter().map(|certificate| (job, certificate)));
         }
+        // No reload may come before the guard, and an unloaded file of that id is a guard too.
+        for guard in writes.iter_mut().filter(|write| *write.id == *GUARD_ID) {
+            guard.lacking = true;
+        }
         // The last write or deletion of an earlier process may not be loaded, and no read would show that.
         let needs_current = removals.iter().any(|removal| self.depends_on_version(removal))
-            || writes.iter().any(|write| !write.known);
+            || writes.iter().any(|write| !write.known && *write.id != *GUARD_ID);
         if needs_current
             && self.is_dirty
             && let Err(error) = self.reload().await
@@ -174,7 +180,7 @@ impl Batch<'_> {
         }
         accepted.has_uploaded |= self.store_certificates(certificates).await;
         let mut writes = self.inspect_writes(writes).await;
-        let marker = self.set_marker_aside(&mut writes);
+        self.set_marker_aside(&mut writes);
         let removals = self.inspect_removals(removals).await;
         let (before, after) = order::split_removals(removals, &writes, self.mode, &self.shared.state());
         self.send_removals(before, accepted).await;
@@ -183,9 +189,6 @@ impl Batch<'_> {
             accepted.writes.extend(written);
         }
         self.send_removals(after, accepted).await;
-        if let Some(marker) = marker {
-            accepted.writes.extend(self.write_marker(marker).await);
-        }
         true
     }
 
@@ -200,6 +203,7 @@ impl Batch<'_> {
     async fn run(mut self) -> Vec<Done> {
         let (mut accepted, can_grow) = (Accepted::default(), self.can_grow());
         while self.send_changes(&mut accepted).await && can_grow && self.admit_jobs().await {}
+        accepted.writes.extend(self.write_marker().await);
         let (mut writes, mut deleted) = (accepted.writes, accepted.deleted);
         let mut removals = Vec::new();
         for round in 0..ROUNDS {

@@ -15,7 +15,7 @@ use crate::{
     sync::{
         Trouble, document,
         reload::Witness,
-        state::{DocumentState, Write},
+        state::{DocumentState, Renaming, Write},
     },
     verdict::Mode,
 };
@@ -181,11 +181,11 @@ impl Batch<'_> {
         self.settings.meter.drifted(self.mode, "renamed");
         self.report_trouble(write, Trouble::Renamed { path: path.clone() });
         let wait = doubled(BACKOFF.0, BACKOFF.1, write.attempts);
-        let renamed = DocumentState::Renamed {
+        let renamed = DocumentState::Renamed(Box::new(Renaming {
             path,
             attempts: write.attempts + 1,
             again: Instant::now() + wait,
-        };
+        }));
         let mut state = self.shared.state();
         state.documents.record_version(&write.id, &write.wanted, renamed);
     }

@@ -106,8 +106,12 @@ impl Backlog {
         self.list_open()
     }
 
+    pub(super) fn routes(&self) -> impl Iterator<Item = &Key> {
+        self.open.keys()
+    }
+
     pub(super) fn list_open(&self) -> Vec<Key> {
-        self.open.keys().cloned().collect()
+        self.routes().cloned().collect()
     }
 
     pub(super) fn list_troubled(&self) -> Vec<Key> {

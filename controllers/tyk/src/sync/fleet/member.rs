@@ -18,14 +18,14 @@ use crate::{
     client::{TykError, TykErrorClass},
     objects::Key,
     sync::{
-        ActorPool, Done, Job, ReplicaState, Syncing as _, Trouble,
-        session::internal_error,
-        shared::Shared,
-        state::{DocumentRecord, DocumentState},
+        ActorPool, Done, Job, ReplicaState, Syncing as _, Trouble, session::internal_error, shared::Shared,
+        state::DocumentState,
     },
     translate::Owner,
     verdict::Connection,
 };
+
+mod marking;
 
 /// A Pod that has stopped answering does not count against a route for this long: Kubernetes may be about to say that it
 /// is gone, and a Pod without a probe is ready before it listens.
@@ -62,6 +62,8 @@ struct Progress {
     has_alarmed: bool,
     has_marker: bool,
     marker_retry_at: Instant,
+    /// The marker was sent before the routes had their answers. One such try is enough for a fill.
+    has_sent_early: bool,
     /// The state's count of doubts when the backlog was last renewed.
     doubts: u64,
 }
@@ -148,6 +150,7 @@ impl Member {
             has_alarmed: false,
             has_marker: false,
             marker_retry_at: now,
+            has_sent_early: false,
             doubts: 0,
         };
         let member = Self {
@@ -178,7 +181,9 @@ impl Member {
         self.shared.state().doubt(Instant::now());
         self.shared.wake.notify_one();
         let mut progress = self.progress.lock();
+        self.shared.state().fill.needs_guard = false;
         if standing == Standing::Unready {
+            self.require_guard();
             self.doubt_folder(&mut progress);
         }
         (progress.has_alarmed, progress.is_trusted) = (false, false);
@@ -263,6 +268,24 @@ impl Member {
         self.pool.forget(route);
     }
 
+    fn is_sweeping(&self, now: Instant) -> bool {
+        self.shared.state().sweep.is_under_way(now)
+    }
+
+    /// Removes at once the APIs without a route that a sibling lacks. They were spared because a restore might bring their
+    /// routes back, but a restore leaves all replicas alike: this member has missed a removal.
+    pub(super) fn drop_missed_removals(&self, siblings: &[Arc<Self>], now: Instant) {
+        let spared = self.shared.state().orphans.list_spared();
+        let is_witness = |other: &&Arc<Self>| other.arrival == Arrival::Founder && other.is_up();
+        for id in spared {
+            let lacks = |other: &Arc<Self>| other.shared.state().proves_removal(&id);
+            if siblings.iter().filter(is_witness).any(lacks) {
+                self.shared.state().orphans.stop_sparing(&id, now);
+                self.shared.wake.notify_one();
+            }
+        }
+    }
+
     /// The name of its Tyk in annotations.
     pub(super) fn tyk(&self) -> &str {
         &self.shared.here
@@ -336,6 +359,7 @@ impl Member {
     fn hand_route(&self, connection: &Arc<Connection>, job: &Job) -> Result<Handed, Done> {
         let mut progress = self.progress.lock();
         self.send_marker(&mut progress, MarkerPart::Guard);
+        self.require_guard();
         if self.is_unguarded() && !job.apis.is_empty() {
             let starting = || TykError::new(TykErrorClass::Unreachable, "the Pod of Tyk is starting");
             let error = self.health().and_then(Result::err).unwrap_or_else(starting);
@@ -479,65 +503,6 @@ impl Member {
         }
     }
 
-    fn serves(&self, part: MarkerPart) -> bool {
-        let state = self.shared.state();
-        state
-            .documents
-            .get(part.id())
-            .is_some_and(DocumentRecord::is_served)
-    }
-
-    fn send_marker(&self, progress: &mut Progress, part: MarkerPart) {
-        // No route waits for a terminating Pod, so it must not begin to pass its probe.
-        let is_late = matches!(part, MarkerPart::Marker) && self.standing() >= Standing::Leaving;
-        if !self.wants_marker || is_late || self.serves(part) || Instant::now() < progress.marker_retry_at {
-            return;
-        }
-        let key = part.key();
-        self.collect_answer(progress, &key);
-        let installation = self
-            .shared
-            .seams
-            .routes
-            .get()
-            .and_then(|routes| routes.installation());
-        let Some(installation) = installation.filter(|_| !progress.detached.contains_key(&key)) else {
-            return;
-        };
-        let connection = self.shared.latest();
-        let job = part.build_job(installation, &connection.org);
-        match self.hand(progress, &connection, job.clone()) {
-            Ok(handed) => progress.detach(&key, handed),
-            Err(done) => self.record(progress, &job.owner, &done),
-        }
-    }
-
-    /// Has everything confirmed again before the marker is, since the process may have restarted with an empty folder.
-    fn doubt_folder(&self, progress: &mut Progress) {
-        if self.wants_marker {
-            self.shared.state().doubt_documents();
-            self.follow_doubts(progress);
-        }
-    }
-
-    /// Renews the backlog if the documents were doubted, here or by a batch that missed the guard.
-    fn follow_doubts(&self, progress: &mut Progress) {
-        let doubts = self.shared.state().count_doubts();
-        if std::mem::replace(&mut progress.doubts, doubts) != doubts {
-            (progress.has_routes, progress.has_marker) = (false, false);
-            progress.withdraw(&MarkerPart::Marker.key());
-        }
-    }
-
-    /// Writes the guard, and the marker once every route is confirmed and every known orphan is gone.
-    fn advance_marker(&self, progress: &mut Progress, now: Instant) {
-        self.send_marker(progress, MarkerPart::Guard);
-        let is_filled = progress.has_routes && progress.backlog.is_empty();
-        if is_filled && self.serves(MarkerPart::Guard) && self.shared.state().is_tidy(now) {
-            self.send_marker(progress, MarkerPart::Marker);
-        }
-    }
-
     /// Collects the answers to detached jobs, and does what is due.
     pub(super) fn advance(&self, now: Instant) -> Advance {
         let progress = &mut *self.progress.lock();
@@ -574,6 +539,8 @@ impl Member {
                 next.routes = progress.backlog.remind(wanted.as_ref(), is_busy, now);
             }
             let is_waiting = !progress.has_routes || (self.wants_marker && !has_marker);
+            // The supervisor compares the members' sweeps.
+            let is_waiting = is_waiting || (self.arrival != Arrival::Trusted && self.is_sweeping(now));
             next.wake_at = is_waiting.then(|| now + POLL).or(progress.backlog.remind_at());
         } else if matches!(health, Some(Err(_))) {
             let alarm_at = *progress.down_since.get_or_insert(now) + GRACE;

@@ -36,6 +36,8 @@ use crate::{
 
 /// First and longest wait between two probes of a Pod. A Pod with the marker waits for the first probe that it answers.
 const POD_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
+/// A reconcile waits for every ready Pod, so one that hangs must be noticed before the time limits of its calls end.
+const SILENCE: Duration = Duration::from_secs(2);
 /// First and longest wait between two comparisons of the Pods' addresses with the URL.
 const TRIAL_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 /// The comparisons after each change of the roster, while the URL can stand in for the only Pod.
@@ -204,6 +206,7 @@ impl FleetSupervisor {
             info!(tyk = %connection.url, pod = replica.name, address = %replica.address, "a replica of Tyk is kept in sync");
             settings.backoff = (POD_BACKOFF.0.min(settings.backoff.0), settings.backoff.1);
             settings.probe_every = POD_BACKOFF.1;
+            settings.probe_after = Some(SILENCE);
             connector =
                 Arc::new(ReplicaConnector::new(&connector, replica, &self.is_alone)) as Arc<dyn Connector>;
         }
@@ -259,6 +262,9 @@ impl FleetSupervisor {
             routes.extend(lost.iter().flat_map(|member| member.set_standing(Standing::Gone)));
         }
         self.notify(routes);
+        for member in &members {
+            member.drop_missed_removals(&members, now);
+        }
         self.has_begun |= members.iter().any(|member| member.is_up());
         times.extend(self.start_trial(&members, now));
         self.announce_health(&members);
@@ -344,7 +350,11 @@ impl FleetSupervisor {
             return;
         };
         let namespace = self.roster.service.as_ref().map(|service| &*service.namespace);
-        let labels = pods.iter().map(|(state, name)| (name.as_str(), state.label()));
+        // A fleet outlives a change of its URL while it has APIs to remove, and its Pods may be those of the new one.
+        let routes = self.seams.actors.routes.get();
+        let is_current = routes.is_none_or(|routes| routes.leads_to(&self.fleet.latest()));
+        let shown = pods.iter().filter(|_| is_current);
+        let labels = shown.map(|(state, name)| (name.as_str(), state.label()));
         self.gauges.set(namespace.unwrap_or_default(), labels);
         let has_several = self.roster.replicas.len() > 1;
         let report = match self.roster.service.clone() {

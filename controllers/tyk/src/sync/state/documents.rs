@@ -8,6 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
+use super::interner::intern_owner;
 use crate::{
     client::TykError,
     objects::Key,
@@ -35,11 +36,7 @@ pub(crate) enum DocumentState {
     /// Accepted and not served.
     NotLoaded,
     /// Served under another path.
-    Renamed {
-        path: String,
-        attempts: u32,
-        again: Instant,
-    },
+    Renamed(Box<Renaming>),
     /// Its removal failed, so it may still hold its host and path.
     NotRemoved,
     /// Known to be gone.
@@ -48,6 +45,14 @@ pub(crate) enum DocumentState {
     Found,
     /// Its route is gone, and its removal is pending.
     Leaving,
+}
+
+/// The path that Tyk gave a document, and the back-off of the writes that try to get the wanted one.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Renaming {
+    pub(crate) path: String,
+    pub(crate) attempts: u32,
+    pub(crate) again: Instant,
 }
 
 /// The version of a document that Tyk served before a check missed it or found it changed.
@@ -234,7 +239,7 @@ impl Documents {
     pub(super) fn record_unread(&mut self, id: &Arc<str>, owner: &Owner, state: DocumentState) -> bool {
         let is_new = !self.records.contains_key(id);
         if is_new {
-            let record = DocumentRecord::unread(Arc::new(owner.clone()), state);
+            let record = DocumentRecord::unread(intern_owner(owner), state);
             self.records.insert(Arc::clone(id), Box::new(record));
         }
         is_new
@@ -368,9 +373,9 @@ impl Documents {
         let mut waiting = BTreeSet::new();
         for other in self.by_slot.get(&slot).into_iter().flat_map(|ids| &ids.0) {
             if let Some(record) = self.records.get_mut(other)
-                && let DocumentState::Renamed { again, .. } = &mut record.state
+                && let DocumentState::Renamed(renaming) = &mut record.state
             {
-                *again = now;
+                renaming.again = now;
                 waiting.insert(record.owner.route.clone());
             }
         }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::{
     SyncState,
     documents::{DocumentState, LastServed},
+    interner::{intern_id, intern_owner},
     schedule::Check,
 };
 use crate::{
@@ -88,8 +89,9 @@ impl SyncState {
     /// open-source gateway. `in_batch` is the job's index if a batch does the work now; its documents then count as touched.
     pub(crate) fn plan_job(&mut self, job: &Job, org: &str, in_batch: Option<usize>, now: Instant) -> Due {
         let mut due = Due::default();
-        let route = &job.owner.route;
-        let mut named = self.plan_writes(job, in_batch, now, &mut due);
+        let owner = intern_owner(&job.owner);
+        let route = &owner.route;
+        let mut named = self.plan_writes(job, &owner, in_batch, now, &mut due);
         let mut asked = self.plan_removals(job, &named, in_batch, now, &mut due);
         // An id that a job wants removed is the route's own only if a record says so: a read has found the route's owner
         // key on the document, or the route wrote it. Any user can write an id into an annotation.
@@ -111,14 +113,14 @@ impl SyncState {
     fn plan_writes(
         &mut self,
         job: &Job,
+        owner: &Arc<Owner>,
         in_batch: Option<usize>,
         now: Instant,
         due: &mut Due,
     ) -> BTreeSet<Arc<str>> {
-        let owner = Arc::new(job.owner.clone());
         let mut named: BTreeSet<Arc<str>> = BTreeSet::new();
         for api in &job.apis {
-            let id: Arc<str> = api.id.as_str().into();
+            let id = intern_id(&api.id);
             named.insert(Arc::clone(&id));
             let old = self.documents.get(&id);
             let nonce = old.map_or(0, |old| old.nonce);
@@ -128,7 +130,7 @@ impl SyncState {
             let mut write = Write {
                 id: Arc::clone(&id),
                 job: in_batch.unwrap_or_default(),
-                owner: Arc::clone(&owner),
+                owner: Arc::clone(owner),
                 api: Arc::clone(api),
                 wanted,
                 known: false,
@@ -152,18 +154,19 @@ impl SyncState {
                 None if job.trusted => {
                     let normal = compare::normal_digest(&document);
                     self.documents
-                        .record_wanted(&id, &owner, &write.wanted, DocumentState::Trusted, normal);
+                        .record_wanted(&id, owner, &write.wanted, DocumentState::Trusted, normal);
                     self.schedule.insert_trusted(Check::Api(id), now);
                     continue;
                 }
-                Some((DocumentState::Renamed { path, again, .. }, true)) if now < *again => {
+                Some((DocumentState::Renamed(renaming), true)) if now < renaming.again => {
+                    let path = renaming.path.clone();
                     due.done
                         .troubled
-                        .insert(api.id.clone(), Trouble::Renamed { path: path.clone() });
+                        .insert(api.id.clone(), Trouble::Renamed { path });
                     continue;
                 }
-                Some((DocumentState::Renamed { attempts, .. }, true)) => {
-                    (write.attempts, write.known) = (*attempts, true);
+                Some((DocumentState::Renamed(renaming), true)) => {
+                    (write.attempts, write.known) = (renaming.attempts, true);
                     write.wanted =
                         WantedVersion::of(api, &job.owner, &self.here, write.wanted.nonce.wrapping_add(1));
                 }
@@ -181,7 +184,7 @@ impl SyncState {
             write.exists = write.known;
             if in_batch.is_some() {
                 let state = DocumentState::Touched { lost: write.lost };
-                self.documents.record_wanted(&id, &owner, &write.wanted, state, 0);
+                self.documents.record_wanted(&id, owner, &write.wanted, state, 0);
                 self.schedule.cancel_api(&id);
             }
             due.writes.push(write);
@@ -201,7 +204,7 @@ impl SyncState {
         let route = &job.owner.route;
         let mut asked: BTreeSet<Arc<str>> = BTreeSet::new();
         for id in &job.remove {
-            let id: Arc<str> = id.as_str().into();
+            let id = intern_id(id);
             // An id that this process knows to be another route's is neither asked for nor taken for this one's.
             let other = self.documents.get(&id).map(|record| Arc::clone(&record.owner));
             if let Some(other) = other.filter(|other| other.route != *route) {
@@ -238,7 +241,7 @@ impl SyncState {
         Some(Removal {
             id,
             job: in_batch.unwrap_or_default(),
-            owner: Arc::new(owner.clone()),
+            owner: intern_owner(owner),
             unloadable,
         })
     }

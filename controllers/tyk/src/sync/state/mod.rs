@@ -22,6 +22,8 @@ use crate::{
 mod certificates;
 mod documents;
 mod due;
+mod fill;
+mod interner;
 mod links;
 mod loading;
 mod notifications;
@@ -29,7 +31,7 @@ mod orphaning;
 mod orphans;
 mod schedule;
 
-pub(super) use documents::{DocumentRecord, DocumentState};
+pub(super) use documents::{DocumentRecord, DocumentState, Renaming};
 pub(super) use due::{Due, DueCertificate, Removal, Write};
 pub(super) use orphans::OrphanOrigin;
 pub(super) use schedule::Check;
@@ -46,6 +48,7 @@ pub(super) struct SyncState {
     doubts: u64,
     pub(super) documents: documents::Documents,
     pub(super) certificates: certificates::CertificateRecords,
+    pub(super) fill: fill::FillProgress,
     pub(super) links: links::Links,
     pub(super) loading: loading::LoadEvidence,
     pub(super) schedule: schedule::CheckSchedule,
@@ -87,8 +90,7 @@ impl SyncState {
 
     /// Whether no sweep and no removal is due or under way. A failed one backs off, and does not count meanwhile.
     pub(super) fn is_tidy(&self, now: Instant) -> bool {
-        (self.sweep.is_idle() || self.sweep.due_at().is_some_and(|at| at > now))
-            && self.orphans.next_at().is_none_or(|at| at > now)
+        !self.sweep.is_under_way(now) && self.orphans.next_at().is_none_or(|at| at > now)
     }
 
     /// Looks at Tyk at once: it may have come back, or have lost everything.
@@ -234,7 +236,7 @@ impl SyncState {
     /// Repeats an inconclusive check after a short wait.
     pub(super) fn recheck(&mut self, id: &str, now: Instant, settings: &SyncSettings) {
         self.schedule.count_early_check();
-        self.schedule_check(Check::Api(id.into()), now + settings.recheck);
+        self.schedule_check(Check::Api(interner::intern_id(id)), now + settings.recheck);
     }
 
     /// Counts a lost document. After several in a row, marks all documents as drifted and returns `true`.

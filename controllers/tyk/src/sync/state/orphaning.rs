@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use super::{
     SyncState,
     documents::DocumentState,
+    interner::intern_id,
     orphans::{MAX_ATTEMPTS, OrphanOrigin},
 };
 use crate::{
@@ -57,16 +58,23 @@ impl SyncState {
     }
 
     /// Records a document of this installation that a sweep found and no job has named.
-    pub(crate) fn record_swept(&mut self, id: &Arc<str>, owner: Owner, route_exists: bool, now: Instant) {
+    pub(crate) fn record_swept(&mut self, id: &str, owner: Owner, route_exists: bool, now: Instant) {
+        let id = &intern_id(id);
         if !self.documents.record_unread(id, &owner, DocumentState::Found) {
             return;
         }
+        self.fill.record_inherited();
         // The route decides, also one that comes before the removal: it finds the id through `known`.
         self.documents.attach(id, &owner.route);
         match route_exists {
             true => self.notifications.enqueue_route(&owner.route),
             false => self.orphans.insert(id, Arc::new(owner), OrphanOrigin::Swept, now),
         }
+    }
+
+    /// Whether an earlier process filled this Tyk, and the sweep did not find this id there.
+    pub(crate) fn proves_removal(&self, id: &str) -> bool {
+        self.fill.has_inherited() && self.sweep.is_done() && self.documents.get(id).is_none()
     }
 
     /// Whether a sweep has found documents that wait for this route's decision.

@@ -42,6 +42,8 @@ impl OrphanOrigin {
 struct Orphan {
     owner: Arc<Owner>,
     origin: OrphanOrigin,
+    /// A restore may still bring its route back.
+    is_spared: bool,
     since: Instant,
     attempts: u32,
     next: Instant,
@@ -67,6 +69,7 @@ impl Orphans {
         let orphan = Orphan {
             owner,
             origin,
+            is_spared: origin == OrphanOrigin::Swept,
             since: Instant::now(),
             attempts: 0,
             next,
@@ -76,6 +79,17 @@ impl Orphans {
 
     pub(super) fn remove(&mut self, id: &str) {
         self.0.remove(id);
+    }
+
+    pub(crate) fn list_spared(&self) -> Vec<Arc<str>> {
+        let spared = self.0.iter().filter(|(_, orphan)| orphan.is_spared);
+        spared.map(|(id, _)| Arc::clone(id)).collect()
+    }
+
+    pub(crate) fn stop_sparing(&mut self, id: &str, now: Instant) {
+        if let Some(orphan) = self.0.get_mut(id) {
+            (orphan.is_spared, orphan.next) = (false, now);
+        }
     }
 
     /// Cancels the removal of an id, unless the orphan is another route's.
@@ -122,7 +136,7 @@ impl Orphans {
                     continue;
                 }
                 (OrphanOrigin::Swept, None) => Some(INDEX_WAIT),
-                (OrphanOrigin::Swept, Some(false)) => settings.spare_for(now),
+                (OrphanOrigin::Swept, Some(false)) => settings.spare_for(now).filter(|_| orphan.is_spared),
                 // A new route has the same name and submits its job in a moment. Waiting avoids the removal of a document
                 // that the job would write again.
                 (OrphanOrigin::Forgotten, Some(true)) if now < orphan.since + settings.hold => {
@@ -197,6 +211,15 @@ pub(crate) struct SweepProgress {
 impl SweepProgress {
     pub(crate) fn is_idle(&self) -> bool {
         matches!(self.phase, SweepPhase::Done | SweepPhase::GivenUp)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.phase == SweepPhase::Done
+    }
+
+    /// Whether the sweep runs or is due. A failed one backs off, and does not count meanwhile.
+    pub(crate) fn is_under_way(&self, now: Instant) -> bool {
+        !self.is_idle() && self.due_at().is_none_or(|at| at <= now)
     }
 
     pub(crate) fn due_at(&self) -> Option<Instant> {

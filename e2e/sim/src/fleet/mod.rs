@@ -57,6 +57,13 @@ pub enum FleetEvent {
         /// It refuses connections, and does not leave them open.
         refuses: bool,
     },
+    /// The operator's calls to a Pod get no answer for a while. The Pod passes its probe, and serves.
+    Partition {
+        /// Which one.
+        nth: usize,
+        /// For so long.
+        seconds: u64,
+    },
     /// The process of a Pod restarts without its files.
     RestartEmpty {
         /// Which one.
@@ -72,6 +79,8 @@ struct Pod {
     /// When its folder was last empty, or was taken over.
     born_at: Duration,
     answers_at: Duration,
+    /// The end of a partition.
+    reachable_at: Duration,
     /// Since when the slice shows it as ready.
     ready_since: Option<Duration>,
     /// It has passed a probe since `born_at`.
@@ -180,6 +189,7 @@ impl SimulatedFleet {
                     site,
                     born_at: after(0),
                     answers_at: after(starts_in),
+                    reachable_at: after(0),
                     ready_since: None,
                     has_passed: false,
                     was_troubled: false,
@@ -207,6 +217,12 @@ impl SimulatedFleet {
                         true => pod.site.set_mood(Mood::Down),
                         false => pod.site.handle.freeze(),
                     }
+                }
+            }
+            FleetEvent::Partition { nth, seconds } => {
+                if let Some(pod) = self.find_pod(nth) {
+                    (pod.reachable_at, pod.was_troubled) = (pod.reachable_at.max(after(seconds)), true);
+                    pod.site.handle.freeze();
                 }
             }
             FleetEvent::RestartEmpty { nth } => {
@@ -237,7 +253,7 @@ impl SimulatedFleet {
     fn probe_pods(&mut self, world: &World) {
         let now = world.now();
         for pod in &mut self.pods {
-            if now >= pod.answers_at {
+            if now >= pod.answers_at.max(pod.reachable_at) {
                 pod.site.set_mood(Mood::Well);
                 pod.site.handle.thaw();
             }
@@ -263,7 +279,8 @@ pub fn tick(world: &mut World, activity: u64) {
     };
     let now = world.now();
     let is_moving = |pod: &Pod| {
-        pod.leaves.is_some() || pod.answers_at.saturating_add(ATTENTION) > now || pod.ready_since.is_none()
+        let is_troubled = pod.answers_at.max(pod.reachable_at).saturating_add(ATTENTION) > now;
+        pod.leaves.is_some() || is_troubled || pod.ready_since.is_none()
     };
     if fleet.changed.1 != activity || fleet.pods.iter().any(is_moving) {
         fleet.changed = (now, activity);
@@ -295,10 +312,9 @@ pub fn mend(world: &mut World) {
     let Some(fleet) = &mut world.fleet else {
         return;
     };
-    fleet
-        .pods
-        .iter_mut()
-        .for_each(|pod| pod.answers_at = pod.answers_at.min(now));
+    for pod in &mut fleet.pods {
+        (pod.answers_at, pod.reachable_at) = (pod.answers_at.min(now), pod.reachable_at.min(now));
+    }
     if fleet.find_pod(0).is_none() {
         fleet
             .pods

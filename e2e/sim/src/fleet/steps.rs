@@ -127,6 +127,15 @@ pub fn write(seed: u64) -> History {
             actions.push((random.below(pause), draw_change(&mut random)));
         }
     }
+    // A sequence of its own, so that the other steps of a seed stay as they are.
+    let mut partitions = Random::seeded(!seed);
+    for (_, action) in &mut actions {
+        if let Action::Fleet(FleetEvent::Hang { nth, seconds, .. }) = *action
+            && partitions.chance(1, 3)
+        {
+            *action = Action::Fleet(FleetEvent::Partition { nth, seconds });
+        }
+    }
     let flags = Flags {
         instance: "rw".into(),
         ingress: false,

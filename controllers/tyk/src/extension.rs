@@ -40,9 +40,11 @@ pub enum Extension {
     ListenerSets,
     /// `spec.addresses` of a Gateway.
     StaticAddresses,
+    /// The RequestMirror filter.
+    Mirrors,
 }
 
-const NAMES: [(Extension, &str); 17] = [
+const NAMES: [(Extension, &str); 18] = [
     (Extension::Precedence, "precedence"),
     (Extension::ExactPath, "exact-path"),
     (Extension::RegexPath, "regex-path"),
@@ -60,6 +62,7 @@ const NAMES: [(Extension, &str); 17] = [
     (Extension::DataPlanes, "data-planes"),
     (Extension::ListenerSets, "listener-sets"),
     (Extension::StaticAddresses, "static-addresses"),
+    (Extension::Mirrors, "mirrors"),
 ];
 
 impl Extension {

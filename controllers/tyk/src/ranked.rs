@@ -145,6 +145,25 @@ pub struct Leaf {
     pub ways: Vec<Way>,
     /// A request that fits no way gets 404. Otherwise a selector keeps such requests away.
     pub rejects_misses: bool,
+    /// The part that this hop plays in mirroring.
+    pub mirroring: Option<Mirroring>,
+}
+
+/// A step on the way of a mirrored request. A script's own call waits for the answer, cannot send bytes and follows redirects,
+/// so a copy travels from the source through a hop with a time limit to the relay, and from there to the mirror's sink.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Mirroring {
+    /// Proxies to the rule's backends, after it has posted the copies to the URL `relay`.
+    Source {
+        /// Leads to the relay, and stops waiting for it.
+        relay: String,
+        /// The path of each sink, with numerator and denominator of its share.
+        sinks: Vec<(String, (u32, u32))>,
+    },
+    /// Sends a copy to its sink on this port, and waits in place of the client.
+    Relay(u16),
+    /// Proxies a copy to the mirror.
+    Sink,
 }
 
 /// One match of a leaf.

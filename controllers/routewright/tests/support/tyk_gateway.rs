@@ -105,7 +105,7 @@ pub enum Switches {
     On,
     /// All off.
     Off,
-    /// All on, and what the extensions need: raw header names, WebSockets, and [`PORTS`] for HTTP and HTTPS.
+    /// All on, and what the extensions need: raw header names, WebSockets, scripts, and [`PORTS`] for HTTP and HTTPS.
     Extended,
 }
 
@@ -203,6 +203,7 @@ impl TykGateway {
             "security": {"private_certificate_encoding_secret": "encoding-of-the-test"},
             "enable_custom_domains": on,
             "ignore_canonical_mime_header_key": extended,
+            "enable_jsvm": extended,
             "http_server_options": {
                 "enable_websockets": extended,
                 "enable_strict_routes": on,

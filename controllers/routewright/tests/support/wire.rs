@@ -142,6 +142,11 @@ pub fn send(to: SocketAddr, method: &str, target: &str, headers: &[(&str, &str)]
     }
 }
 
+/// Reads a request, as a backend would.
+pub fn read_request(stream: &TcpStream) -> Option<Message> {
+    read(stream, false, false)
+}
+
 /// Reads an answer, or only its head. Returns `None` if the connection ends or stalls before that.
 pub fn read_answer(reader: &mut impl BufRead, bodyless: bool) -> Option<Answer> {
     let message = read_from(reader, true, bodyless)?;

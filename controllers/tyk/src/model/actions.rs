@@ -8,6 +8,7 @@ use super::{
     doors::{Door, find_port},
     facts::GatewayFacts,
     host,
+    mirrors::{self, LiveMirror},
     redirect::Origin,
     view::View,
     weights,
@@ -32,6 +33,8 @@ pub(super) struct Action {
     /// Empty if there are hops.
     pub(super) targets: Vec<Target>,
     pub(super) hops: Vec<Hop>,
+    /// The hops send the copies.
+    pub(super) mirrors: Vec<LiveMirror>,
     pub(super) leaf: Leaf,
     /// The labels that the rule's actions gain when every backend has a weight.
     pub(super) spare_labels: Vec<String>,
@@ -128,6 +131,15 @@ impl ActionPlanner<'_> {
         action.leaf.timeout = rule.timeout;
         action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
         let mut actions = self.plan_backends(action, rule, resolved);
+        // On a hop, the script sees the request as the backend gets it, and is apart from the plugins of a definition.
+        let namespace = &self.route.meta.key.namespace;
+        let live = mirrors::list_live(rule, resolved, |one| {
+            backend::is_h2c(self.view, namespace, &one.backend)
+        });
+        for action in actions.iter_mut().filter(|_| !live.is_empty()) {
+            action.ensure_hop();
+            action.mirrors.clone_from(&live);
+        }
         // Tyk sends a changed Host only to a forward proxy, so the gateway acts as its own proxy, in HTTP/1.1.
         for action in actions.iter_mut().filter(|_| filters.host.is_some()) {
             action.ensure_hop();
@@ -168,6 +180,15 @@ impl ActionPlanner<'_> {
                 "filters[{}].urlRewrite.hostname: the extension host-rewrite needs a port in Tyk's ports_whitelist, and \
                  spec.gateway.hopPort {CONTEXT}",
                 rule.filter_at.rewrite
+            ));
+        }
+        if let Some(mirror) = rule.filters.mirrors.first()
+            && !abilities.can_mirror()
+        {
+            return Err(format!(
+                "filters[{}].requestMirror: the extension mirrors needs enable_jsvm and a port in ports_whitelist in Tyk, and \
+                 spec.gateway.javascript and spec.gateway.hopPort {CONTEXT}",
+                mirror.index
             ));
         }
         Ok(())
@@ -273,6 +294,7 @@ impl ActionPlanner<'_> {
                 operation: one.apply_filters(&action.operation),
                 targets: weights::targets_of([(one.reference, one.found)]),
                 hops: Vec::new(),
+                mirrors: Vec::new(),
                 leaf: Leaf {
                     is_h2c: one.is_h2c == Some(true),
                     ..action.leaf.clone()

@@ -7,7 +7,12 @@ use reconcile_kit::Condition;
 use super::{grants, text, view::View};
 use crate::{
     extension::Extension,
-    objects::{HttpRoute, Key, core::ServicePort, route::BackendRef, text::is_label},
+    objects::{
+        HttpRoute, Key,
+        core::ServicePort,
+        route::{BackendRef, Mirror, Rule},
+        text::is_label,
+    },
 };
 
 /// The appProtocol of HTTP/2 without TLS.
@@ -32,22 +37,35 @@ pub(super) fn has_denied(resolved: &[Vec<Resolved>]) -> bool {
     backends.any(|backend| matches!(backend, Err(("RefNotPermitted", _))))
 }
 
-/// Resolves every backend of every rule.
+fn list_mirrors<'a>(view: &View<'_>, rule: &'a Rule) -> &'a [Mirror] {
+    match view.settings.extensions.has(Extension::Mirrors) {
+        true => &rule.filters.mirrors,
+        false => &[],
+    }
+}
+
+/// Resolves the backends of every rule, and behind them its mirrors.
 pub(super) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<Vec<Resolved>> {
-    route
-        .rules
-        .iter()
-        .map(|rule| {
-            rule.backends
-                .iter()
-                .map(|backend| resolve(view, &route.meta.key.namespace, backend))
-                .collect()
-        })
-        .collect()
+    let resolve_rule = |rule: &Rule| {
+        let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
+        let all = rule.backends.iter().chain(mirrors);
+        all.map(|backend| resolve(view, &route.meta.key.namespace, backend))
+            .collect()
+    };
+    route.rules.iter().map(resolve_rule).collect()
+}
+
+/// Returns the field path of a rule's reference, by its position among the resolved ones.
+fn locate_reference(rule: Option<&Rule>, index: usize) -> String {
+    let mirror = rule.and_then(|rule| rule.filters.mirrors.get(index.checked_sub(rule.backends.len())?));
+    match mirror {
+        Some(mirror) => format!("filters[{}].requestMirror.backendRef", mirror.index),
+        None => format!("backendRefs[{index}]"),
+    }
 }
 
 /// ResolvedRefs of a route.
-pub(super) fn condition(resolved: &[Vec<Resolved>]) -> Condition {
+pub(super) fn condition(route: &HttpRoute, resolved: &[Vec<Resolved>]) -> Condition {
     let faults = || {
         resolved.iter().enumerate().flat_map(|(rule, backends)| {
             backends
@@ -62,9 +80,12 @@ pub(super) fn condition(resolved: &[Vec<Resolved>]) -> Condition {
     else {
         return Condition::new("ResolvedRefs", true, "ResolvedRefs", "");
     };
-    let message = text::list(
-        faults().map(|(rule, index, fault)| format!("spec.rules[{rule}].backendRefs[{index}]: {}", fault.1)),
-    );
+    let message = text::list(faults().map(|(rule, index, (_, why))| {
+        format!(
+            "spec.rules[{rule}].{}: {why}",
+            locate_reference(route.rules.get(rule), index)
+        )
+    }));
     Condition::new("ResolvedRefs", false, reason, message)
 }
 

@@ -130,7 +130,12 @@ impl Choice<'_> {
     /// Returns the key of a hop for the label of its action.
     pub(super) fn name_hop(&self, label: &str, backend: Option<usize>) -> String {
         let word = backend.map_or_else(|| "hop".to_owned(), |index| format!("hop-{index}"));
-        append(&append(&self.name_match(), label), &word)
+        self.name_helper(label, &word)
+    }
+
+    /// Returns the key of an API on the hop port for the label of its action.
+    pub(super) fn name_helper(&self, label: &str, word: &str) -> String {
+        append(&append(&self.name_match(), label), word)
     }
 
     /// Builds a branch for the requests of the match that also pass `checks`.

@@ -381,5 +381,14 @@ fn supported_features_follow_extensions_and_abilities() {
         added(&all, features("all", json!({"rawHeaderNames": true}))),
         ["HTTPRouteBackendProtocolWebSocket", "HTTPRouteHostRewrite"]
     );
+    let scripted = json!({"rawHeaderNames": true, "websockets": true, "hopPort": 9100, "javascript": true});
+    assert_eq!(
+        added(&features("all", scripted), all),
+        [
+            "HTTPRouteRequestMirror",
+            "HTTPRouteRequestMultipleMirrors",
+            "HTTPRouteRequestPercentageMirror"
+        ]
+    );
     assert!(!features("all", json!({})).contains(&"HTTPRouteResponseHeaderModification"));
 }

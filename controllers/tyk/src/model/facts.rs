@@ -127,6 +127,12 @@ pub(super) struct Abilities {
     pub(super) runs_scripts: bool,
 }
 
+impl Abilities {
+    pub(super) fn can_mirror(self) -> bool {
+        self.runs_scripts && self.hop_port.is_some()
+    }
+}
+
 /// The facts that routes need about a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ListenerFacts {

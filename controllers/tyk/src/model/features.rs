@@ -14,6 +14,7 @@ pub(super) fn list_supported(
     let has = |extension| extensions.has(extension);
     let adds_headers = has(Extension::HeaderAdd) && abilities.raw_header_names;
     let (redirects, ports) = (has(Extension::RedirectPath), has(Extension::DataPlanes));
+    let mirrors = has(Extension::Mirrors) && abilities.can_mirror() && adds_headers;
     let features = [
         ("Gateway", true),
         ("GatewayAddressEmpty", has(Extension::StaticAddresses)),
@@ -51,6 +52,9 @@ pub(super) fn list_supported(
             "HTTPRouteQueryParamMatching",
             has(Extension::QueryMatch) && has(Extension::HeaderMatch),
         ),
+        ("HTTPRouteRequestMirror", mirrors),
+        ("HTTPRouteRequestMultipleMirrors", mirrors),
+        ("HTTPRouteRequestPercentageMirror", mirrors),
         ("HTTPRouteRequestTimeout", has(Extension::Timeouts)),
         ("HTTPRouteResponseHeaderModification", adds_headers),
         ("HTTPRouteSchemeRedirect", redirects),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::{
     actions::{label_slice, list_slices},
     choice::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
+    mirrors,
 };
 use crate::{
     ranked::{Branch, Forwarder, Preflights, RequestCheck},
@@ -88,6 +89,8 @@ impl<'a> Kept<'a> {
             keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
             let backends = (0..self.choice.rule.backends.len()).map(Some).chain([None]);
             keys.extend(backends.map(|backend| self.choice.name_hop(&label, backend)));
+            let words = mirrors::list_words(self.choice.rule);
+            keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
         }
         keys
     }

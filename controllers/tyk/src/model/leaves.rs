@@ -7,6 +7,7 @@ use super::{
     actions::Hop,
     choice::{ANSWER, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
     group::{GroupMember, LeafGroup},
+    mirrors::{self, MirrorHop},
     weights,
 };
 use crate::{
@@ -172,7 +173,7 @@ impl LeafPlanner<'_> {
         let host = member.choice.rule.filters.host.as_deref();
         let host = host.map_or_else(|| format!("127.0.0.1:{port}"), str::to_owned);
         let weigh = |hop: &Hop| {
-            let (_, path) = locate_hop(member, hop, frame);
+            let path = locate_hop(&name_hop(member, hop), frame);
             (hop.weight, vec![Some(format!("{host}{path}"))])
         };
         weights::targets(&member.action.hops.iter().map(weigh).collect::<Vec<_>>())
@@ -180,20 +181,35 @@ impl LeafPlanner<'_> {
 
     /// Plans the APIs on the hop port that one member needs.
     pub(super) fn plan_hops(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
-        let plan = |hop: &Hop| {
-            let (key, path) = locate_hop(member, hop, frame);
-            let role = Role::Leaf(Arc::new(hop.leaf.clone()));
-            Some(ApiPlan {
+        let Some(port) = self.hop_port else {
+            return Vec::new();
+        };
+        let plan = |key: String, operation: &OperationPlan, targets: Vec<Target>, leaf: Leaf| {
+            let entrance = Entrance::Hop(port, locate_hop(&key, frame).into());
+            ApiPlan {
                 path: member.choice.matched.path.clone(),
-                targets: hop.targets.clone(),
+                targets,
                 operations: Method::ALL
                     .into_iter()
-                    .map(|method| (method, hop.operation.clone()))
+                    .map(|method| (method, operation.clone()))
                     .collect(),
-                ..derive_plan(frame, &key, Entrance::Hop(self.hop_port?, path.into()), role)
-            })
+                ..derive_plan(frame, &key, entrance, Role::Leaf(Arc::new(leaf)))
+            }
         };
-        member.action.hops.iter().filter_map(plan).collect()
+        let name = |word: &str| member.choice.name_helper(&member.action.label, word);
+        let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, port, |word| {
+            locate_hop(&name(word), frame)
+        });
+        let own = member.action.hops.iter().map(|hop| {
+            let leaf = Leaf {
+                mirroring: source.clone(),
+                ..hop.leaf.clone()
+            };
+            plan(name_hop(member, hop), &hop.operation, hop.targets.clone(), leaf)
+        });
+        let carry =
+            |MirrorHop { word, targets, leaf }| plan(name(&word), &OperationPlan::default(), targets, leaf);
+        own.chain(carriers.into_iter().map(carry)).collect()
     }
 }
 
@@ -227,12 +243,15 @@ pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: R
     }
 }
 
-/// Returns the key and the path of a hop. A hop skips authentication, so its path depends on the credential for Tyk.
-fn locate_hop(member: &GroupMember<'_>, hop: &Hop, frame: &ApiPlan) -> (String, String) {
-    let key = member.choice.name_hop(&member.action.label, hop.backend);
-    let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &key);
+fn name_hop(member: &GroupMember<'_>, hop: &Hop) -> String {
+    member.choice.name_hop(&member.action.label, hop.backend)
+}
+
+/// Returns the path of the hop with this key. A hop skips authentication, so its path depends on the credential for Tyk.
+fn locate_hop(key: &str, frame: &ApiPlan) -> String {
+    let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), key);
     let digest = hash_fields([frame.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES);
-    (key, format!("/rw-{digest}"))
+    format!("/rw-{digest}")
 }
 
 /// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.

@@ -7,7 +7,7 @@ use reconcile_kit::Condition;
 use super::{decisions::Decisions, fronts::Offer};
 use crate::{
     objects::{Key, route::Method},
-    ranked::{Entrance, Leaf, RequestCheck, Role, Scopes, Selector},
+    ranked::{Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector},
     translate::needs::DefinitionNeeds,
     verdict::{ApiPlan, RouteVerdict},
 };
@@ -27,6 +27,7 @@ enum Limit {
     FormBodies,
     TokensInUrl,
     Streams,
+    MirroredBodies,
     SeparateKeys,
     EncodedSlash,
     AmbiguousScopes,
@@ -74,6 +75,10 @@ impl Limit {
                 "a rewrite, or conditions of this or another route, cut a URL at $secret_, $tyk_ or $kv{ (send the $ as %24)"
             }
             Self::Streams => "gRPC streams hang behind a changed hostname or beside HTTP/1.1 backends",
+            Self::MirroredBodies => {
+                "a mirrored rule reads each request whole and passes it through a script, so streams hang, and bodies above \
+                 1 MiB are not copied and may get 500 (give streams and uploads a rule without a mirror)"
+            }
             Self::SeparateKeys => &format!(
                 "the rules for {path} have several API ids, which keys need and limits count one by one (see \"API ids\" in the \
                  manual)"
@@ -169,7 +174,7 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
                 let is_second =
                     plan.base.is_some() && !places.insert((&plan.host, &plan.path, leaf.protocol));
                 add(&[(Limit::SeparateKeys, is_second)], &plan.path);
-                protocols.insert((is_hop, leaf.is_h2c));
+                protocols.extend((leaf.mirroring != Some(Mirroring::Sink)).then_some((is_hop, leaf.is_h2c)));
                 if (leaf.cors.is_some() || leaf.preflight.is_some())
                     && plan.operations.contains_key(&Method::Options)
                 {
@@ -241,7 +246,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
     ]
 }
 
-fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 5] {
+fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 6] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
     let is_scripted = leaf
         .location
@@ -264,6 +269,7 @@ fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 5] {
             skips_checks || edits_in_hop || misses_operations(plan, is_scripted),
         ),
         (Limit::FormBodies, leaf.needs_variables()),
+        (Limit::MirroredBodies, leaf.mirroring.is_some()),
         (
             Limit::TokensInUrl,
             is_rewritten || operations().any(|one| one.full_path.is_some()),

@@ -20,6 +20,7 @@ use super::{
     kept::Kept,
     leaves::{LeafPlanner, derive_plan},
     limits::RouteSize,
+    mirrors,
     parent::Parents,
     place::Place,
     rules, sharing, text,
@@ -178,6 +179,13 @@ impl<'a> Matching<'a> {
                         .len()
                         .saturating_sub(usize::from(choice.rule.filters.host.is_none()));
                     size.add_apis(more * hosts, 0, None);
+                    // By the spec, so that a mirror's Service cannot take the route over its limit by appearing.
+                    let carriers = mirrors::list_words(choice.rule).len();
+                    size.add_apis(carriers * hosts, mirrors::SCRIPT_BYTES, None);
+                    for mirror in &action.mirrors {
+                        let scripts = action.hops.len() * mirrors::SCRIPT_BYTES / action.mirrors.len();
+                        size.add_bytes((scripts + estimate(&action.operation, &mirror.targets)) * hosts);
+                    }
                 }
             }
         }

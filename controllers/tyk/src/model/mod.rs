@@ -40,6 +40,7 @@ mod listener;
 mod listener_sets;
 mod managed;
 mod matching;
+mod mirrors;
 mod neighbours;
 mod parent;
 mod place;

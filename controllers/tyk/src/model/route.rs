@@ -100,7 +100,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     Some(Draft {
         parents,
         gateways,
-        resolved: backend::condition(&resolved),
+        resolved: backend::condition(route, &resolved),
         notices: notices
             .into_iter()
             .map(|(reason, message)| Notice::warning(reason, message))

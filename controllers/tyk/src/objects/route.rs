@@ -1,9 +1,11 @@
 //! The compact form of an HTTPRoute. The submodules decode it: an unsupported field is a [`Problem`] of its rule, and never
 //! loses the route.
 
+mod backend;
 mod cors;
 mod filters;
 mod matches;
+mod mirror;
 mod needs;
 mod rule;
 mod spec;
@@ -212,6 +214,7 @@ pub struct Filters {
     pub host: Option<Box<str>>,
     pub redirect: Option<Box<Redirect>>,
     pub cors: Option<Arc<Cors>>,
+    pub mirrors: Vec<Mirror>,
 }
 
 impl Filters {
@@ -223,6 +226,17 @@ impl Filters {
             false => Arc::new(self),
         }
     }
+}
+
+/// A RequestMirror filter.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Mirror {
+    /// The index of the filter in its rule.
+    pub index: usize,
+    /// Gets the copies.
+    pub backend: BackendRef,
+    /// Numerator and denominator of the share of requests that are copied; at most 1.
+    pub share: (u32, u32),
 }
 
 /// A CORS filter. Each list may hold `*`.

@@ -35,6 +35,11 @@ pub(super) fn refuse_other_methods(extension: &mut JsonMap) -> Result<(), Refusa
     override_forbidden(extension)
 }
 
+/// Builds `upstream.proxy` for a port of the gateway itself. Only a request to a proxy can have any Host.
+pub(super) fn build_own_proxy(port: u16) -> Value {
+    json!({"enabled": true, "url": format!("http://127.0.0.1:{port}")})
+}
+
 /// Makes a header middleware set one more header, in place of any other value for the name.
 pub(super) fn set_header(transform: &mut JsonMap, name: &str, value: &str) {
     if transform.get("enabled") != Some(&Value::Bool(true)) {

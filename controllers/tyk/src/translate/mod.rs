@@ -2,7 +2,7 @@
 //!
 //! `assemble` builds an `api` from its `upstream` and `middleware` (with `rewrite` and `token_free` for paths), on top of an
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
-//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors` and `redirect`.
+//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect` and `mirror`.
 //! `needs` tells the model what a definition rules out. `stamp` adds the owner.
 
 mod api;
@@ -14,10 +14,12 @@ mod cors;
 mod edit;
 mod entrance;
 mod middleware;
+mod mirror;
 pub(crate) mod needs;
 mod redirect;
 mod rewrite;
 mod role;
+mod script;
 mod selector;
 mod spelling;
 pub mod stamp;

@@ -1,13 +1,13 @@
 //! Writes a redirect whose location depends on the request: by a script where the gateways run scripts, else by context variables.
 
-use k8s_openapi::ByteString;
 use regex_syntax::escape;
 use serde_json::{Value, json};
 
 use super::{
     api::{EXTENSION, RESPONSE_HEADERS, Refusal, object},
-    edit::{JsonMap, enable_variables, find_global, find_operation, set_header},
+    edit::{JsonMap, enable_variables, find_operation, set_header},
     rewrite::{ABSOLUTE, without_root},
+    script::add_script,
     token_free::TOKEN_FREE,
     triggers::match_variable,
 };
@@ -18,7 +18,7 @@ const SCRIPT: &str = include_str!("redirect.js");
 /// Replaces the fixed location in the document of a leaf.
 pub(super) fn apply_location(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
     if location.is_scripted {
-        return add_script(root, plan, location);
+        return redirect_by_script(root, plan, location);
     }
     let extension = object(root, EXTENSION)?;
     enable_variables(extension)?;
@@ -28,11 +28,7 @@ pub(super) fn apply_location(root: &mut JsonMap, plan: &ApiPlan, location: &Loca
     Ok(())
 }
 
-/// A plugin runs for every method. Tyk reads plugins from files only, but an API has one engine for all its scripts, so a
-/// virtual endpoint on a path that nothing matches defines it.
-fn add_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
-    let carrier = json!({"get": {"operationId": "script", "responses": {"default": {"description": ""}}}});
-    object(root, "paths")?.insert("/a^".to_owned(), carrier);
+fn redirect_by_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
     let extension = object(root, EXTENSION)?;
     let mut status = 0;
     for (method, operation) in plan.operations.iter() {
@@ -42,9 +38,6 @@ fn add_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result
             .map_or(status, |redirect| redirect.status);
         find_operation(extension, *method)?.remove("mockResponse");
     }
-    let body = json!(ByteString(SCRIPT.into()));
-    let endpoint = json!({"virtualEndpoint": {"enabled": true, "functionName": "none", "body": body}});
-    object(object(extension, "middleware")?, "operations")?.insert("script".to_owned(), endpoint);
     let (path, skip, is_whole) = match &location.path {
         None => ("", 0, false),
         Some(PathRewrite::Prefix(new)) => (without_root(new), without_root(&plan.path).len(), false),
@@ -54,12 +47,7 @@ fn add_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result
         "status": status, "scheme": location.scheme.unwrap_or_default(), "host": location.host.as_deref().unwrap_or_default(),
         "port": location.port.unwrap_or_default(), "path": path, "skip": skip, "whole": is_whole,
     });
-    let settings = find_global(extension, "pluginConfig")?;
-    settings.insert("driver".to_owned(), "otto".into());
-    settings.insert("data".to_owned(), json!({"enabled": true, "value": data}));
-    let plugins = json!([{"enabled": true, "functionName": "rw"}]);
-    object(object(extension, "middleware")?, "global")?.insert("postPlugins".to_owned(), plugins);
-    Ok(())
+    add_script(root, SCRIPT, data)
 }
 
 /// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go

@@ -8,10 +8,13 @@ use serde_json::{Value, json};
 use super::{
     api::{EXTENSION, REQUEST_HEADERS, Refusal, object},
     base, cors,
-    edit::{JsonMap, build_versioning, find_global, find_operation, refuse_other_methods, set_header},
+    edit::{
+        JsonMap, build_own_proxy, build_versioning, find_global, find_operation, refuse_other_methods,
+        set_header,
+    },
     entrance::set_entrance,
     middleware::not_found,
-    needs, redirect, selector, ways,
+    mirror, needs, redirect, selector, ways,
 };
 use crate::{
     objects::route::Method,
@@ -138,6 +141,9 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Ref
     if let Some(location) = &leaf.location {
         redirect::apply_location(root, plan, location)?;
     }
+    if let Some(step) = &leaf.mirroring {
+        mirror::apply_step(root, step)?;
+    }
     let (add, remove) = base::global(root, REQUEST_HEADERS);
     let mut edited = add.iter().chain(&remove).filter_map(base::header);
     let is_edited = edited.any(|name| name.eq_ignore_ascii_case(FORWARDED_PROTO));
@@ -155,8 +161,7 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Ref
         upstream.insert("enforceTimeout".to_owned(), limit);
     }
     if let Some(port) = leaf.hop_port {
-        let proxy = json!({"enabled": true, "url": format!("http://127.0.0.1:{port}")});
-        upstream.insert("proxy".to_owned(), proxy);
+        upstream.insert("proxy".to_owned(), build_own_proxy(port));
         upstream.insert("preserveHostHeader".to_owned(), json!({"enabled": false}));
     }
     if let Some(filter) = &leaf.cors {

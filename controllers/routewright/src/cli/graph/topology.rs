@@ -177,11 +177,7 @@ impl Topology {
             );
             self.connect(&id, &sender);
         }
-        for backend in route
-            .items("spec.rules")
-            .iter()
-            .flat_map(|rule| rule.items("backendRefs"))
-        {
+        for backend in route.backends() {
             self.connect(
                 &sender,
                 &identify(backend.text_or("kind", "Service"), backend.target(namespace)),

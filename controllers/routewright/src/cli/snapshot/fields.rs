@@ -28,6 +28,23 @@ pub trait Fields {
         self.at(path).as_array().map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the references of a route to its backends and mirrors.
+    fn backends(&self) -> Vec<&Value> {
+        let mut found = Vec::new();
+        for rule in self.items("spec.rules") {
+            let mirrors = rule
+                .items("filters")
+                .iter()
+                .map(|filter| filter.at("requestMirror.backendRef"));
+            found.extend(
+                rule.items("backendRefs")
+                    .iter()
+                    .chain(mirrors.filter(|found| !found.is_null())),
+            );
+        }
+        found
+    }
+
     /// Returns the value of an annotation, or an empty string.
     fn annotation(&self, name: &str) -> &str {
         let value = self.at("metadata.annotations").get(name);

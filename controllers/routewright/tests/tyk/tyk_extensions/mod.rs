@@ -8,6 +8,7 @@ mod filters;
 mod hostile;
 mod listeners;
 mod matching;
+mod mirrors;
 mod pages;
 mod pages_beyond_routes;
 mod platform;

@@ -2,7 +2,10 @@
 
 use gateway_api::httproutes as api;
 
-use super::{FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect, cors::read_cors, needs::Needs};
+use super::{
+    FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect, cors::read_cors, mirror::read_mirror,
+    needs::Needs,
+};
 use crate::{
     extension::Extension,
     objects::{
@@ -33,7 +36,7 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
             continue;
         };
         at.forbid_unknown(&["type", name]);
-        if seen.contains(&name) {
+        if seen.contains(&name) && name != "requestMirror" {
             at.field("type")
                 .refuse(format!("{type_} may stand once in a rule; merge the two filters"));
             continue;
@@ -45,6 +48,10 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
                 "CORS is not supported; remove the filter and set CORS in an attached TykOasApiDefinition";
             needs.record(Extension::Cors, settings, why);
         }
+        if name == "requestMirror" {
+            let why = "RequestMirror is not supported; remove the filter";
+            needs.record(Extension::Mirrors, settings, why);
+        }
         match name {
             _ if !settings.is_set() => settings.refuse(format!("must be set for {type_}")),
             "requestHeaderModifier" => filters.request_headers = read_headers(settings, true, needs),
@@ -52,6 +59,7 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
             "requestRedirect" => {
                 (filters.redirect, places.redirect) = (read_redirect(settings, needs), index)
             }
+            "requestMirror" => filters.mirrors.extend(read_mirror(settings, index)),
             "cors" => filters.cors = Some(read_cors(settings).into()),
             _ => {
                 (filters.host, filters.rewrite) = read_rewrite(settings, needs);
@@ -61,6 +69,9 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
     }
     if seen.contains(&"requestRedirect") && seen.contains(&"urlRewrite") {
         list.refuse("RequestRedirect and URLRewrite exclude each other; keep one of them");
+    }
+    if seen.contains(&"requestRedirect") && seen.contains(&"requestMirror") {
+        list.refuse("a request that is redirected cannot be mirrored; keep RequestRedirect or RequestMirror");
     }
     (filters, places)
 }
@@ -80,7 +91,7 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
         "RequestRedirect" => Some("requestRedirect"),
         "URLRewrite" => Some("urlRewrite"),
         "CORS" => Some("cors"),
-        "RequestMirror" => refuse("requestMirror", ""),
+        "RequestMirror" => Some("requestMirror"),
         "ExternalAuth" => refuse(
             "externalAuth",
             " and set authentication in an attached TykOasApiDefinition",

@@ -3,14 +3,14 @@
 use gateway_api::httproutes as api;
 
 use super::{
-    BackendRef, Filters, Match, PathRewrite, Rule, filters::read_filters, matches::read_match, needs::Needs,
+    BackendRef, Filters, Match, PathRewrite, Rule, backend::check_namespace, filters::read_filters,
+    matches::read_match, needs::Needs,
 };
 use crate::{
     extension::Extension,
     objects::{
         field::{Field, non_empty},
-        problem::Quoted,
-        text::{self, is_label},
+        text,
     },
 };
 
@@ -167,10 +167,5 @@ fn read_backend(at: Field<'_>, needs: &Needs) -> Option<BackendRef> {
         port: at.check_port(written.port),
         filters,
     };
-    // The namespace becomes part of a hostname. So does the name, but a Service with an invalid name is never found.
-    if let Some(namespace) = backend.namespace.as_deref().filter(|name| !is_label(name)) {
-        let why = format!("{} is no name of a namespace", Quoted(namespace));
-        return at.field("namespace").fail(why);
-    }
-    Some(backend)
+    check_namespace(backend, at)
 }

@@ -72,10 +72,22 @@ fn target(
     Target::Authorities(vec![format!("{name}.{namespace}.svc.{domain}:{port}")])
 }
 
+/// Lists the backends of a rule, and with extensions its mirrors.
+fn list_references<'a>(installation: &Installation<'_>, rule: &'a Value) -> Vec<&'a Value> {
+    let filters = list(rule, "/filters")
+        .iter()
+        .filter(|_| installation.tyk.extensions);
+    let mirrors = filters.map(|filter| at(filter, "/requestMirror/backendRef"));
+    let all = list(rule, "/backendRefs")
+        .iter()
+        .chain(mirrors.filter(|found| !found.is_null()));
+    all.collect()
+}
+
 /// Whether a reference of the route lacks its grant.
 pub(super) fn has_denied(world: &World<'_>, installation: &Installation<'_>, route: Object<'_>) -> bool {
     let rules = list(route.spec(), "/rules").iter();
-    let mut references = rules.flat_map(|rule| list(rule, "/backendRefs"));
+    let mut references = rules.flat_map(|rule| list_references(installation, rule));
     references.any(|one| {
         matches!(
             target(world, installation, route, one),
@@ -131,7 +143,7 @@ pub(super) fn resolved_refs(
         .flat_map(|rule| rule.backends.iter().map(std::ptr::from_ref))
         .collect();
     for rule in list(route.spec(), "/rules") {
-        for reference in list(rule, "/backendRefs") {
+        for reference in list_references(installation, rule) {
             let counts = kept.contains(&std::ptr::from_ref(reference)) && weight(reference) > 0;
             match target(world, installation, route, reference) {
                 Target::Authorities(_) => {}

@@ -1,0 +1,19 @@
+// Sends a copy to its sink. The script goes on after the source has stopped waiting.
+var rw = {
+  DoProcessRequest: function (request) {
+    var copy = JSON.parse(b64dec(request.Body));
+    var headers = {};
+    Object.keys(copy.headers).forEach(function (name) {
+      // A name in lower case holds an added value.
+      var key = name.toLowerCase().replace(/(^|-)[a-z]/g, function (start) { return start.toUpperCase(); });
+      var values = (key in headers ? [headers[key]] : []).concat(copy.headers[name]);
+      headers[key] = values.join(key === "Cookie" ? "; " : ",");
+    });
+    var host = /^(\[[0-9a-f:.]+\]|[\w.-]+)(:\d+)?$/i.test(headers.Host) ? headers.Host : "unknown.invalid";
+    delete headers.Expect;
+    // The URL begins with the path of the source.
+    var url = copy.url.replace(/^(?:[a-z]+:\/\/[^\/?]*)?\/[^\/?]*/, "");
+    TykMakeHttpRequest(JSON.stringify({Method: copy.method, Domain: "http://" + host, Resource: copy.sink + url, Headers: headers, Body: copy.body}));
+    return JSON.stringify({Request: {URL: "/", IgnoreBody: true, ReturnOverrides: {ResponseCode: 200, ResponseBody: " "}}});
+  }
+};

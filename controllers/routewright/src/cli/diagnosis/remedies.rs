@@ -37,6 +37,8 @@ const NAMESPACES: &str = "Let the operator's ServiceAccount list and watch names
 const FIELD: &str = "Correct the field that the message names.";
 const LISTENERS: &str = "Correct the listeners that are not valid.";
 const CLASS: &str = "Repair the OperatorContext of the GatewayClass, or ask the owner of the class to.";
+const HUNG_POD: &str =
+    "Read the log of the Pod that the message names, or delete that Pod. Routewright retries.";
 const RESUME: &str = r#"{"metadata":{"annotations":{"routewright.dev/reconcile":null}}}"#;
 const RETAIN: &str = r#"{"spec":{"deletionPolicy":"Retain"}}"#;
 
@@ -197,12 +199,14 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("BaseDocumentInvalid", "", Plain, "Correct the document of the attached TykOasApiDefinition, as the message says."),
     ("AttachmentConflict", "", Plain, "Remove the setting that the message names from the route or from the attached TykOasApiDefinition."),
     ("DataPlaneShared", "", Edit, "Keep only one of the two Gateways in parentRefs, or give the Gateways different tags."),
+    ("TranslationFailed", "no answer within", Plain, HUNG_POD),
     ("TranslationFailed", "check the credential", Plain, "Put the gateway's secret, or a Dashboard user's API key, into TYK_AUTH (or spec.env.auth) of the OperatorContext."),
     ("TranslationFailed", "TYK_URL", Plain, "Correct TYK_URL and TYK_MODE (or spec.env) of the OperatorContext."),
     ("TranslationFailed", "OperatorContext", Plain, "Start Tyk, or correct TYK_URL (or spec.env.url) of the OperatorContext. Routewright retries."),
     ("TranslationFailed", "", Plain, "Remove the cause of Tyk's refusal, which the message quotes. Routewright retries."),
     ("InvalidKind", "", Edit, "Point backendRefs at a Service with a port. The Service must not be an ExternalName."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the backend's namespace, or ask its owner to."),
+    ("BackendNotFound", "requestMirror", Edit, "Create the Service, or correct the reference that the message names. A rule is served without its missing mirror."),
     ("BackendNotFound", "", Edit, "Create the Service, or correct its name and port in backendRefs."),
     ("UnsupportedProtocol", "", Plain, "Set appProtocol of the Service's port to http, or remove it."),
 ];
@@ -220,6 +224,7 @@ const DEFINITION_STEPS: &[StepRow] = &[
 #[rustfmt::skip]
 const EVENT_STEPS: &[StepRow] = &[
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
+    ("DeletionFailed", "no answer within", Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
@@ -328,6 +333,16 @@ mod tests {
                 .collect()
         })
         .collect()
+    }
+
+    #[test]
+    fn a_hanging_pod_and_a_missing_mirror_have_steps_of_their_own() {
+        let step = |table, reason, message| find_row(table, reason, message).unwrap().3;
+        let hung = "Tyk of OperatorContext tyk/tyk: Pod tyk-2 at 10.0.0.2:9696: no answer within 5s";
+        assert_eq!(step("HTTPRoute", "TranslationFailed", hung), HUNG_POD);
+        assert_eq!(step(EVENT, "DeletionFailed", hung), HUNG_POD);
+        let missing = "spec.rules[0].filters[0].requestMirror.backendRef: Service a/b does not exist";
+        assert!(step("HTTPRoute", "BackendNotFound", missing).contains("mirror"));
     }
 
     #[test]

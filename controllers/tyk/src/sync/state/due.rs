@@ -118,10 +118,8 @@ impl SyncState {
         now: Instant,
         due: &mut Due,
     ) -> BTreeSet<Arc<str>> {
-        let mut named: BTreeSet<Arc<str>> = BTreeSet::new();
         for api in &job.apis {
             let id = intern_id(&api.id);
-            named.insert(Arc::clone(&id));
             let old = self.documents.get(&id);
             let nonce = old.map_or(0, |old| old.nonce);
             let document = document::render(api, &job.owner, &self.here, nonce);
@@ -189,7 +187,7 @@ impl SyncState {
             }
             due.writes.push(write);
         }
-        named
+        job.apis.iter().map(|api| intern_id(&api.id)).collect()
     }
 
     /// Returns the ids that the job may ask to remove.

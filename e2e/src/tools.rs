@@ -217,7 +217,7 @@ impl Part {
         match self {
             Part::Kubernetes => 8,
             Part::Garage | Part::EnvoyGateway => 6,
-            Part::Containerd | Part::Contour => 3,
+            Part::Containerd | Part::Contour | Part::Helm => 3,
             Part::Etcd | Part::CoreDns => 2,
             _ => 1,
         }
@@ -328,10 +328,6 @@ impl Part {
             Part::Pause => vec![Step::Cc {
                 source: "pause.c",
                 output: "pause",
-            }],
-            Part::Helm if prebuilt::IS_SUPPORTED => vec![Step::Prebuilt {
-                package: prebuilt::HELM_4,
-                program: "helm",
             }],
             Part::Actionlint if prebuilt::IS_SUPPORTED => vec![Step::Prebuilt {
                 package: prebuilt::ACTIONLINT,

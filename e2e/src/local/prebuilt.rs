@@ -68,12 +68,7 @@ pub(crate) const ACTIONLINT: Package = pin(
     "actionlint=1.7.12=h8bc977c_0",
     "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209",
 );
-/// The Helm of the scenarios.
-pub(crate) const HELM_4: Package = pin(
-    "kubernetes-helm=4.2.0=h519d9b9_0",
-    "3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b",
-);
-/// Helm 3.
+/// Helm 3. The scenarios build Helm 4.
 pub const HELM_3: Package = pin(
     "kubernetes-helm=3.19.0=h519d9b9_0",
     "fe3c66055645592d83f85603ad03392cb1df5fa205786f6b3dd5e8548009a899",

@@ -225,6 +225,20 @@ async fn an_empty_pod_does_not_end_the_wait_for_a_restore() {
     assert_eq!(list_routes(&pods[1]), [id(1), id(2)]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_this_process_filled_does_not_end_the_wait_for_a_restore() {
+    let pods = start_pods(2);
+    Process::start(&pods, &READY, &[1, 2], false).stop().await;
+    // given an empty Pod that takes a route, but fails the answer, so that the route is found there afterwards
+    pods[0].handle().lose_files();
+    let fault = Fault::on("POST", "/tyk/apis").status_after(503, "busy");
+    pods[0].handle().inject(fault);
+    let _process = Process::start(&pods, &READY, &[1], false);
+    sleep(seconds(120)).await;
+    assert_eq!(list_routes(&pods[0]), [id(1)]);
+    assert_eq!(list_routes(&pods[1]), [id(1), id(2)]);
+}
+
 /// Starts a ready Pod and a new one, with 100 routes.
 fn start_fill() -> (Vec<Running>, Process) {
     let (pods, routes) = (start_pods(2), Vec::from_iter(0..100));

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Batch, GUARD_ID,
+    Batch,
+    marker::is_guard,
     order::Going,
     read::{Occupant, SummaryResult},
 };
@@ -207,8 +208,8 @@ impl Batch<'_> {
             write.lost = true;
             return Some(write);
         }
-        if *write.id != *GUARD_ID {
-            self.shared.state().fill.record_inherited();
+        if !is_guard(&write) {
+            self.shared.state().record_current(&write.id);
         }
         self.record_served(&write, document);
         None

@@ -16,6 +16,10 @@ use crate::{
 pub(in crate::sync) const GUARD_ID: &str = "routewright-not-ready";
 pub(in crate::sync) const MARKER_ID: &str = "routewright-ready";
 
+pub(super) fn is_guard(write: &Write) -> bool {
+    *write.id == *GUARD_ID
+}
+
 fn lost_error() -> TykError {
     TykError::new(TykErrorClass::Failing, "the Pod of Tyk has lost its APIs")
 }

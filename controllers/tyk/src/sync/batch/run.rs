@@ -6,7 +6,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Batch, GUARD_ID, order, remove::SentRemoval};
+use super::{Batch, marker::is_guard, order, remove::SentRemoval};
 use crate::{
     client::{TykClient, TykError, TykErrorClass},
     sync::{
@@ -165,12 +165,12 @@ impl Batch<'_> {
             certificates.extend(due.certificates.into_iter().map(|certificate| (job, certificate)));
         }
         // No reload may come before the guard, and an unloaded file of that id is a guard too.
-        for guard in writes.iter_mut().filter(|write| *write.id == *GUARD_ID) {
+        for guard in writes.iter_mut().filter(|write| is_guard(write)) {
             guard.lacking = true;
         }
         // The last write or deletion of an earlier process may not be loaded, and no read would show that.
         let needs_current = removals.iter().any(|removal| self.depends_on_version(removal))
-            || writes.iter().any(|write| !write.known && *write.id != *GUARD_ID);
+            || writes.iter().any(|write| !write.known && !is_guard(write));
         if needs_current
             && self.is_dirty
             && let Err(error) = self.reload().await

@@ -38,6 +38,9 @@ impl Batch<'_> {
                 .documents
                 .find_holder(self.mode, id, place, |other| going.contains(other));
             let Some((holder, theirs)) = held else {
+                if !write.exists {
+                    state.documents.record_creation(id);
+                }
                 free.push(write);
                 continue;
             };

@@ -81,6 +81,8 @@ pub(crate) struct DocumentRecord {
     pub(crate) nonce: u32,
     /// How often this version has drifted.
     edits: u8,
+    /// This process has sent the document while Tyk lacked it.
+    pub(crate) was_created: bool,
     pub(crate) state: DocumentState,
     /// Changes with the state, so that the answer to an older check is ignored.
     pub(crate) version: u64,
@@ -98,6 +100,7 @@ impl DocumentRecord {
             missed: None,
             nonce: 0,
             edits: 0,
+            was_created: false,
             state,
             version: 0,
         }
@@ -217,6 +220,7 @@ impl Documents {
             edits: old
                 .filter(|old| old.hash == wanted.hash)
                 .map_or(0, |old| old.edits),
+            was_created: old.is_some_and(|old| old.was_created),
             version: self.version,
             ..DocumentRecord::unread(Arc::clone(owner), state)
         };
@@ -262,6 +266,12 @@ impl Documents {
             }
         }
         self.set_state(id, state);
+    }
+
+    pub(crate) fn record_creation(&mut self, id: &str) {
+        if let Some(record) = self.records.get_mut(id) {
+            record.was_created = true;
+        }
     }
 
     pub(crate) fn record_dropped(&mut self, id: &str, field: &str, again: Instant) {

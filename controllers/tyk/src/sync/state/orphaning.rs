@@ -72,6 +72,13 @@ impl SyncState {
         }
     }
 
+    /// Records that Tyk already has the wanted version of a document.
+    pub(crate) fn record_current(&mut self, id: &str) {
+        if self.documents.get(id).is_some_and(|record| !record.was_created) {
+            self.fill.record_inherited();
+        }
+    }
+
     /// Whether an earlier process filled this Tyk, and the sweep did not find this id there.
     pub(crate) fn proves_removal(&self, id: &str) -> bool {
         self.fill.has_inherited() && self.sweep.is_done() && self.documents.get(id).is_none()

@@ -151,7 +151,7 @@ fn walk_parent<'a>(chain: &mut Chain<'a>, route: &'a Value, reference: &'a Value
 /// Gives a missing grant its command, and points an edit of a generated route at the bucket.
 fn adapt_remedy(mut link: Link, route: &Value) -> Link {
     if link.reason == "RefNotPermitted" {
-        let command = build_reference_grant(&link, route, "Service", list_backends(route));
+        let command = build_reference_grant(&link, route, "Service", route.backends().into_iter());
         return link.with_command(command);
     }
     let mut owners = route.items("metadata.ownerReferences").iter();

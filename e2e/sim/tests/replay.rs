@@ -92,7 +92,7 @@ fn histories_with_fleets_break_no_rule() {
 /// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
 /// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose
 /// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
-/// that miss a removal, also under an earlier leader.
+/// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen.
 #[test]
 fn histories_that_once_broke_a_rule_pass() {
     let early = [676_u64, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
@@ -112,6 +112,7 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_000_649,
         3_000_000_686,
         3_000_000_756,
+        3_000_000_923,
         3_000_001_068,
         3_000_001_314,
         3_000_001_321,

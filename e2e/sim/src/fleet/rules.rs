@@ -62,6 +62,10 @@ impl RouteLog {
         let names: BTreeSet<String> = self.0.keys().chain(live.keys()).cloned().collect();
         for name in names {
             let route = live.get(&name);
+            // No operator has written anything for a route without its finalizer, so the last promise of that name holds.
+            if route.is_some_and(|route| route["metadata"]["finalizers"][0].is_null()) {
+                continue;
+            }
             let staying = route.filter(|route| route["metadata"]["deletionTimestamp"].is_null());
             let revision = staying
                 .map(|route| format!("{} {}", route["metadata"]["uid"], route["metadata"]["generation"]));

@@ -197,6 +197,50 @@ async fn a_slow_reload_is_no_hang() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_pod_that_answers_slowly_is_behind_until_it_has_the_change() {
+    let pods = start_pods(2);
+    let process = Process::start(&pods, &READY, &[], false);
+    sleep(seconds(20)).await;
+    let states = || match process.fleets.report(&process.connection) {
+        FleetReport::Replicas(_, states) => Vec::from_iter(states.into_iter().map(|(state, _)| state)),
+        other => panic!("{other:?}"),
+    };
+    let slow = Fault::on("GET", "/tyk/reload").always().slow(seconds(25));
+    pods[1].handle().inject(slow);
+    tokio::join!(process.submit(route(1)), async {
+        sleep(seconds(8)).await;
+        assert_eq!(states(), [ReplicaState::InSync, ReplicaState::InSync]);
+        sleep(seconds(8)).await;
+        assert_eq!(states(), [ReplicaState::InSync, ReplicaState::Behind]);
+    });
+    sleep(seconds(1)).await;
+    assert_eq!(states(), [ReplicaState::InSync, ReplicaState::InSync]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_arrives_after_a_newer_one_is_undone_once_it_is_loaded() {
+    let (pods, routes) = (start_pods(2), Vec::from_iter(1..30));
+    let process = Process::start(&pods, &READY, &routes, false);
+    sleep(seconds(20)).await;
+    // given a write that one Pod does not answer, and a newer version that both serve
+    let slow = pods[1].handle();
+    for method in ["POST", "PUT"] {
+        slow.inject(Fault::on(method, "/tyk/apis").always().hang());
+    }
+    process.submit(job("r1", vec![version(1, "/p1", 5)])).await;
+    let late = pods[0].handle().files()[&id(1)].clone();
+    slow.clear_faults();
+    sleep(seconds(90)).await;
+    assert!(process.submit(route(1)).await.is_clean());
+    let wanted = slow.loaded()[&id(1)].clone();
+    // when that write arrives, and the reload for another route loads it
+    assert!(slow.edit(&id(1), |document| *document = late));
+    process.submit(job("r2", vec![version(2, "/p2", 2)])).await;
+    sleep(seconds(5)).await;
+    assert_eq!(slow.loaded()[&id(1)], wanted);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_removes_at_once_what_only_one_pod_still_serves() {
     for has_marker in [false, true] {
         // given a deleted route 2 that one Pod still serves, and a route 3 that a restore has not brought back yet

@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::{
     backlog::Backlog,
+    lag::LagToken,
     marker::{MarkerPart, is_route},
     roster::{Replica, Standing},
 };
@@ -113,6 +114,7 @@ pub(super) struct Member {
     joined_at: Instant,
     wants_marker: bool,
     pub(super) pool: ActorPool,
+    pub(super) lag: LagToken,
     shared: Arc<Shared>,
     standing: watch::Sender<Standing>,
     /// Lock this before the actor's state, never after.
@@ -159,6 +161,7 @@ impl Member {
             joined_at: now,
             wants_marker,
             pool,
+            lag: LagToken::default(),
             shared,
             standing: watch::Sender::new(standing),
             progress: Mutex::new(progress),
@@ -248,6 +251,7 @@ impl Member {
             progress.has_routes && backlog.is_empty() && progress.has_marker == self.wants_marker;
         match self.health() {
             Some(Err(error)) => Some(ReplicaState::Unreachable(error.message)),
+            _ if self.lag.is_held() => Some(ReplicaState::Behind),
             Some(Ok(())) if is_complete => Some(ReplicaState::InSync),
             _ if self.arrival != Arrival::Newcomer && !backlog.has_trouble() => None,
             _ => Some(ReplicaState::Behind),

@@ -24,11 +24,13 @@ use crate::{
 mod backlog;
 mod dial;
 mod kept;
+mod lag;
 mod marker;
 mod member;
 mod roster;
 mod supervisor;
 
+use lag::LagWatch;
 pub use marker::{MARKER_HOST, MARKER_PATH};
 use member::Member;
 pub use roster::{Discovery, Replica, Roster, Standing, find_service, list_replicas};
@@ -154,6 +156,7 @@ impl Fleets {
         let best = members.iter().map(|member| member.standing()).min();
         // Without an index nothing would catch a member up later.
         let is_last_chance = self.seams.actors.routes.get().is_none();
+        let lag = LagWatch::new(members.iter().map(|member| &member.lag), &fleet.wake);
         let answers = members.iter().map(async |member| {
             let standing = member.standing();
             let counts = Some(standing) == best || (is_last_chance && standing < Standing::Leaving);
@@ -163,10 +166,14 @@ impl Fleets {
                 member.send(connection, job);
                 None
             };
-            fleet.wake.notify_one();
+            lag.record_end(&member.lag, done.as_ref().is_some_and(Done::is_clean));
             done.filter(|_| counts)
         });
-        let answers: Vec<Done> = join_all(answers).await.into_iter().flatten().collect();
+        let answers: Vec<Done> = tokio::select! {
+            biased;
+            answers = join_all(answers) => answers.into_iter().flatten().collect(),
+            never = lag.run() => match never {},
+        };
         // While no member is ready, a Pod that has not started yet says nothing about the route.
         let is_enough = best != Some(Standing::Ready) && !is_last_chance;
         let clean = answers.iter().find(|done| is_enough && done.is_clean()).cloned();

@@ -169,6 +169,7 @@ impl Batch<'_> {
         let began = Instant::now();
         self.session.reload(self.witness.take().as_ref()).await?;
         self.shared.record_reload(began.elapsed());
+        self.shared.state().check_unanswered(Instant::now());
         (self.wrote, self.loaded, self.is_dirty) = (false, true, false);
         Ok(())
     }

@@ -87,6 +87,10 @@ impl Batch<'_> {
                 }
                 Err(error) => {
                     self.record_possible_write(&error);
+                    if self.mode == Mode::OpenSource && error.class == TykErrorClass::Unreachable {
+                        let mut state = self.shared.state();
+                        state.schedule.record_unanswered(&write.id, Instant::now());
+                    }
                     self.fail_write(&write, error);
                 }
             }

@@ -146,6 +146,13 @@ impl SyncState {
         }
     }
 
+    /// Checks the documents that a reload may have turned back: a write that timed out can arrive after a newer one.
+    pub(super) fn check_unanswered(&mut self, now: Instant) {
+        for id in self.schedule.list_unanswered(now) {
+            self.schedule_check(Check::Api(id), now);
+        }
+    }
+
     /// Records that a batch found the wanted version in Tyk.
     pub(super) fn record_served(
         &mut self,

@@ -1,14 +1,17 @@
 //! The times of the drift checks of documents and certificates. `checker` sends the requests.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
+    time::Duration,
 };
 
 use tokio::time::Instant;
 
 /// After this many consecutive missing documents, assume that Tyk lost them all.
 const MISSES_MEAN_LOSS: u32 = 3;
+/// For this long, a write without an answer is expected to reach Tyk after all. TCP gives up after about 15 minutes.
+const LATE_WRITE: Duration = Duration::from_secs(20 * 60);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Check {
@@ -20,6 +23,8 @@ pub(crate) enum Check {
 pub(crate) struct CheckSchedule {
     checks: BTreeSet<(Instant, Check)>,
     api_times: HashMap<Arc<str>, Instant>,
+    /// The ids of writes without an answer, and the time of the last one.
+    unanswered: BTreeMap<Arc<str>, Instant>,
     /// A trusted job added a check that the actor's timer does not cover yet.
     needs_wake: bool,
     consecutive_misses: u32,
@@ -40,6 +45,16 @@ impl CheckSchedule {
     pub(super) fn insert_trusted(&mut self, check: Check, now: Instant) {
         self.insert(check, now);
         self.needs_wake = true;
+    }
+
+    pub(crate) fn record_unanswered(&mut self, id: &Arc<str>, now: Instant) {
+        self.unanswered.insert(Arc::clone(id), now);
+    }
+
+    /// Lists the ids whose documents a late write may have replaced.
+    pub(super) fn list_unanswered(&mut self, now: Instant) -> Vec<Arc<str>> {
+        self.unanswered.retain(|_, at| now < *at + LATE_WRITE);
+        self.unanswered.keys().cloned().collect()
     }
 
     pub(crate) fn take_needs_wake(&mut self) -> bool {
@@ -112,7 +127,7 @@ mod tests {
     fn an_api_has_one_check_which_only_a_canary_takes_early() {
         let (mut schedule, now, check) = (CheckSchedule::default(), Instant::now(), Check::Api("a".into()));
         schedule.insert(check.clone(), now);
-        schedule.insert(check.clone(), now + std::time::Duration::from_secs(1));
+        schedule.insert(check.clone(), now + Duration::from_secs(1));
         assert_eq!(schedule.take_due(now, false), None);
         assert_eq!(schedule.take_due(now, true), Some(check));
         assert_eq!(schedule.next_at(now), None);

@@ -172,7 +172,7 @@ to each Tyk, under the url of its OperatorContext: run it where that name resolv
 everything back.
 
 Exit codes:
-  0  nothing of it is left; it may be run again at any time
+  0  nothing that the objects record is left; it may be run again at any time
   1  an API is left in Tyk, or the API server refused something; standard error names each; or no uninstall is under way
      (--unless-deployed, --helm-release) or you answered no, and nothing was changed
   2  wrong usage, a kubeconfig that cannot be used, or the terminal gave no answer

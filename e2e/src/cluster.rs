@@ -569,7 +569,7 @@ impl Cluster {
     /// When the module cannot be had or the API server refuses.
     pub async fn gateway_crds(&self, channel: &str) -> Result<()> {
         self.once(&format!("Gateway API CRDs {channel}"), async {
-            let module = self.tools.go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
+            let module = self.tools.go_module("kubernetes", "sigs.k8s.io/gateway-api")?;
             for file in yaml_files(&module.join("config/crd").join(channel))? {
                 if file.file_name().is_some_and(|n| n != "kustomization.yaml") {
                     self.apply(&fs::read_to_string(&file).at("read", &file)?)?;

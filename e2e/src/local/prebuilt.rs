@@ -201,7 +201,7 @@ impl Prebuilt {
                 ["mod", "download", "-modcacherw", &module],
             );
             say(format!("fetching the CRDs of Gateway API {GATEWAY_API}"));
-            command.current_dir(repository().join("e2e/tools/gateway-api"));
+            command.current_dir(repository().join("e2e/tools/kubernetes"));
             command
                 .env("GOMODCACHE", folder)
                 .env("GOWORK", "off")

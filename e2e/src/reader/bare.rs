@@ -177,7 +177,7 @@ pub async fn follow(cluster: &'static Cluster, steps: &[Step]) -> Result<Vec<Fin
 fn replace_downloads(cluster: &Cluster, mut script: String) -> Result<String> {
     let tools = cluster.tools();
     let contour = tools.go_module("contour", "github.com/projectcontour/contour")?;
-    let gateway_api = tools.go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
+    let gateway_api = tools.go_module("kubernetes", "sigs.k8s.io/gateway-api")?;
     let tyk_chart = tyk_chart::find().unwrap_or_else(|| repository().join("e2e/charts/tyk-oss"));
     for (download, copy) in [
         (CONTOUR_URL, contour),

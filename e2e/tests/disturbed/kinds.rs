@@ -18,7 +18,7 @@ fn route_crd(s: &Scenario) -> Result<Value> {
     let module = s
         .cluster
         .tools()
-        .go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
+        .go_module("kubernetes", "sigs.k8s.io/gateway-api")?;
     let folder = module.join("config/crd/standard");
     let path = fs::read_dir(folder)
         .unwrap()

@@ -31,6 +31,16 @@ const SHARDS: [(&str, &[&[&str]]); 2] = [
 /// The exposure scenarios that need no Pod. A full run repeats these modules on each prebuilt Kubernetes, with Traefik.
 const MATRIX: (&str, &[&str]) = ("contract", &["foreign", "hostile", "requests", "rights", "rows"]);
 
+/// These start first while no run has measured them. One that starts late would keep its lane busy after the others have ended.
+const LONG: [&str; 6] = [
+    "routewright/garage_real",
+    "routewright/tyk",
+    "e2e/tyk_fleet",
+    "e2e/samples",
+    "e2e/restore",
+    "e2e/tyk",
+];
+
 /// The settings for running the programs of a tier.
 pub(crate) struct Lanes<'a> {
     /// Programs at once.
@@ -161,8 +171,11 @@ impl<'a> Lanes<'a> {
             }
             jobs.push(job(program.label(), rest));
         }
-        let seconds = |job: &Job<'_>| durations.get(&job.name).copied().unwrap_or(u64::MAX);
-        jobs.sort_by(|a, b| seconds(b).cmp(&seconds(a)).then_with(|| a.name.cmp(&b.name)));
+        let rank = |job: &Job<'_>| {
+            let seconds = durations.get(&job.name).copied().unwrap_or(u64::MAX);
+            (seconds, LONG.contains(&job.name.as_str()))
+        };
+        jobs.sort_by(|a, b| rank(b).cmp(&rank(a)).then_with(|| a.name.cmp(&b.name)));
         jobs
     }
 
@@ -235,6 +248,10 @@ mod tests {
         assert_eq!(
             list(2, &[], &["a", "b", "c"], &durations),
             ["e2e/c: ", "e2e/b: ", "e2e/a: "]
+        );
+        assert_eq!(
+            list(2, &[], &["c", "tyk_fleet"], &durations),
+            ["e2e/tyk_fleet: ", "e2e/c: "]
         );
     }
 

@@ -219,25 +219,26 @@ async fn a_pod_that_answers_slowly_is_behind_until_it_has_the_change() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_arrives_after_a_newer_one_is_undone_once_it_is_loaded() {
-    let (pods, routes) = (start_pods(2), Vec::from_iter(1..30));
-    let process = Process::start(&pods, &READY, &routes, false);
-    sleep(seconds(20)).await;
-    // given a write that one Pod does not answer, and a newer version that both serve
-    let slow = pods[1].handle();
-    for method in ["POST", "PUT"] {
-        slow.inject(Fault::on(method, "/tyk/apis").always().hang());
+    // The client repeats a write itself, so one lost attempt ends in a success.
+    for lost_attempts in [1, 100] {
+        let (pods, routes) = (start_pods(2), Vec::from_iter(1..30));
+        let process = Process::start(&pods, &READY, &routes, false);
+        sleep(seconds(20)).await;
+        // given a write that one Pod does not answer, and a newer version that both serve
+        let slow = pods[1].handle();
+        slow.inject(Fault::on("POST", "/tyk/apis").times(lost_attempts).hang());
+        process.submit(job("r1", vec![version(1, "/p1", 5)])).await;
+        let late = pods[0].handle().files()[&id(1)].clone();
+        slow.clear_faults();
+        sleep(seconds(90)).await;
+        assert!(process.submit(route(1)).await.is_clean());
+        let wanted = slow.loaded()[&id(1)].clone();
+        // when that write arrives, and the reload for another route loads it
+        assert!(slow.edit(&id(1), |document| *document = late));
+        process.submit(job("r2", vec![version(2, "/p2", 2)])).await;
+        sleep(seconds(5)).await;
+        assert_eq!(slow.loaded()[&id(1)], wanted, "{lost_attempts}");
     }
-    process.submit(job("r1", vec![version(1, "/p1", 5)])).await;
-    let late = pods[0].handle().files()[&id(1)].clone();
-    slow.clear_faults();
-    sleep(seconds(90)).await;
-    assert!(process.submit(route(1)).await.is_clean());
-    let wanted = slow.loaded()[&id(1)].clone();
-    // when that write arrives, and the reload for another route loads it
-    assert!(slow.edit(&id(1), |document| *document = late));
-    process.submit(job("r2", vec![version(2, "/p2", 2)])).await;
-    sleep(seconds(5)).await;
-    assert_eq!(slow.loaded()[&id(1)], wanted);
 }
 
 #[tokio::test(start_paused = true)]

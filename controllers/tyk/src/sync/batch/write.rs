@@ -22,6 +22,8 @@ use crate::{
 
 /// First and longest wait before a document that Tyk renamed is written again.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(600));
+/// A write that succeeds after this long may have had an earlier attempt that timed out in the client.
+const SLOW_WRITE: Duration = Duration::from_secs(5);
 
 impl Batch<'_> {
     /// Sends the writes whose host and path are free, and returns those that Tyk accepted.
@@ -63,7 +65,13 @@ impl Batch<'_> {
                 let put = self
                     .session
                     .call(|api| async move { api.write_document(id, document, exists).await });
+                let began = Instant::now();
                 let answer = put.await;
+                let is_cut = matches!(&answer, Err(error) if error.class == TykErrorClass::Unreachable);
+                if self.mode == Mode::OpenSource && (is_cut || began.elapsed() >= SLOW_WRITE) {
+                    let mut state = self.shared.state();
+                    state.schedule.record_unanswered(&write.id, Instant::now());
+                }
                 (write, answer)
             })
             .buffer_unordered(self.settings.parallel)
@@ -87,10 +95,6 @@ impl Batch<'_> {
                 }
                 Err(error) => {
                     self.record_possible_write(&error);
-                    if self.mode == Mode::OpenSource && error.class == TykErrorClass::Unreachable {
-                        let mut state = self.shared.state();
-                        state.schedule.record_unanswered(&write.id, Instant::now());
-                    }
                     self.fail_write(&write, error);
                 }
             }

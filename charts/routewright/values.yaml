@@ -34,6 +34,7 @@ tyk:
   # GatewayClasses with another `spec.controllerName` are left alone.
   controllerName: routewright.dev/tyk
   # Features of Gateway API on Tyk that are off by default: `[all]`, or names such as `[exact-path, data-planes]`.
+  # `all` leaves out `grpc-routes`, `backend-tls` and `session-persistence`: add them by name.
   extensions: []
   # Name of this cluster in the owner of every API in Tyk. The uid of the namespace kube-system when empty. Do not change it
   # later: the operator ignores APIs written under another name.

@@ -39,6 +39,10 @@ fn build_schema() -> Value {
                 "description": "Tyk runs scripts: those of redirects, and those of TykOasApiDefinitions. True when left out.",
                 "type": "boolean",
             },
+            "caConfigMapName": text(
+                "ConfigMap in each Gateway's namespace with PEM files of CAs that Tyk trusts for backends, beside the system's. \
+                 Tyk reads it when a Pod starts."
+            ),
             "env": {
                 "description": "Further variables of Tyk's container, as in a Pod.",
                 "type": "array", "maxItems": 256,

@@ -97,6 +97,9 @@ pub struct GatewaySettings {
 fn add_gateway_fields(schema: &mut schemars::Schema) {
     let switch = |description: &str| serde_json::json!({"description": description, "type": "boolean", "nullable": true});
     let javascript = "The gateways set `enable_jsvm`. With any extension, redirects then keep path and query as they were sent.";
+    let http2 =
+        "The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`. GRPCRoutes need both.";
+    let no_default = "The gateways set neither `http_server_options.certificates` nor `ssl_certificates`. Client certificates need that.";
     let marker = "Each Pod of an open-source gateway answers `GET /routewright-ready` for the host `routewright_ready` with 200 once it has all routes. Use that as its readiness probe.";
     let service = serde_json::json!({
         "description": "The Service of the gateways' control API, if the URL does not name it. Each of its Pods is kept in sync.",
@@ -109,6 +112,8 @@ fn add_gateway_fields(schema: &mut schemars::Schema) {
         .and_then(|fields| fields.as_object_mut())
     {
         fields.insert("javascript".to_owned(), switch(javascript));
+        fields.insert("http2".to_owned(), switch(http2));
+        fields.insert("noDefaultCertificate".to_owned(), switch(no_default));
         fields.insert("readinessMarker".to_owned(), switch(marker));
         fields.insert("controlServiceRef".to_owned(), service);
     }

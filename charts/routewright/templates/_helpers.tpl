@@ -460,6 +460,22 @@ spec:
   resources: [listenersets/status]
   verbs: [patch]
 {{- end }}
+{{- if has "grpc-routes" .Values.tyk.extensions }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [grpcroutes]
+  verbs: [list, watch, patch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [grpcroutes/status]
+  verbs: [patch]
+{{- end }}
+{{- if has "backend-tls" .Values.tyk.extensions }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [backendtlspolicies]
+  verbs: [list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [backendtlspolicies/status]
+  verbs: [patch]
+{{- end }}
 {{- if .Values.tyk.managed.enabled }}
 # The objects of managed data planes. `get` finds the owner of a foreign object that has the name of one.
 - apiGroups: [""]

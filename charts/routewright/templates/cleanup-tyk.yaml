@@ -37,15 +37,16 @@ metadata:
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 rules:
+# GRPCRoutes and policies keep their traces when their extension is disabled.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, httproutes]
+  resources: [gatewayclasses, httproutes, grpcroutes]
   verbs: [list, patch]
 {{- if not .Values.tyk.keepApis }}
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways]
+  resources: [gateways, backendtlspolicies]
   verbs: [list]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, httproutes/status]
+  resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status, backendtlspolicies/status]
   verbs: [patch]
 {{- if include "routewright.listenerSets" . }}
 - apiGroups: [gateway.networking.k8s.io]

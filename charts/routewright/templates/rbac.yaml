@@ -29,6 +29,12 @@ rules:
   {{- if include "routewright.listenerSets" . }}
   - listenersets.gateway.networking.k8s.io
   {{- end }}
+  {{- if has "grpc-routes" .Values.tyk.extensions }}
+  - grpcroutes.gateway.networking.k8s.io
+  {{- end }}
+  {{- if has "backend-tls" .Values.tyk.extensions }}
+  - backendtlspolicies.gateway.networking.k8s.io
+  {{- end }}
   {{- end }}
   {{- if or .Values.gatewayAPI.enabled .Values.tyk.enabled }}
   - httproutes.gateway.networking.k8s.io

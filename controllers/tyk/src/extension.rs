@@ -42,9 +42,24 @@ pub enum Extension {
     StaticAddresses,
     /// The RequestMirror filter.
     Mirrors,
+    /// `spec.tls.frontend` of a Gateway.
+    ClientCertificates,
+    /// GRPCRoutes.
+    GrpcRoutes,
+    /// Services with appProtocol `https`, BackendTLSPolicies, and `spec.tls.backend` of a Gateway.
+    BackendTls,
+    /// `sessionPersistence` of a rule.
+    SessionPersistence,
 }
 
-const NAMES: [(Extension, &str); 18] = [
+/// The extensions that `all` leaves out. They need a right, or a watch of all EndpointSlices, that an installation may lack.
+const BY_NAME_ONLY: [Extension; 3] = [
+    Extension::GrpcRoutes,
+    Extension::BackendTls,
+    Extension::SessionPersistence,
+];
+
+const NAMES: [(Extension, &str); 22] = [
     (Extension::Precedence, "precedence"),
     (Extension::ExactPath, "exact-path"),
     (Extension::RegexPath, "regex-path"),
@@ -63,6 +78,10 @@ const NAMES: [(Extension, &str); 18] = [
     (Extension::ListenerSets, "listener-sets"),
     (Extension::StaticAddresses, "static-addresses"),
     (Extension::Mirrors, "mirrors"),
+    (Extension::ClientCertificates, "client-certificates"),
+    (Extension::GrpcRoutes, "grpc-routes"),
+    (Extension::BackendTls, "backend-tls"),
+    (Extension::SessionPersistence, "session-persistence"),
 ];
 
 impl Extension {
@@ -88,9 +107,20 @@ impl fmt::Display for Extension {
 pub struct Extensions(u32);
 
 impl Extensions {
-    /// Returns the set of every extension.
+    /// Returns the set that `all` stands for.
     pub fn all() -> Self {
+        let known = Self::known().iter();
+        known.filter(|one| !BY_NAME_ONLY.contains(one)).collect()
+    }
+
+    /// Returns the set of every extension.
+    pub fn known() -> Self {
         NAMES.into_iter().map(|(extension, _)| extension).collect()
+    }
+
+    /// Whether some routes reach the Pods of any Service one by one.
+    pub fn reaches_pods(self) -> bool {
+        self.has(Extension::GrpcRoutes) || self.has(Extension::SessionPersistence)
     }
 
     /// Whether an extension is enabled.
@@ -118,14 +148,15 @@ impl FromStr for Extensions {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut enabled = Vec::new();
         for name in text.split(',').map(str::trim).filter(|name| !name.is_empty()) {
-            let named = NAMES.iter().filter(|(_, known)| name == *known || name == "all");
-            let before = enabled.len();
-            enabled.extend(named.map(|(extension, _)| *extension));
-            if enabled.len() == before {
-                let known = Self::all();
-                return Err(format!(
-                    "{name:?} is not an extension; use all, or some of {known}"
-                ));
+            match NAMES.into_iter().find(|(_, known)| name == *known) {
+                Some((extension, _)) => enabled.push(extension),
+                None if name == "all" => enabled.extend(Self::all().iter()),
+                None => {
+                    let known = Self::known();
+                    return Err(format!(
+                        "{name:?} is not an extension; use all, or some of {known}"
+                    ));
+                }
             }
         }
         Ok(enabled.into_iter().collect())
@@ -158,6 +189,16 @@ mod tests {
         assert_eq!(parse(""), Extensions::default());
         assert_eq!(parse("cors,all"), Extensions::all());
         assert_eq!(parse(&Extensions::all().to_string()), Extensions::all());
+    }
+
+    #[test]
+    fn all_leaves_out_what_needs_a_right_or_a_wider_watch() {
+        let all: Extensions = "all".parse().unwrap();
+        assert!(
+            all.has(Extension::ClientCertificates) && !all.has(Extension::BackendTls) && !all.reaches_pods()
+        );
+        let named = "all,grpc-routes,backend-tls,session-persistence";
+        assert_eq!(named.parse(), Ok(Extensions::known()));
     }
 
     #[test]

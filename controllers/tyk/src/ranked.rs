@@ -83,6 +83,8 @@ pub struct TykPort {
     pub number: u16,
     /// HTTPS, else HTTP.
     pub is_secure: bool,
+    /// Only clients with a valid certificate may connect.
+    pub verifies_clients: bool,
 }
 
 /// The way in which an API handles a request.
@@ -104,6 +106,8 @@ pub enum Role {
     Preflight(Arc<Cors>, Option<String>),
     /// Answers 404, so that no route of a less specific listener serves the host.
     Guard,
+    /// Takes no request. Makes its port demand a client certificate from one of these CAs, each as PEM.
+    ClientGuard(Arc<[String]>),
 }
 
 impl Role {
@@ -115,7 +119,7 @@ impl Role {
             Self::Selector(_) => "selector",
             Self::Preflight(..) => "preflight",
             Self::Dispatcher(_) => "dispatcher",
-            Self::Guard => "guard",
+            Self::Guard | Self::ClientGuard(_) => "guard",
         }
     }
 }
@@ -127,8 +131,10 @@ pub struct Leaf {
     pub keeps_path: bool,
     /// The limit for a request to the backend, in milliseconds.
     pub timeout: Option<u32>,
-    /// The targets speak HTTP/2 without TLS.
-    pub is_h2c: bool,
+    /// How the targets are reached.
+    pub transport: Transport,
+    /// The requests are gRPC calls, and reach the targets with this content type.
+    pub grpc: Option<CallType>,
     /// The targets take turns.
     pub interleaves: bool,
     /// The target is a name for the Host header, and the request goes to this port of the gateway itself.
@@ -147,6 +153,49 @@ pub struct Leaf {
     pub rejects_misses: bool,
     /// The part that this hop plays in mirroring.
     pub mirroring: Option<Mirroring>,
+    /// This hop begins sessions.
+    pub sessions: Option<Arc<NewSessions>>,
+}
+
+/// The protocol towards a backend.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Transport {
+    /// HTTP/1.1 without TLS.
+    #[default]
+    Http,
+    /// HTTP/2 without TLS.
+    H2c,
+    /// TLS, verified as an attached definition says.
+    Tls,
+    /// TLS under a BackendTLSPolicy, which no definition may loosen.
+    EnforcedTls,
+}
+
+impl Transport {
+    /// Whether the connection is encrypted.
+    pub fn is_tls(self) -> bool {
+        matches!(self, Self::Tls | Self::EnforcedTls)
+    }
+}
+
+/// The content type of a gRPC call at its backend. Tyk streams only `application/grpc`, without a suffix such as `+proto`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CallType {
+    /// Always `application/grpc`, which means Protocol Buffers.
+    Fixed,
+    /// The client's type, unless a definition is attached. Needs raw header names.
+    Original,
+}
+
+/// The settings of a hop that gets a Pod's token in front of the path, and answers with the token as a cookie.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewSessions {
+    /// The name of the cookie.
+    pub cookie: String,
+    /// The text behind its value.
+    pub attributes: String,
+    /// The token and the address of each Pod.
+    pub pods: Vec<(String, Target)>,
 }
 
 /// A step on the way of a mirrored request. A script's own call waits for the answer, cannot send bytes and follows redirects,

@@ -19,6 +19,7 @@ use crate::objects::{
     managed::{Infrastructure, ManagedSettings},
     route::{HeaderEdit, Method, ParentRef},
 };
+use crate::ranked::Role;
 pub use crate::target::Target;
 
 /// The objects whose verdict changed: one set for each controller's work queue.
@@ -30,8 +31,10 @@ pub struct Changes {
     pub gateways: BTreeSet<Key>,
     /// ListenerSets, attached counts included.
     pub listener_sets: BTreeSet<Key>,
-    /// HTTPRoutes.
+    /// HTTPRoutes and GRPCRoutes.
     pub routes: BTreeSet<Key>,
+    /// BackendTLSPolicies.
+    pub policies: BTreeSet<Key>,
     /// TykOasApiDefinitions.
     pub definitions: BTreeSet<Key>,
     /// OperatorContexts. Only the index fills this set: no stage of the model decides about a context.
@@ -45,7 +48,8 @@ impl Changes {
             Kind::GatewayClass => self.classes.insert(key.name.clone()),
             Kind::Gateway => self.gateways.insert(key.clone()),
             Kind::ListenerSet => self.listener_sets.insert(key.clone()),
-            Kind::HttpRoute => self.routes.insert(key.clone()),
+            Kind::HttpRoute | Kind::GrpcRoute => self.routes.insert(key.clone()),
+            Kind::BackendTlsPolicy => self.policies.insert(key.clone()),
             Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
             Kind::OperatorContext => self.contexts.insert(key.clone()),
             _ => false,
@@ -57,7 +61,8 @@ impl Changes {
             Kind::GatewayClass => self.classes.contains(&key.name),
             Kind::Gateway => self.gateways.contains(key),
             Kind::ListenerSet => self.listener_sets.contains(key),
-            Kind::HttpRoute => self.routes.contains(key),
+            Kind::HttpRoute | Kind::GrpcRoute => self.routes.contains(key),
+            Kind::BackendTlsPolicy => self.policies.contains(key),
             Kind::TykOasApiDefinition => self.definitions.contains(key),
             Kind::OperatorContext => self.contexts.contains(key),
             _ => false,
@@ -69,6 +74,7 @@ impl Changes {
         self.gateways.extend(other.gateways);
         self.listener_sets.extend(other.listener_sets);
         self.routes.extend(other.routes);
+        self.policies.extend(other.policies);
         self.definitions.extend(other.definitions);
         self.contexts.extend(other.contexts);
     }
@@ -194,7 +200,7 @@ pub(super) fn share_data_plane<T: PartialEq>(one: &[T], other: &[T]) -> bool {
 /// The verdict for a Gateway of one of our classes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayVerdict {
-    /// Accepted, Programmed.
+    /// Accepted and Programmed; ResolvedRefs and InsecureFrontendValidationMode only for `spec.tls`.
     pub conditions: Vec<Condition>,
     /// status.addresses as (type, value), at most 16.
     pub addresses: Vec<(&'static str, String)>,
@@ -228,6 +234,8 @@ pub struct ManagedPlane {
     pub(crate) ports: BTreeMap<u16, (u16, bool)>,
     /// The address to ask the load balancer for.
     pub(crate) address: Option<std::net::IpAddr>,
+    /// Tyk needs the settings for gRPC.
+    pub(crate) serves_grpc: bool,
 }
 
 impl GatewayVerdict {
@@ -271,7 +279,7 @@ pub struct ListenerVerdict {
     pub conditions: Vec<Condition>,
 }
 
-/// The verdict for an HTTPRoute that has at least one of our Gateways as a parent.
+/// The verdict for a route that has at least one of our Gateways as a parent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RouteVerdict {
     /// One per parentRef that is ours, in spec order.
@@ -333,6 +341,15 @@ pub struct DefinitionVerdict {
     pub ours: bool,
 }
 
+/// The verdict for a BackendTLSPolicy whose Service is a backend of one of our Gateways.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyVerdict {
+    /// Those Gateways, sorted.
+    pub gateways: Vec<Key>,
+    /// Accepted and ResolvedRefs, which are the same for each Gateway.
+    pub conditions: Vec<Condition>,
+}
+
 /// The plan of one Tyk OAS API: all inputs of its document.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ApiPlan {
@@ -350,6 +367,8 @@ pub struct ApiPlan {
     pub tags: Vec<String>,
     /// Certificates of the listeners that yielded the host, sorted; empty without a host.
     pub certificates: Vec<CertificateUse>,
+    /// The Gateway's certificate for backends that speak TLS.
+    pub client_certificate: Option<Arc<CertificateUse>>,
     /// Where requests go. Empty: nothing (a 500, or only redirects).
     pub targets: Vec<Target>,
     /// ReplacePrefixMatch: the replacement for `path`; `None` keeps the path.
@@ -360,6 +379,16 @@ pub struct ApiPlan {
     pub base: Option<Arc<BaseDocument>>,
     /// The API's entrance and role; `None` without extensions.
     pub ranked: Option<Box<crate::ranked::RankedApi>>,
+}
+
+impl ApiPlan {
+    /// Returns the certificate that this API shows to its targets.
+    pub fn find_client_certificate(&self) -> Option<&CertificateUse> {
+        match &self.ranked.as_ref()?.role {
+            Role::Leaf(leaf) if leaf.transport.is_tls() => self.client_certificate.as_deref(),
+            _ => None,
+        }
+    }
 }
 
 /// The operations of an API by method: a map that clones share until one of them changes.

@@ -291,6 +291,12 @@ fn summary(table: &Rights) -> String {
 const TYK: &str = "tyk.enabled=true";
 /// Brings rights only together with [`TYK`].
 const LISTENER_SETS: &str = "tyk.extensions={listener-sets}";
+/// All extensions that do.
+const EXTENSIONS: [&str; 3] = [
+    LISTENER_SETS,
+    "tyk.extensions={grpc-routes}",
+    "tyk.extensions={backend-tls}",
+];
 /// Implies [`TYK`] and [`LISTENER_SETS`].
 const MANAGED: &str = "tyk.managed.enabled=true";
 /// Everything off.
@@ -305,9 +311,16 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     // Given the rights with every switch on, for all namespaces and for one
     let on: Vec<&str> = SWITCHES.iter().map(|(_, set)| *set).collect();
-    let all = granted(&[on.as_slice(), &[MANAGED]].concat());
+    let all = granted(
+        &[
+            on.as_slice(),
+            &[MANAGED, "tyk.extensions={all,grpc-routes,backend-tls}"],
+        ]
+        .concat(),
+    );
     let managed = granted(&[NOTHING, MANAGED]);
     let with_sets = granted(&[NOTHING, TYK, LISTENER_SETS]);
+    let extended = EXTENSIONS.map(|set| (set, granted(&[NOTHING, TYK, set])));
     let some = on.iter().copied().filter(|set| *set != TYK).chain([NARROW]);
     let narrow = granted(&some.collect::<Vec<_>>());
     let (base, base_narrow) = (granted(&[NOTHING]), granted(&[NOTHING, NARROW]));
@@ -351,8 +364,10 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
                     false => format!("always, but not with {} alone", without.join(" or ")),
                 }
             }
-            (false, []) if with_sets.contains(&here) => format!("`{LISTENER_SETS}`"),
-            (false, []) => panic!("{right}: no switch alone brings it"),
+            (false, []) => match extended.iter().find(|(_, brings)| brings.contains(&here)) {
+                Some((set, _)) => format!("`{set}`"),
+                None => panic!("{right}: no switch alone brings it"),
+            },
             (false, by) => by.join(", "),
         };
         let place = match kind.as_str() {

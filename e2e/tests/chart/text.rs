@@ -156,6 +156,19 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
             with_sets
         );
     }
+    for (name, plural, verbs) in [
+        ("grpc-routes", "grpcroutes", &["list", "watch", "patch"][..]),
+        ("backend-tls", "backendtlspolicies", &seen),
+    ] {
+        let mut with_kind = tyk.clone();
+        with_kind.extend(of(&gateway_api(plural), verbs));
+        with_kind.extend(of(&gateway_api(&format!("{plural}/status")), &["patch"]));
+        with_kind.extend(seen.map(|v| format!("{v} {crd} {plural}.gateway.networking.k8s.io")));
+        assert_eq!(
+            more(&format!("tyk.enabled=true,tyk.extensions={{{name}}}")),
+            with_kind
+        );
+    }
     // Definitions alone: the rights on their status, and nothing for Garage
     let mut alone = rights(&render(&["tyk.definitions=true"]).unwrap(), "ClusterRole");
     assert!(alone.remove("create events.k8s.io/events"));
@@ -680,7 +693,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
         .filter(|o| o["kind"] == "ClusterRole" && o["metadata"]["name"] == "routewright.ns1-tyk-cleanup")
         .flat_map(|role| crate::release::rights(role, "/"))
         .collect();
-    let expected = ["gatewayclasses", "httproutes"]
+    let expected = ["gatewayclasses", "httproutes", "grpcroutes"]
         .iter()
         .flat_map(|kind| ["list", "patch"].map(|verb| format!("{verb} gateway.networking.k8s.io/{kind}")));
     assert_eq!(rights, expected.collect());

@@ -302,10 +302,20 @@ spec:
                     maximum: 65535
                     minimum: 1
                     type: integer
+                  http2:
+                    description: >-
+                      The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`.
+                      GRPCRoutes need both.
+                    type: boolean
                   javascript:
                     description: >-
                       The gateways set `enable_jsvm`. With any extension, redirects then keep path
                       and query as they were sent.
+                    type: boolean
+                  noDefaultCertificate:
+                    description: >-
+                      The gateways set neither `http_server_options.certificates` nor
+                      `ssl_certificates`. Client certificates need that.
                     type: boolean
                   rawHeaderNames:
                     description: >-
@@ -339,6 +349,12 @@ spec:
                   excludes `env`, `secretRef`, `dataPlane` and `dataPlanes`. Counts only in the
                   context of a GatewayClass.
                 properties:
+                  caConfigMapName:
+                    description: >-
+                      ConfigMap in each Gateway's namespace with PEM files of CAs that Tyk trusts for
+                      backends, beside the system's. Tyk reads it when a Pod starts.
+                    maxLength: 512
+                    type: string
                   env:
                     description: Further variables of Tyk's container, as in a Pod.
                     items:

@@ -30,7 +30,7 @@ pub(crate) struct Gateway {
     secret: String,
     pub(crate) switches: Switches,
     /// Stopped with the rest.
-    tyk: Option<TykGateway>,
+    pub(crate) tyk: Option<TykGateway>,
     /// The stand-in, and the threads that it runs on.
     _double: Option<(double::Running, tokio::runtime::Runtime)>,
 }

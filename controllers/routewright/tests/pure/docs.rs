@@ -137,8 +137,14 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 29] = [
+    const OTHER: [&str; 35] = [
         "API",
+        "AllowInsecureFallback",
+        "AllowValidOnly",
+        "ConfigMap",
+        "Cookie",
+        "InsecureFrontendValidationMode",
+        "System",
         "ClusterIP",
         "DoesNotExist",
         "Exists",
@@ -181,7 +187,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         .split(|c: char| !(c.is_ascii_alphanumeric() || c == '"'))
         .filter_map(|token| token.strip_prefix('"')?.strip_suffix('"'))
         .filter(camel)
-        .filter(|word| !OTHER.contains(word) && !["Conflicted", "OverlappingTLSConfig"].contains(word))
+        .filter(|word| !OTHER.contains(word) && *word != "OverlappingTLSConfig")
         .map(str::to_owned)
         .collect();
     assert!(
@@ -196,6 +202,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "listener",
         "listenerset",
         "httproute",
+        "backendtlspolicy",
         "definition",
     ];
     let mut explained: BTreeSet<String> = tables
@@ -230,7 +237,7 @@ fn every_reason_of_classes_gateways_and_routes_has_its_series() {
     let explained: BTreeSet<String> = ["gatewayclass", "gateway", "httproute"]
         .iter()
         .flat_map(|table| rows(&text, &format!("reasons:{table}"), 3))
-        .filter(|row| row[0] != "SupportedVersion")
+        .filter(|row| !["SupportedVersion", routewright_tyk::model::INSECURE_MODE].contains(&row[0].as_str()))
         .map(|row| row[2].clone())
         .collect();
     let counted = routewright_tyk::controllers::status_gauges::REASONS.iter();

@@ -105,7 +105,7 @@ pub enum Switches {
     On,
     /// All off.
     Off,
-    /// All on, and what the extensions need: raw header names, WebSockets, scripts, and [`PORTS`] for HTTP and HTTPS.
+    /// All on, and what the extensions need: raw header names, WebSockets, scripts, HTTP/2, and [`PORTS`] for HTTP and HTTPS.
     Extended,
 }
 
@@ -127,6 +127,9 @@ fn find_port(ports: RangeInclusive<u16>) -> u16 {
         .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .expect("no port is free")
 }
+
+/// The file with the system CAs of a gateway that is started.
+const AUTHORITIES: &str = "ca.pem";
 
 /// A Tyk Gateway that answers.
 pub struct TykGateway {
@@ -204,7 +207,9 @@ impl TykGateway {
             "enable_custom_domains": on,
             "ignore_canonical_mime_header_key": extended,
             "enable_jsvm": extended,
+            "proxy_enable_http2": extended,
             "http_server_options": {
+                "enable_http2": extended,
                 "enable_websockets": extended,
                 "enable_strict_routes": on,
                 "enable_path_prefix_matching": on,
@@ -242,6 +247,7 @@ impl TykGateway {
             // Variables of the gateway that surround the test must not change it.
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .env("SSL_CERT_FILE", folder.join(AUTHORITIES))
             // This secret must not leak: `$secret_env.of_the_test`.
             .env("TYK_SECRET_OF_THE_TEST", "the-secret-itself")
             .stdin(Stdio::null())
@@ -260,6 +266,11 @@ impl TykGateway {
     /// It was started for the test.
     pub fn is_own(&self) -> bool {
         self.folder.is_some()
+    }
+
+    /// Sets the system CAs. The gateway reads them once, at its first TLS connection.
+    pub fn trust(&self, pem: &str) {
+        fs::write(self.folder.as_ref().unwrap().join(AUTHORITIES), pem).unwrap();
     }
 
     /// `http://127.0.0.1:port`.

@@ -30,6 +30,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "ResolvedRefs",
         "Conflicted",
         "OverlappingTLSConfig",
+        crate::model::INSECURE_MODE,
         REPLICAS_IN_SYNC,
     ],
     fields: &["addresses", "listeners", "attachedListenerSets"],

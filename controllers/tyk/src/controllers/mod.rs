@@ -1,5 +1,6 @@
 //! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
 
+pub mod backend_tls;
 pub mod connectivity;
 pub mod definition;
 pub mod gateway;
@@ -9,6 +10,7 @@ mod listenerset;
 pub mod managed;
 mod replicas;
 mod report;
+mod route_queues;
 pub mod status_gauges;
 mod tyk_access;
 mod wiring;

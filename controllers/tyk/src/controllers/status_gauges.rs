@@ -1,4 +1,4 @@
-//! Gauges of GatewayClasses, Gateways and HTTPRoutes by the reasons in their status, counted as the caches change. Followers
+//! Gauges of GatewayClasses, Gateways and routes by the reasons in their status, counted as the caches change. Followers
 //! count too. No object name and no text from a status becomes a label.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use reconcile_kit::{
 use serde_json::Value;
 
 use crate::{
-    index::{Caches, ChangeListener, Index, WatchedRoute},
+    index::{Caches, ChangeListener, Index, Watched, cached::Marker},
     objects::{Key, Kind},
 };
 
@@ -41,7 +41,9 @@ pub const REASONS: &[&str] = &[
     "Connected",
     "DataPlaneShared",
     "EnvironmentUnresolved",
+    "HostnameConflict",
     "Invalid",
+    "InvalidClientCertificateRef",
     "InvalidConnection",
     "InvalidKind",
     "InvalidParameters",
@@ -87,12 +89,13 @@ impl ReasonLabel {
 type Series = BTreeSet<ReasonLabel>;
 type ReasonGauge = Family<ReasonLabel, Gauge>;
 
-/// The gauges `tyk_classes`, `tyk_gateways` and `tyk_routes`.
+/// The gauges `tyk_classes`, `tyk_gateways`, `tyk_routes` and `tyk_grpc_routes`.
 #[derive(Clone, Debug, Default)]
 pub struct StatusGauges {
     classes: ReasonGauge,
     gateways: ReasonGauge,
     routes: ReasonGauge,
+    grpc_routes: ReasonGauge,
 }
 
 impl StatusGauges {
@@ -103,6 +106,11 @@ impl StatusGauges {
             r.register("tyk_classes", "GatewayClasses by condition", this.classes.clone());
             r.register("tyk_gateways", "Gateways by condition", this.gateways.clone());
             r.register("tyk_routes", "HTTPRoutes by condition", this.routes.clone());
+            r.register(
+                "tyk_grpc_routes",
+                "GRPCRoutes by condition",
+                this.grpc_routes.clone(),
+            );
         });
         this
     }
@@ -137,8 +145,11 @@ impl StatusGauges {
     }
 
     /// Returns a listener that counts routes by the status entries of `controller`. Keeps nothing per route.
-    pub(super) fn follow_routes(&self, controller: String) -> Listener<WatchedRoute> {
-        let gauge = self.routes.clone();
+    pub(super) fn follow_routes<M: Marker>(&self, controller: String) -> Listener<Watched<M>> {
+        let gauge = match M::KIND {
+            Kind::GrpcRoute => self.grpc_routes.clone(),
+            _ => self.routes.clone(),
+        };
         Box::new(move |change| {
             let (old, new) = match change {
                 Change::Applied { old: Some(old), new } if old.has_same_status(new) => return,
@@ -170,7 +181,7 @@ fn read_conditions(object: &impl Object) -> Series {
 }
 
 /// A route with several parents counts once for each different answer.
-fn read_entries(route: &WatchedRoute, controller: &str) -> Series {
+fn read_entries<M: Marker>(route: &Watched<M>, controller: &str) -> Series {
     fn text<'a>(value: &'a Value, key: &str) -> &'a str {
         value.get(key).and_then(Value::as_str).unwrap_or_default()
     }

@@ -5,20 +5,22 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::FutureExt;
 use parking_lot::Mutex;
 use reconcile_kit::{
-    Context, Controller, Operator,
+    ApiKind, Context, Controller, Operator,
     cache::{ApiState, Cached, Change, Handle, Listener, Origin, Scope, Selector},
     operator::ControllerBuilder,
     run::{Unit, WorkQueue, workqueue},
 };
 
 use super::{
+    backend_tls::{self, PolicyController},
     connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUseFinalizer},
-    httproute::{self, RouteController, RouteEffects},
+    httproute::{self, RouteController, RouteEffects, RouteKind},
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController},
+    route_queues::RouteQueues,
     status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
 };
@@ -27,8 +29,8 @@ use crate::{
     contexts::{open_record, with_managed_planes},
     extension::Extension,
     index::{
-        Caches, Feeding, Index,
-        cached::{DEFINITIONS, LISTENER_SETS, WatchedContext, WatchedSecret},
+        Caches, Feeding, Index, Watched,
+        cached::{DEFINITIONS, GrpcMarker, Marker, PolicyMarker, SetMarker, WatchedContext, WatchedSecret},
         watches::REQUIRED,
     },
     objects::{Key, Kind},
@@ -77,7 +79,9 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         operator = operator.presence(Origin::Crd, &[DEFINITIONS]);
     }
     operator = operator.unit(build_index_unit(feeding).enabled(options.enabled));
+    let has = |extension| options.enabled && options.settings.extensions.has(extension);
     let wiring = Wiring {
+        routes: RouteQueues::new(&context, has(Extension::GrpcRoutes)),
         gauges: StatusGauges::new(&context.metrics),
         health: ConnectionHealth::default(),
         context,
@@ -89,8 +93,11 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     let (effects, sync) = wiring.build_route_effects(&reach);
     operator = wiring.register_classes(operator, &sync);
     operator = wiring.register_gateways(operator, &sync);
-    if options.enabled && options.settings.extensions.has(Extension::ListenerSets) {
+    if has(Extension::ListenerSets) {
         operator = wiring.register_listener_sets(operator);
+    }
+    if has(Extension::BackendTls) {
+        operator = wiring.register_policies(operator);
     }
     if options.enabled && options.settings.manages_data_planes {
         operator = wiring.register_data_planes(operator);
@@ -98,7 +105,10 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     if let Some(prober) = sync.prober() {
         operator = wiring.register_contexts(operator, prober);
     }
-    operator = wiring.register_routes(operator, (effects, sync));
+    if has(Extension::GrpcRoutes) {
+        operator = wiring.register_grpc_routes(operator, &effects);
+    }
+    operator = wiring.register_http_routes(operator, (effects, sync));
     wiring.register_definitions(operator)
 }
 
@@ -123,6 +133,7 @@ struct Wiring<'a> {
     options: &'a Options,
     index: Index,
     caches: Caches,
+    routes: RouteQueues,
     gauges: StatusGauges,
     health: ConnectionHealth,
 }
@@ -131,7 +142,7 @@ impl Wiring<'_> {
     fn connect_queues(&self) {
         let classes = self.context.queue::<ClassController>();
         let gateways = self.context.queue::<GatewayController>();
-        let routes = self.context.queue::<RouteController>();
+        let routes = self.routes.clone();
         let definitions = self.context.queue::<DefinitionController>();
         self.index
             .listen(self.gauges.follow_index(self.index.clone(), self.caches.clone()));
@@ -141,7 +152,7 @@ impl Wiring<'_> {
                 .iter()
                 .for_each(|name| classes.push_name(None, name));
             enqueue(&gateways, &changes.gateways);
-            enqueue(&routes, &changes.routes);
+            routes.enqueue(&changes.routes);
             enqueue(&definitions, &changes.definitions);
         }));
     }
@@ -215,21 +226,38 @@ impl Wiring<'_> {
             .status(gateway::CONTRACT)
     }
 
-    /// The kind is optional: without its CRD this controller waits, and the others run.
+    /// Follows the presence of an optional kind: without its CRD its controller waits, and the others run.
+    fn follow_optional<M: Marker>(&self, operator: Operator) -> Operator {
+        operator.presence(Origin::Crd, &[M::API]).task(report_served(
+            M::API,
+            M::KIND,
+            self.context.clone(),
+            self.index.clone(),
+        ))
+    }
+
     fn register_listener_sets(&self, operator: Operator) -> Operator {
         let queue = self.context.queue::<ListenerSetController>();
         self.index
             .listen(Box::new(move |changes| enqueue(&queue, &changes.listener_sets)));
-        let builder = operator
-            .presence(Origin::Crd, &[LISTENER_SETS])
-            .task(report_listener_sets_served(
-                self.context.clone(),
-                self.index.clone(),
-            ))
-            .controller(ListenerSetController(self.index.clone()));
+        let operator = self.follow_optional::<SetMarker>(operator);
+        let builder = operator.controller(ListenerSetController(self.index.clone()));
         self.attach_to_index(builder, &self.caches.listener_sets)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(listenerset::CONTRACT)
+    }
+
+    fn register_policies(&self, operator: Operator) -> Operator {
+        let queue = self.context.queue::<PolicyController>();
+        self.index
+            .listen(Box::new(move |changes| enqueue(&queue, &changes.policies)));
+        let operator = self.follow_optional::<PolicyMarker>(operator);
+        let builder = operator.controller(PolicyController {
+            index: self.index.clone(),
+            controller_name: self.options.settings.controller_name.clone(),
+        });
+        self.attach_to_index(builder, &self.caches.policies)
+            .status(backend_tls::CONTRACT)
     }
 
     fn register_data_planes(&self, operator: Operator) -> Operator {
@@ -246,17 +274,42 @@ impl Wiring<'_> {
         owning.watches_cache(&pods, on_pod).status(managed::CONTRACT)
     }
 
-    fn register_routes(&self, operator: Operator, (effects, sync): RouteParts) -> Operator {
-        let (index, settings) = (self.index.clone(), &self.options.settings);
-        let controller = RouteController::new(index.clone(), settings.clone());
-        let slots = self.context.concurrency();
+    /// Begins the controller of one kind of route.
+    fn describe_routes<M: RouteKind>(
+        &self,
+        operator: Operator,
+        routes: &Handle<Watched<M>>,
+    ) -> ControllerBuilder<RouteController<M>> {
+        let settings = &self.options.settings;
+        let controller = RouteController::new(self.index.clone(), settings.clone());
         let count = self.gauges.follow_routes(settings.controller_name.clone());
-        let builder = self.attach_to_index(operator.controller(controller), &self.caches.routes);
+        self.attach_to_index(operator.controller(controller), routes)
+            .listens(routes, count)
+            .concurrency(
+                self.context
+                    .concurrency()
+                    .saturating_mul(ROUTE_CONCURRENCY_FACTOR),
+            )
+    }
+
+    /// This controller runs whenever the index does, so it begins the term of the sync for both kinds.
+    fn register_http_routes(&self, operator: Operator, (effects, sync): RouteParts) -> Operator {
+        let (index, queues, caches) = (self.index.clone(), self.routes.clone(), self.caches.clone());
+        let builder = self.describe_routes(operator, &self.caches.routes);
         self.watch_contexts(builder, &effects)
-            .waits_for(move || begin_term(index.clone(), Arc::clone(&sync)))
-            .listens(&self.caches.routes, count)
-            .concurrency(slots.saturating_mul(ROUTE_CONCURRENCY_FACTOR))
+            .waits_for(move || begin_term(index.clone(), Arc::clone(&sync), queues.clone(), caches.clone()))
             .shared_effects(effects)
+            .status(httproute::CONTRACT)
+    }
+
+    fn register_grpc_routes(&self, operator: Operator, effects: &Arc<RouteEffects>) -> Operator {
+        let (operator, index) = (self.follow_optional::<GrpcMarker>(operator), self.index.clone());
+        self.describe_routes(operator, &self.caches.grpc_routes)
+            .waits_for(move || {
+                let index = index.clone();
+                async move { index.catch_up().await }
+            })
+            .shared_effects(Arc::clone(effects))
             .status(httproute::CONTRACT)
     }
 
@@ -276,8 +329,8 @@ impl Wiring<'_> {
 
     fn build_route_effects(&self, reach: &NewReach) -> RouteParts {
         let (context, name) = (&self.context, &self.options.settings.controller_name);
-        let queue = context.queue::<RouteController>();
-        let Reach { sync, contexts } = reach(context, Arc::new(move |route| enqueue(&queue, [route])));
+        let routes = self.routes.clone();
+        let Reach { sync, contexts } = reach(context, Arc::new(move |route| routes.enqueue([route])));
         sync.set_routes(Arc::new(IndexedRoutes {
             index: self.index.clone(),
             controller: name.clone(),
@@ -305,11 +358,11 @@ impl Wiring<'_> {
     /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
     /// A Tyk without routes needs its marker, so every new connection is announced.
     fn follow_classes(&self, effects: Arc<RouteEffects>, sync: Arc<dyn Syncing>) {
-        let (index, queue) = (self.index.clone(), self.context.queue::<RouteController>());
+        let (index, routes) = (self.index.clone(), self.routes.clone());
         let swept = Mutex::new(Vec::new());
         self.index.listen(Box::new(move |changes| {
             if !changes.classes.is_empty() {
-                enqueue(&queue, &effects.unblock_routes(|_| true));
+                routes.enqueue(&effects.unblock_routes(|_| true));
             } else if changes.contexts.is_empty() && changes.gateways.is_empty() {
                 return;
             }
@@ -343,11 +396,11 @@ impl Wiring<'_> {
         effects: &Arc<RouteEffects>,
         affects: fn(&Index, &K, &Key) -> bool,
     ) -> Listener<K> {
-        let (effects, queue) = (Arc::clone(effects), self.context.queue::<RouteController>());
+        let (effects, routes) = (Arc::clone(effects), self.routes.clone());
         let index = self.index.clone();
         Box::new(move |change| {
             if let Change::Applied { new, .. } = change {
-                enqueue(&queue, &effects.unblock_routes(|key| affects(&index, new, key)));
+                routes.enqueue(&effects.unblock_routes(|key| affects(&index, new, key)));
             }
         })
     }
@@ -360,21 +413,23 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
 }
 
 /// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
-async fn begin_term(index: Index, sync: Arc<dyn Syncing>) {
+async fn begin_term(index: Index, sync: Arc<dyn Syncing>, queues: RouteQueues, caches: Caches) {
     sync.begin_term();
+    // Their controller may have started first, and the new term knows nothing of its jobs.
+    queues.enqueue_grpc_routes(&caches);
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);
     }
 }
 
-/// Without this report the index would wait for a list of ListenerSets that never comes.
-async fn report_listener_sets_served(context: Context, index: Index) {
+/// Without this report the index would wait for a list that never comes.
+async fn report_served(api: ApiKind, kind: Kind, context: Context, index: Index) {
     let mut changed = context.presence.changed();
     loop {
-        match context.presence.get(&LISTENER_SETS) {
+        match context.presence.get(&api) {
             ApiState::Unknown => {}
-            state => index.report_served(Kind::ListenerSet, state == ApiState::Served),
+            state => index.report_served(kind, state == ApiState::Served),
         }
         if changed.changed().await.is_err() {
             return;

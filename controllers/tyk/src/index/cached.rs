@@ -30,9 +30,6 @@ pub trait Marker: Clone + Send + Sync + 'static {
     const API: ApiKind;
     /// Scope of the kind, for kube.
     type Scope: 'static;
-
-    /// Decodes the object for the model.
-    fn decode(value: &Value) -> Content;
 }
 
 /// Declares the [`ApiKind`], the [`Marker`] and the [`Watched`] alias of each kind.
@@ -50,10 +47,6 @@ macro_rules! kinds {
             const KIND: Kind = Kind::$kind;
             const API: ApiKind = $api;
             type Scope = $scope;
-
-            fn decode(value: &Value) -> Content {
-                Ok(Box::new(Object::$kind(objects::$kind::decode(value)?)))
-            }
         }
 
         #[doc = concat!("A cached ", $name, ".")]
@@ -70,6 +63,10 @@ kinds! {
         LISTENER_SETS = (GATEWAY_GROUP, "v1", "ListenerSet", "listenersets");
     HttpRoute: RouteMarker, WatchedRoute, NamespaceResourceScope,
         ROUTES = (GATEWAY_GROUP, "v1", "HTTPRoute", "httproutes");
+    GrpcRoute: GrpcMarker, WatchedGrpcRoute, NamespaceResourceScope,
+        GRPC_ROUTES = (GATEWAY_GROUP, "v1", "GRPCRoute", "grpcroutes");
+    BackendTlsPolicy: PolicyMarker, WatchedPolicy, NamespaceResourceScope,
+        POLICIES = (GATEWAY_GROUP, "v1", "BackendTLSPolicy", "backendtlspolicies");
     // Every bundle serves v1beta1.
     ReferenceGrant: GrantMarker, WatchedGrant, NamespaceResourceScope,
         GRANTS = (GATEWAY_GROUP, "v1beta1", "ReferenceGrant", "referencegrants");
@@ -95,6 +92,8 @@ pub(super) fn has_own_status(kind: Kind) -> bool {
             | Kind::Gateway
             | Kind::ListenerSet
             | Kind::HttpRoute
+            | Kind::GrpcRoute
+            | Kind::BackendTlsPolicy
             | Kind::TykOasApiDefinition
             | Kind::OperatorContext
     )
@@ -122,7 +121,7 @@ pub struct Watched<M> {
     marker: PhantomData<fn() -> M>,
 }
 
-impl<M> Watched<M> {
+impl<M: Marker> Watched<M> {
     /// Whether the object is a definition with targetRefs.
     pub(crate) fn has_targets(&self) -> bool {
         self.targets
@@ -135,7 +134,7 @@ impl<M> Watched<M> {
 
     /// Namespace (empty for a cluster-scoped kind) and name.
     pub fn key(&self) -> Key {
-        Key::new(
+        M::KIND.name_object(
             self.metadata.namespace.clone().unwrap_or_default(),
             self.metadata.name.clone().unwrap_or_default(),
         )
@@ -220,7 +219,7 @@ impl<'de, M: Marker> Deserialize<'de> for Watched<M> {
         let status = value
             .get("status")
             .filter(|status| has_own_status(M::KIND) && !status.is_null());
-        let content = (!is_read_on_demand(M::KIND)).then(|| M::decode(&value));
+        let content = (!is_read_on_demand(M::KIND)).then(|| Object::decode_as(M::KIND, &value).map(Box::new));
         let targets = match &content {
             Some(Ok(object)) => match &**object {
                 Object::TykOasApiDefinition(definition) => !definition.targets.is_empty(),

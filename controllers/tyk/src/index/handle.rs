@@ -22,7 +22,7 @@ use crate::{
     objects::{Event, Key, Kind},
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
-        ListenerSetVerdict, RouteVerdict,
+        ListenerSetVerdict, PolicyVerdict, RouteVerdict,
     },
 };
 
@@ -100,10 +100,16 @@ impl Index {
         self.query(Kind::ListenerSet, key, cached, |model| model.listener_set(key))
     }
 
-    /// Returns the answer for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
+    /// Returns the answer for a route; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Answer<RouteVerdict> {
-        let cached = |caches: &Caches| cached_revision(&caches.routes, key);
-        self.query(Kind::HttpRoute, key, cached, |model| model.route(key))
+        let cached = |caches: &Caches| cached_route(caches, key);
+        self.query(Kind::of_route(key), key, cached, |model| model.route(key))
+    }
+
+    /// Returns the answer for a BackendTLSPolicy; `None` unless a route of our Gateways uses its Service.
+    pub fn policy(&self, key: &Key) -> Answer<PolicyVerdict> {
+        let cached = |caches: &Caches| cached_revision(&caches.policies, key);
+        self.query(Kind::BackendTlsPolicy, key, cached, |model| model.policy(key))
     }
 
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
@@ -142,18 +148,18 @@ impl Index {
         self.0.cluster.get().cloned()
     }
 
-    /// Whether the cache or the model has this HTTPRoute, of any controller; `None` until the routes are known.
+    /// Whether the cache or the model has this route, of any controller; `None` until the routes are known.
     pub fn exists(&self, route: &Key) -> Option<bool> {
         if !*self.0.ready.borrow() {
             return None;
         }
-        let cached = |caches: &Caches| caches.routes.store().get(&route.namespace, &route.name).is_some();
+        let cached = |caches: &Caches| cached_route(caches, route).is_some();
         if self.0.caches.as_ref().is_some_and(cached) {
             return Some(true);
         }
         let state = self.0.state.lock();
-        let unread = state.pending_on(Kind::HttpRoute, route).is_some();
-        let there = state.model().has(Kind::HttpRoute, route);
+        let unread = state.pending_on(Kind::of_route(route), route).is_some();
+        let there = state.model().has(Kind::of_route(route), route);
         (there || !unread).then_some(there)
     }
 
@@ -184,7 +190,7 @@ impl Index {
                 .filter_map(|gateway| model.gateway_connection(gateway));
             verdict.apis.iter().any(|api| is_there(&api.connection))
                 || keeping.any(is_there)
-                || state.is_blocked(Kind::HttpRoute, key)
+                || state.is_blocked(Kind::of_route(key), key)
         });
         Some(routes.map(|(key, _)| key.clone()).collect())
     }
@@ -271,6 +277,13 @@ impl Index {
             }
         }
         answer(model).cloned().map_or(Answer::None, Answer::Known)
+    }
+}
+
+fn cached_route(caches: &Caches, key: &Key) -> Option<(String, i64)> {
+    match key.is_grpc {
+        true => cached_revision(&caches.grpc_routes, key),
+        false => cached_revision(&caches.routes, key),
     }
 }
 

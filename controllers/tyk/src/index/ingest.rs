@@ -33,7 +33,6 @@ use super::{
 };
 use crate::{
     Settings,
-    extension::Extension,
     model::Model,
     objects::{self, Event, Key, Kind, Object},
     verdict::Changes,
@@ -56,13 +55,14 @@ impl Index {
         cluster: Option<String>,
     ) -> (Self, Feeding, Caches) {
         let caches = Caches::new(hub);
-        let has_sets = settings.extensions.has(Extension::ListenerSets);
         let index = Self::new(settings.clone(), cluster, Some(caches.clone()));
-        let mut watches = Watches::new(hub, &caches, &index.0.inbox, &index.0.cluster);
-        if has_sets {
-            watches.add_optional(caches.listener_sets.clone());
-        }
-        let watches = Arc::new(watches);
+        let watches = Arc::new(Watches::new(
+            hub,
+            &caches,
+            &index.0.inbox,
+            &index.0.cluster,
+            settings.extensions,
+        ));
         let feed = Feed::new(index.clone(), settings, client, watches.clone());
         let feeding = Feeding {
             feed: Arc::new(tokio::sync::Mutex::new(feed)),
@@ -159,7 +159,7 @@ struct Feed {
 
 /// Whether objects of this kind affect which Secrets and ConfigMaps are referenced.
 fn names_contents(kind: Kind) -> bool {
-    !matches!(kind, Kind::HttpRoute | Kind::EndpointSlice)
+    !kind.is_route() && kind != Kind::EndpointSlice
 }
 
 impl Feed {
@@ -438,7 +438,7 @@ impl Feed {
     fn take_routes(&mut self) -> IndexMap<(Kind, Key), Event> {
         let (routes, others) = std::mem::take(&mut self.pending)
             .into_iter()
-            .partition(|((kind, _), _)| *kind == Kind::HttpRoute);
+            .partition(|((kind, _), _)| kind.is_route());
         self.pending = others;
         routes
     }

@@ -13,7 +13,7 @@ mod readiness;
 pub mod watches;
 
 pub use cached::{
-    Watched, WatchedClass, WatchedDefinition, WatchedGateway, WatchedListenerSet, WatchedRoute,
+    Watched, WatchedClass, WatchedDefinition, WatchedGateway, WatchedListenerSet, WatchedPolicy, WatchedRoute,
 };
 pub use handle::{Answer, ChangeListener, Index};
 pub use ingest::Feeding;

@@ -87,6 +87,7 @@ impl GatedModel {
                 gateways: model.gateways().map(|(key, _)| key.clone()).collect(),
                 listener_sets: model.listener_sets().map(|(key, _)| key.clone()).collect(),
                 routes: model.routes().map(|(key, _)| key.clone()).collect(),
+                policies: model.policies().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
                 contexts: self.contexts.keys().cloned().collect(),
             };

@@ -2,7 +2,7 @@
 //!
 //! Only the EndpointSlices of headless Services matter, since every other Service is reached by its name. Kubernetes labels
 //! the slices that it creates for them. Slices that a user or another controller manages may lack the label, so they are
-//! watched too.
+//! watched too. GRPCRoutes and sessions reach the Pods of any Service, so their extensions watch all slices.
 
 use std::sync::{Arc, OnceLock};
 
@@ -18,12 +18,15 @@ use reconcile_kit::{
 use super::{
     cached::{
         self, CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, Marker, ROUTES, Watched, WatchedClass,
-        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant,
-        WatchedListenerSet, WatchedRoute, WatchedSecret, WatchedService, WatchedSlice,
+        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant, WatchedGrpcRoute,
+        WatchedListenerSet, WatchedPolicy, WatchedRoute, WatchedSecret, WatchedService, WatchedSlice,
     },
     inbox::{Inbox, Message},
 };
-use crate::objects::{self, Key, Kind, Object};
+use crate::{
+    extension::{Extension, Extensions},
+    objects::{self, Key, Kind, Object},
+};
 
 /// Kinds that must be served: while one is not, nothing is concluded from the others.
 pub const REQUIRED: [ApiKind; 6] = [CLASSES, GATEWAYS, ROUTES, GRANTS, CONTEXTS, DEFINITIONS];
@@ -68,6 +71,10 @@ pub struct Caches {
     pub listener_sets: Handle<WatchedListenerSet>,
     /// HTTPRoutes
     pub routes: Handle<WatchedRoute>,
+    /// GRPCRoutes; watched only while `grpc-routes` is enabled and the kind is served.
+    pub grpc_routes: Handle<WatchedGrpcRoute>,
+    /// BackendTLSPolicies; watched only while `backend-tls` is enabled and the kind is served.
+    pub policies: Handle<WatchedPolicy>,
     /// TykOasApiDefinitions
     pub definitions: Handle<WatchedDefinition>,
     /// OperatorContexts
@@ -83,6 +90,8 @@ impl Caches {
             gateways: hub.typed(&scope, &all),
             listener_sets: hub.typed(&scope, &all),
             routes: hub.typed(&scope, &all),
+            grpc_routes: hub.typed(&scope, &all),
+            policies: hub.typed(&scope, &all),
             definitions: hub.typed(&scope, &all),
             contexts: hub.typed(&scope, &all),
         }
@@ -91,7 +100,13 @@ impl Caches {
 
 impl Watches {
     /// Registers the watches in the order in which they start. An empty `cluster` receives the uid of kube-system.
-    pub(super) fn new(hub: &WatchHub, own: &Caches, inbox: &Inbox, cluster: &Arc<OnceLock<String>>) -> Self {
+    pub(super) fn new(
+        hub: &WatchHub,
+        own: &Caches,
+        inbox: &Inbox,
+        cluster: &Arc<OnceLock<String>>,
+        extensions: Extensions,
+    ) -> Self {
         let (scope, all) = (Scope::All, Selector::default());
         let mut watches = Self {
             kinds: Vec::new(),
@@ -113,17 +128,30 @@ impl Watches {
         watches.watch(watches.secrets.clone());
         watches.watch(watches.config_maps.clone());
         watches.watch_namespaces(hub.metadata(&scope, &all), Arc::clone(cluster));
-        for labels in [HEADLESS, MANUAL] {
-            watches.watch(hub.typed::<WatchedSlice>(&scope, &Selector::labels(labels)));
+        if extensions.reaches_pods() {
+            watches.watch(hub.typed::<WatchedSlice>(&scope, &all));
+        } else {
+            for labels in [HEADLESS, MANUAL] {
+                watches.watch(hub.typed::<WatchedSlice>(&scope, &Selector::labels(labels)));
+            }
         }
         for kind in BUNDLE {
             watches.watch_crd(hub, format!("{}.{}", kind.plural, kind.group));
+        }
+        if extensions.has(Extension::ListenerSets) {
+            watches.add_optional(own.listener_sets.clone());
+        }
+        if extensions.has(Extension::GrpcRoutes) {
+            watches.add_optional(own.grpc_routes.clone());
+        }
+        if extensions.has(Extension::BackendTls) {
+            watches.add_optional(own.policies.clone());
         }
         watches
     }
 
     /// Listens to a watch without starting it: the controller of an optional kind runs the watch while the kind is served.
-    pub(super) fn add_optional<M: Marker>(&mut self, handle: Handle<Watched<M>>) {
+    fn add_optional<M: Marker>(&mut self, handle: Handle<Watched<M>>) {
         self.watch(handle);
         self.starters.pop();
     }

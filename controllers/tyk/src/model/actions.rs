@@ -10,6 +10,7 @@ use super::{
     host,
     mirrors::{self, LiveMirror},
     redirect::Origin,
+    sessions::SessionPods,
     view::View,
     weights,
 };
@@ -19,9 +20,14 @@ use crate::{
         HttpRoute,
         route::{BackendRef, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
     },
-    ranked::{Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, TykPort, count_segments},
+    ranked::{
+        CallType, Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, Transport, TykPort,
+        count_segments,
+    },
     verdict::{OperationPlan, StaticRedirect, Target},
 };
+
+const CONTEXT: &str = "in the OperatorContext of the GatewayClass";
 
 /// One thing that a rule does with a request. The first action whose checks pass applies.
 #[derive(Clone, Debug, Default)]
@@ -49,6 +55,8 @@ pub(super) struct Hop {
     pub(super) operation: OperationPlan,
     pub(super) targets: Vec<Target>,
     pub(super) leaf: Leaf,
+    /// The hop keeps each client on one of these Pods.
+    pub(super) sessions: Option<SessionPods>,
 }
 
 impl Action {
@@ -58,9 +66,12 @@ impl Action {
             self.hops.push(Hop {
                 weight: 1,
                 targets: std::mem::take(&mut self.targets),
-                leaf: plan_hop_leaf(&self.leaf, self.leaf.is_h2c),
+                leaf: plan_hop_leaf(&self.leaf, self.leaf.transport),
                 ..Hop::default()
             });
+            if self.leaf.transport.is_tls() {
+                self.leaf.transport = find_plain_transport(&self.leaf);
+            }
         }
     }
 
@@ -78,10 +89,16 @@ impl Action {
     }
 }
 
-fn plan_hop_leaf(front: &Leaf, is_h2c: bool) -> Leaf {
+/// Returns the protocol towards a hop, or towards a backend that is not resolved.
+fn find_plain_transport(leaf: &Leaf) -> Transport {
+    leaf.grpc.map_or(Transport::Http, |_| Transport::H2c)
+}
+
+fn plan_hop_leaf(front: &Leaf, transport: Transport) -> Leaf {
     Leaf {
         keeps_path: true,
-        is_h2c,
+        transport,
+        grpc: front.grpc,
         interleaves: front.interleaves,
         ..Leaf::default()
     }
@@ -130,11 +147,19 @@ impl ActionPlanner<'_> {
         }
         action.leaf.timeout = rule.timeout;
         action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
-        let mut actions = self.plan_backends(action, rule, resolved);
+        action.leaf.grpc =
+            self.route
+                .meta
+                .key
+                .is_grpc
+                .then_some(match self.gateway.abilities.raw_header_names {
+                    true => CallType::Original,
+                    false => CallType::Fixed,
+                });
+        let mut actions = self.plan_backends(action, rule, resolved)?;
         // On a hop, the script sees the request as the backend gets it, and is apart from the plugins of a definition.
-        let namespace = &self.route.meta.key.namespace;
         let live = mirrors::list_live(rule, resolved, |one| {
-            backend::is_h2c(self.view, namespace, &one.backend)
+            backend::find_transport(self.view, &self.route.meta.key, &one.backend)
         });
         for action in actions.iter_mut().filter(|_| !live.is_empty()) {
             action.ensure_hop();
@@ -143,14 +168,14 @@ impl ActionPlanner<'_> {
         // Tyk sends a changed Host only to a forward proxy, so the gateway acts as its own proxy, in HTTP/1.1.
         for action in actions.iter_mut().filter(|_| filters.host.is_some()) {
             action.ensure_hop();
-            (action.leaf.hop_port, action.leaf.is_h2c) = (self.gateway.abilities.hop_port, false);
+            (action.leaf.hop_port, action.leaf.transport) =
+                (self.gateway.abilities.hop_port, Transport::Http);
         }
         Ok(actions)
     }
 
     /// Refuses a rule that exceeds a limit or needs a setting that the gateways lack.
     fn check_rule(&self, rule: &Rule) -> Result<(), String> {
-        const CONTEXT: &str = "in the OperatorContext of the GatewayClass";
         let is_long = |one: &Match| one.path.len() > MAX_PATH || count_segments(&one.path) > MAX_SEGMENTS;
         if let Some(index) = rule.matches.iter().position(is_long) {
             return Err(format!(
@@ -191,7 +216,31 @@ impl ActionPlanner<'_> {
                 mirror.index
             ));
         }
+        if rule.session.is_some() && !(abilities.raw_header_names && abilities.hop_port.is_some()) {
+            return Err(format!(
+                "sessionPersistence: the extension session-persistence needs ignore_canonical_mime_header_key and a port in \
+                 ports_whitelist in Tyk, and spec.gateway.rawHeaderNames and spec.gateway.hopPort {CONTEXT}"
+            ));
+        }
         Ok(())
+    }
+
+    /// Refuses a rule whose backends speak protocols that do not go with it.
+    fn check_transports(&self, rule: &Rule, backends: &[Backend<'_>]) -> Result<(), String> {
+        let secure = backends
+            .iter()
+            .find(|one| one.transport.is_some_and(Transport::is_tls));
+        if rule.session.is_some() && (secure.is_some() || differ(backends.iter())) {
+            return Err(
+                "sessionPersistence: needs backends that all speak one protocol, without TLS".to_owned(),
+            );
+        }
+        match secure.filter(|_| self.route.meta.key.is_grpc && !self.gateway.abilities.has_http2) {
+            Some(Backend { index, .. }) => Err(format!(
+                "backendRefs[{index}]: gRPC over TLS needs proxy_enable_http2 in Tyk, and spec.gateway.http2 {CONTEXT}"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Returns where a redirect leads; `None` if the client stays at its scheme, host and port.
@@ -242,19 +291,22 @@ impl ActionPlanner<'_> {
 
     /// Tyk's load balancer has neither filters per target nor two protocols. Where backends differ in these, it balances over a
     /// hop for each; without a hop port, each gets an action and a random share.
-    fn plan_backends(&self, mut action: Action, rule: &Rule, resolved: &[Resolved]) -> Vec<Action> {
-        let namespace = &self.route.meta.key.namespace;
+    fn plan_backends(
+        &self,
+        mut action: Action,
+        rule: &Rule,
+        resolved: &[Resolved],
+    ) -> Result<Vec<Action>, String> {
         let all = rule.backends.iter().zip(resolved).enumerate();
         let all: Vec<Backend<'_>> = all
             .map(|(index, (reference, found))| Backend {
                 index,
                 reference,
                 found,
-                is_h2c: found
-                    .is_ok()
-                    .then(|| backend::is_h2c(self.view, namespace, reference)),
+                transport: backend::find_transport(self.view, &self.route.meta.key, reference),
             })
             .collect();
+        self.check_transports(rule, &all)?;
         let weighted: Vec<&Backend<'_>> = all.iter().filter(|one| one.reference.weight > 0).collect();
         let has_hop_port = self.gateway.abilities.hop_port.is_some();
         if !has_hop_port && differ(all.iter()) {
@@ -262,11 +314,23 @@ impl ActionPlanner<'_> {
                 .map(|count| label_slice(count - 1))
                 .collect();
         }
-        let speaks = |is_h2c: bool| weighted.iter().any(|one| one.is_h2c == Some(is_h2c));
-        action.leaf.is_h2c = speaks(true) && !speaks(false);
+        let plain = find_plain_transport(&action.leaf);
+        // Sessions also stay on backends without a weight.
+        let used = all
+            .iter()
+            .filter(|one| one.reference.weight > 0 || rule.session.is_some());
+        action.leaf.transport = find_common(used).unwrap_or(plain);
         if !differ(weighted.iter().copied()) {
             action.targets = weights::targets_of(rule.backends.iter().zip(resolved));
-            return vec![action];
+            if rule.session.is_some() {
+                action.ensure_hop();
+                let pods = SessionPods::of(&self.route.meta, resolved);
+                action
+                    .hops
+                    .iter_mut()
+                    .for_each(|hop| hop.sessions = Some(pods.clone()));
+            }
+            return Ok(vec![action]);
         }
         if has_hop_port && weighted.len() > 1 {
             let hop = |one: &&Backend<'_>| Hop {
@@ -274,10 +338,14 @@ impl ActionPlanner<'_> {
                 weight: one.reference.weight,
                 operation: one.apply_filters(&OperationPlan::default()),
                 targets: weights::targets_of([(one.reference, one.found)]),
-                leaf: plan_hop_leaf(&action.leaf, one.is_h2c == Some(true)),
+                leaf: plan_hop_leaf(&action.leaf, one.transport.unwrap_or(plain)),
+                sessions: None,
             };
             action.hops = weighted.iter().map(hop).collect();
-            return vec![action];
+            if action.leaf.transport.is_tls() {
+                action.leaf.transport = plain;
+            }
+            return Ok(vec![action]);
         }
         let spare_labels = std::mem::take(&mut action.spare_labels);
         let slices = weighted
@@ -296,11 +364,11 @@ impl ActionPlanner<'_> {
                 hops: Vec::new(),
                 mirrors: Vec::new(),
                 leaf: Leaf {
-                    is_h2c: one.is_h2c == Some(true),
+                    transport: one.transport.unwrap_or(plain),
                     ..action.leaf.clone()
                 },
             });
-        slices.collect()
+        Ok(slices.collect())
     }
 }
 
@@ -310,7 +378,7 @@ struct Backend<'a> {
     reference: &'a BackendRef,
     found: &'a Resolved,
     /// `None` if the reference is not resolved.
-    is_h2c: Option<bool>,
+    transport: Option<Transport>,
 }
 
 impl Backend<'_> {
@@ -326,10 +394,17 @@ impl Backend<'_> {
     }
 }
 
+/// Returns the protocol that all resolved backends speak, if they have one in common.
+fn find_common<'a>(backends: impl Iterator<Item = &'a Backend<'a>>) -> Option<Transport> {
+    let mut spoken = backends.filter_map(|one| one.transport);
+    spoken.next().filter(|first| spoken.all(|other| other == *first))
+}
+
 /// Whether one load balancer cannot serve these backends.
 fn differ<'a>(backends: impl Iterator<Item = &'a Backend<'a>> + Clone) -> bool {
-    let speaks = |is_h2c: bool| backends.clone().any(|one| one.is_h2c == Some(is_h2c));
-    backends.clone().any(|one| one.reference.filters.is_some()) || (speaks(true) && speaks(false))
+    let is_any_resolved = backends.clone().any(|one| one.transport.is_some());
+    backends.clone().any(|one| one.reference.filters.is_some())
+        || (is_any_resolved && find_common(backends).is_none())
 }
 
 pub(super) fn label_slice(index: usize) -> String {

@@ -1,27 +1,30 @@
 //! Resolves the backend references of a route to addresses. `weights` computes their shares.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::IpAddr};
 
 use reconcile_kit::Condition;
 
-use super::{grants, text, view::View};
+use super::{backend_tls, facts::Fault, grants, text, view::View};
 use crate::{
     extension::Extension,
     objects::{
-        HttpRoute, Key,
+        HttpRoute, Key, Service,
         core::ServicePort,
         route::{BackendRef, Mirror, Rule},
         text::is_label,
     },
+    ranked::Transport,
 };
 
 /// The appProtocol of HTTP/2 without TLS.
 const H2C: &str = "kubernetes.io/h2c";
 /// The appProtocol of WebSocket without TLS.
 const WEBSOCKET: &str = "kubernetes.io/ws";
+/// The appProtocol of WebSocket over TLS.
+const SECURE_WEBSOCKET: &str = "kubernetes.io/wss";
 
 /// The authorities that share a backend's weight evenly (`None`: none is known), or reason and message.
-pub(super) type Resolved = Result<Vec<Option<String>>, (&'static str, String)>;
+pub(super) type Resolved = Result<Vec<Option<String>>, Fault>;
 
 /// Reasons of ResolvedRefs, the one that is reported first when several hold.
 const SEVERITY: [&str; 4] = [
@@ -49,10 +52,26 @@ pub(super) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<Vec<Resolve
     let resolve_rule = |rule: &Rule| {
         let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
         let all = rule.backends.iter().chain(mirrors);
-        all.map(|backend| resolve(view, &route.meta.key.namespace, backend))
+        // One HTTP/2 connection to a cluster IP reaches one Pod only.
+        let is_by_pod = route.meta.key.is_grpc || rule.session.is_some();
+        all.map(|backend| resolve(view, &route.meta.key, backend, is_by_pod))
             .collect()
     };
     route.rules.iter().map(resolve_rule).collect()
+}
+
+/// Lists the BackendTLSPolicies that name a Service which the route may use.
+pub(super) fn list_policies(view: &View<'_>, route: &HttpRoute) -> BTreeSet<Key> {
+    if !view.settings.extensions.has(Extension::BackendTls) {
+        return BTreeSet::new();
+    }
+    let references = route.rules.iter().flat_map(|rule| {
+        let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
+        rule.backends.iter().chain(mirrors)
+    });
+    let services = references.filter_map(|backend| find_service(view, &route.meta.key, backend).ok());
+    let policies = services.flat_map(|(service, _)| view.policies(&service.key));
+    policies.map(|policy| policy.meta.key.clone()).collect()
 }
 
 /// Returns the field path of a rule's reference, by its position among the resolved ones.
@@ -89,22 +108,49 @@ pub(super) fn condition(route: &HttpRoute, resolved: &[Vec<Resolved>]) -> Condit
     Condition::new("ResolvedRefs", false, reason, message)
 }
 
-fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
+fn resolve(view: &View<'_>, route: &Key, backend: &BackendRef, is_by_pod: bool) -> Resolved {
     if backend.is_unreadable() {
         // The rule is not served, and the condition Accepted reports its problem.
         return Ok(Vec::new());
     }
-    let target = backend.namespace.as_deref().unwrap_or(namespace);
-    let key = Key::new(target, &backend.name);
-    // Check the grant before a message reveals anything about the target.
-    let to = (backend.group.as_str(), backend.kind.as_str(), &key);
-    if !grants::is_permitted(view, ("HTTPRoute", namespace), to) {
-        let message = format!(
-            "no ReferenceGrant in namespace {target} allows HTTPRoutes of namespace {namespace} to use {} {key}",
-            backend.kind
-        );
-        return Err(("RefNotPermitted", message));
-    }
+    let (service, port) = find_service(view, route, backend)?;
+    let (key, is_headless) = (&service.key, service.cluster_ip.as_deref() == Some("None"));
+    let (transport, hostname) =
+        choose_transport(view, route, key, port).map_err(|why| ("UnsupportedProtocol", why))?;
+    let name = hostname.map_or_else(
+        || {
+            format!(
+                "{}.{}.svc.{}",
+                key.name, key.namespace, view.settings.cluster_domain
+            )
+        },
+        str::to_owned,
+    );
+    Ok(match (transport.is_tls(), is_headless) {
+        // Tyk verifies the host of the URL, so it must be a name. That of a headless Service leads to the Pods' own port.
+        (true, true) => {
+            let mut ports = view.slices(key).flat_map(|slice| &slice.ports);
+            let found = ports.find(|(other, _)| *other == port.name);
+            vec![found.map(|(_, number)| format!("{name}:{number}"))]
+        }
+        (false, true) => endpoints(view, service, port),
+        // Manifests have no EndpointSlices.
+        (false, false) if is_by_pod && view.slices(key).next().is_some() => endpoints(view, service, port),
+        (_, false) => vec![Some(format!("{name}:{}", port.port))],
+    })
+}
+
+fn find_service<'a>(
+    view: &View<'a>,
+    route: &Key,
+    backend: &BackendRef,
+) -> Result<(&'a Service, &'a ServicePort), Fault> {
+    let key = backend.target(route);
+    grants::require_grant(
+        view,
+        (route.route_kind(), &route.namespace),
+        (&backend.group, &backend.kind, &key),
+    )?;
     if !backend.group.is_empty() || backend.kind != "Service" {
         let group = if backend.group.is_empty() {
             "core"
@@ -139,52 +185,72 @@ fn resolve(view: &View<'_>, namespace: &str, backend: &BackendRef) -> Resolved {
         let message = format!("Service {key} has no TCP port {port}; it has: {ports}");
         return Err(("BackendNotFound", message));
     };
-    let is_headless = service.cluster_ip.as_deref() == Some("None");
-    let protocol = found.app_protocol.as_deref().unwrap_or_default();
-    if let Err(why) = check_protocol(view, protocol) {
-        let message = format!("port {port} of Service {key} has appProtocol {protocol}; {why}");
-        return Err(("UnsupportedProtocol", message));
-    }
-    if is_headless {
-        return Ok(endpoints(view, &key, found));
-    }
-    let (namespace, name) = (&key.namespace, &key.name);
-    let domain = &view.settings.cluster_domain;
-    Ok(vec![Some(format!("{name}.{namespace}.svc.{domain}:{port}"))])
+    Ok((service, found))
 }
 
-fn check_protocol(view: &View<'_>, protocol: &str) -> Result<(), &'static str> {
+/// Returns the protocol towards a port, and the hostname of its BackendTLSPolicy.
+fn choose_transport<'a>(
+    view: &View<'a>,
+    route: &Key,
+    service: &Key,
+    port: &ServicePort,
+) -> Result<(Transport, Option<&'a str>), String> {
+    if let Some(policy) = backend_tls::find_policy(view, service, &port.name) {
+        let name = &policy.meta.key;
+        backend_tls::check_policy(view, policy).map_err(|why| {
+            format!("Service {service} gets no traffic, because BackendTLSPolicy {name} is refused: {why}")
+        })?;
+        return Ok((Transport::EnforcedTls, Some(&policy.hostname)));
+    }
+    let protocol = port.app_protocol.as_deref().unwrap_or_default();
+    let transport = read_protocol(view, route, protocol);
+    let explain = |why| {
+        format!(
+            "port {} of Service {service} has appProtocol {protocol}; {why}",
+            port.port
+        )
+    };
+    Ok((transport.map_err(explain)?, None))
+}
+
+fn read_protocol(view: &View<'_>, route: &Key, protocol: &str) -> Result<Transport, &'static str> {
+    let has = |extension| view.settings.extensions.has(extension);
     // Names of services ignore case.
     match (
         protocol.to_ascii_lowercase().as_str(),
-        view.settings.extensions.has(Extension::BackendProtocols),
+        has(Extension::BackendProtocols),
     ) {
-        ("" | "http", _) | (H2C | WEBSOCKET, true) => Ok(()),
+        ("https" | SECURE_WEBSOCKET, _) if has(Extension::BackendTls) => Ok(Transport::Tls),
+        ("https" | SECURE_WEBSOCKET, _) => {
+            Err("TLS to a backend is not supported (or enable the extension backend-tls)")
+        }
+        ("" | "http" | "grpc" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
+        _ if route.is_grpc => Err("a GRPCRoute needs grpc, kubernetes.io/h2c or none"),
+        ("" | "http", _) | (WEBSOCKET, true) => Ok(Transport::Http),
+        (H2C, true) => Ok(Transport::H2c),
         (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),
         (_, true) => Err("only http, kubernetes.io/h2c and kubernetes.io/ws are supported"),
         (_, false) => Err("only http is supported"),
     }
 }
 
-/// Whether a resolved backend speaks HTTP/2 without TLS.
-pub(super) fn is_h2c(view: &View<'_>, namespace: &str, backend: &BackendRef) -> bool {
-    let key = Key::new(backend.namespace.as_deref().unwrap_or(namespace), &backend.name);
-    let mut ports = view.service(&key).into_iter().flat_map(|service| &service.ports);
-    ports.any(|port| {
-        Some(port.port) == backend.port
-            && port
-                .app_protocol
-                .as_ref()
-                .is_some_and(|name| name.eq_ignore_ascii_case(H2C))
-    })
+/// Returns the protocol towards a backend; `None` unless it is resolved.
+pub(super) fn find_transport(view: &View<'_>, route: &Key, backend: &BackendRef) -> Option<Transport> {
+    let (service, port) = find_service(view, route, backend).ok()?;
+    Some(choose_transport(view, route, &service.key, port).ok()?.0)
 }
 
-/// Ready addresses of a headless Service, each once.
-fn endpoints(view: &View<'_>, service: &Key, port: &ServicePort) -> Vec<Option<String>> {
+/// Ready addresses of a Service, each once. A Pod with two addresses counts with the family of the cluster IP.
+fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Option<String>> {
+    let family = service
+        .cluster_ip
+        .as_deref()
+        .and_then(|ip| ip.parse::<IpAddr>().ok());
+    let has_family = |address: &&String| family.is_none_or(|ip| ip.is_ipv6() == address.contains(':'));
     let mut found = BTreeSet::new();
-    for slice in view.slices(service) {
+    for slice in view.slices(&service.key) {
         for (_, number) in slice.ports.iter().filter(|(name, _)| *name == port.name) {
-            found.extend(slice.ready.iter().map(|address| {
+            found.extend(slice.ready.iter().filter(has_family).map(|address| {
                 if address.contains(':') {
                     format!("[{address}]:{number}")
                 } else {

@@ -22,7 +22,8 @@ use super::{
     claims::ApiAddress,
     fixtures::*,
     incremental_tests,
-    random::{self, Random, Snapshot},
+    random::{self, Random},
+    snapshot::Snapshot,
 };
 
 fn model(objects: &[Object]) -> Model {

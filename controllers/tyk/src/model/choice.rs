@@ -195,7 +195,12 @@ pub(super) fn append(key: &str, word: &str) -> String {
     format!("{key} {word}").trim_end().to_owned()
 }
 
-/// Appends the port to a key, unless it is Tyk's main port.
+/// Appends the port to a key, unless it is Tyk's main port. A demand for client certificates changes the key, so that no API
+/// from before the demand is kept: it would open the whole port.
 pub(super) fn name_on_port(key: &str, port: Option<TykPort>) -> String {
-    port.map_or_else(|| key.to_owned(), |port| format!("{key} :{}", port.number))
+    match port {
+        None => key.to_owned(),
+        Some(port) if port.verifies_clients => format!("{key} :{}+clients", port.number),
+        Some(port) => format!("{key} :{}", port.number),
+    }
 }

@@ -174,7 +174,11 @@ fn resolve_entries(
             class: facts,
             service: service.map(|(name, written)| Key::new(written.as_ref().unwrap_or(namespace), name)),
             ports,
+            exposed_ports: BTreeMap::new(),
         });
+    }
+    for (index, entry) in entries.iter_mut().enumerate() {
+        entry.exposed_ports = plan.list_exposed(index, entry);
     }
     entries
 }

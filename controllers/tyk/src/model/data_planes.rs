@@ -65,7 +65,15 @@ pub(super) fn read_abilities(
         raw_header_names: declared.raw_header_names,
         hop_port,
         runs_scripts: declared.javascript,
+        has_http2: declared.http2,
+        has_no_default_certificate: declared.no_default_certificate,
     }
+}
+
+/// Whether a client can make one HTTPS port use the TLS settings of another. Tyk caches them under the server name followed by
+/// the port, so `a1` on 8443 is `a` on 18443.
+pub(super) fn share_tls_settings(one: u16, other: u16) -> bool {
+    one.max(other).to_string().ends_with(&one.min(other).to_string())
 }
 
 /// The ports of each Tyk that earlier entries use. Tyk opens a port with one protocol, so the first entry decides.
@@ -73,6 +81,8 @@ pub(super) fn read_abilities(
 pub(super) struct PortPlan {
     /// Whether the port is HTTPS and the entry that says so, by Tyk and port.
     opened: BTreeMap<(String, u16), (bool, usize)>,
+    /// The Tyk, the port and the entry of every HTTPS mapping.
+    secure: Vec<(String, u16, usize)>,
     /// The settings of every context that leads to a Tyk.
     settings: BTreeMap<String, Vec<GatewaySettings>>,
 }
@@ -108,6 +118,8 @@ impl PortPlan {
                 return Some(why);
             }
         }
+        self.secure
+            .extend(mapping.secure.then(|| (tyk.clone(), port, index)));
         let (secure, first) = *self.opened.entry((tyk, port)).or_insert((mapping.secure, index));
         (secure != mapping.secure).then(|| {
             format!(
@@ -115,6 +127,37 @@ impl PortPlan {
                 protocol_name(secure)
             )
         })
+    }
+
+    /// Returns [`PlaneEntry::exposed_ports`] of entry `index`, once all ports are assigned.
+    pub(super) fn list_exposed(&self, index: usize, entry: &PlaneEntry) -> BTreeMap<u16, String> {
+        let is_single = entry
+            .selection
+            .names
+            .as_ref()
+            .is_some_and(|names| names.len() == 1);
+        let explain = |tyk: &String, port: u16| {
+            if !is_single {
+                return Some(format!("{}.gateways must name this Gateway alone", entry.origin));
+            }
+            let others = self
+                .secure
+                .iter()
+                .filter(|(there, _, other)| there == tyk && *other != index);
+            let settings = self.settings.get(tyk).into_iter().flatten();
+            let reserved =
+                settings.flat_map(|one| one.reserved_ports.as_deref().unwrap_or(&DEFAULT_RESERVED_PORTS));
+            let mut taken = others.map(|(_, other, _)| other).chain(reserved);
+            let other = taken.find(|other| share_tls_settings(port, **other))?;
+            Some(format!(
+                "{}: targetPort {port} shares its TLS settings with port {other}, which is used elsewhere; choose a port whose \
+                 number does not end like another",
+                entry.origin
+            ))
+        };
+        let own = self.secure.iter().filter(|(.., other)| *other == index);
+        own.filter_map(|(tyk, port, _)| Some((*port, explain(tyk, *port)?)))
+            .collect()
     }
 }
 

@@ -118,7 +118,7 @@ pub(super) fn evaluate(view: &View<'_>, definition: &TykOasApiDefinition) -> Opt
         let place = format!("spec.targetRefs[{index}]");
         let Some((target, key)) = store::target(own, reference) else {
             let why = format!(
-                "{place}: kind {} of group {} is not supported; use HTTPRoute or Gateway of gateway.networking.k8s.io",
+                "{place}: kind {} of group {} is not supported; use HTTPRoute, GRPCRoute or Gateway of gateway.networking.k8s.io",
                 reference.kind, reference.group
             );
             messages.push(("UnsupportedTarget", why));

@@ -218,7 +218,7 @@ fn definition_false_unsupported_target() {
     service.group = String::new();
     let mut group = target("HTTPRoute", "r");
     group.group = "example.org".into();
-    for wrong in [service, group, target("GRPCRoute", "r")] {
+    for wrong in [service, group, target("TLSRoute", "r")] {
         let world = on_route().with(definition("shop", "d", 1, vec![target("HTTPRoute", "r"), wrong]));
         assert_eq!(status(&world, "d"), "False UnsupportedTarget");
         let message = &world.definition("shop", "d").condition.message;

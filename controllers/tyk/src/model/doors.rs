@@ -1,7 +1,10 @@
 //! Finds the hosts that a route has on each port of Tyk, with listener isolation: the most specific listener of a port owns a
 //! host. Used with extensions only. Rules play no part here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use indexmap::IndexMap;
 
@@ -60,8 +63,11 @@ pub(super) struct Guard {
 pub(super) type Doors<'a> = BTreeMap<Option<TykPort>, Door<'a>>;
 
 pub(super) fn find_port(listener: &ListenerFacts) -> Option<TykPort> {
-    let is_secure = listener.secure;
-    listener.tyk_port.map(|number| TykPort { number, is_secure })
+    listener.tyk_port.map(|number| TykPort {
+        number,
+        is_secure: listener.secure,
+        verifies_clients: listener.authorities.is_some(),
+    })
 }
 
 /// A listener that has a more specific hostname than another one on its port.
@@ -117,6 +123,11 @@ fn is_stood_in_for(
 }
 
 impl<'a> Door<'a> {
+    /// Returns the CAs of the clients that may connect. The listeners of a port agree on them.
+    pub(super) fn find_authorities(&self) -> Option<&'a Arc<[String]>> {
+        self.listeners.first()?.authorities.as_ref()
+    }
+
     /// Adds a host that a parent serves, and a guard for each narrower hostname that the host covers.
     fn add_host(&mut self, host: &Option<String>, parent: usize, narrower: &[NarrowerListener<'a>]) {
         if host.is_none() {

@@ -13,6 +13,7 @@ use super::{
     facts::{GatewayFacts, ListenerFacts},
     fronts::Offer,
     parent::{DraftParent, ParentRefusal, Parents},
+    rivals::Bid,
     text,
 };
 use crate::{
@@ -32,6 +33,8 @@ pub(super) struct DraftGateway {
     pub(super) plans: Vec<(ApiPlan, Claim, Parents)>,
     /// The parents and ids of APIs that get no plan now, but stay while a parent keeps them and their claim is not lost.
     pub(super) unplanned: Vec<(Parents, String, Option<Claim>)>,
+    /// The APIs that make a port demand client certificates. They claim nothing, and are written for kept APIs too.
+    pub(super) client_guards: Vec<(ApiPlan, Parents)>,
     /// The route's contributions to decision lists; empty without extensions.
     pub(super) offers: Vec<Offer>,
     /// The hosts that a more specific listener takes from a parent; empty without extensions.
@@ -52,6 +55,9 @@ pub(super) struct Draft {
     pub(super) parents: Vec<DraftParent>,
     pub(super) gateways: BTreeMap<Key, DraftGateway>,
     pub(super) resolved: Condition,
+    pub(super) bids: Vec<Arc<Bid>>,
+    /// The BackendTLSPolicies of its backends.
+    pub(super) policies: BTreeSet<Key>,
     pub(super) notices: Vec<Notice>,
     pub(super) deleting: bool,
     /// The APIs of a deleting route that may still be in Tyk; empty once our finalizer is removed. `None` if the route is not

@@ -5,7 +5,13 @@ use std::{
     sync::Arc,
 };
 
-use super::{claims::Claim, decisions::Contribution, graph::TargetKind, host};
+use super::{
+    claims::Claim,
+    decisions::Contribution,
+    graph::TargetKind,
+    host,
+    rivals::{Bid, Rivals},
+};
 use crate::{
     objects::{
         Key, OperatorContext,
@@ -16,9 +22,12 @@ use crate::{
     },
     verdict::{
         BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
-        RouteVerdict,
+        PolicyVerdict, RouteVerdict,
     },
 };
+
+/// The reason and the message of a condition that fails.
+pub(super) type Fault = (&'static str, String);
 
 /// Why a Gateway cannot be used by routes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,6 +95,8 @@ pub(super) struct PlaneEntry {
     pub(super) service: Option<Key>,
     /// Each port, with the reason why Tyk must not open it. Empty if Tyk's main port serves the listeners.
     pub(super) ports: Vec<(PortMapping, Option<String>)>,
+    /// The HTTPS ports of Tyk on which others could switch off the demand for client certificates, each with the reason.
+    pub(super) exposed_ports: BTreeMap<u16, String>,
 }
 
 /// The facts that routes need about one of our Gateways.
@@ -103,6 +114,8 @@ pub(super) struct GatewayFacts {
     pub(super) has_own_ports: bool,
     /// The Gateway's owner lets routes pause.
     pub(super) allows_pause: bool,
+    /// The certificate for backends that speak TLS.
+    pub(super) client_certificate: Option<Arc<CertificateUse>>,
     /// The Gateway's own listeners, then those of its ListenerSets.
     pub(super) listeners: Vec<ListenerFacts>,
 }
@@ -125,6 +138,10 @@ pub(super) struct Abilities {
     pub(super) hop_port: Option<u16>,
     /// `spec.gateway.javascript`: Tyk runs scripts.
     pub(super) runs_scripts: bool,
+    /// `spec.gateway.http2`: Tyk speaks HTTP/2 over TLS, to clients and to backends.
+    pub(super) has_http2: bool,
+    /// `spec.gateway.noDefaultCertificate`: a port has only the certificates of its APIs.
+    pub(super) has_no_default_certificate: bool,
 }
 
 impl Abilities {
@@ -148,14 +165,16 @@ pub(super) struct ListenerFacts {
     /// The hostname is set but invalid: the listener matches no host, rather than every host.
     pub(super) has_bad_hostname: bool,
     pub(super) namespaces: AllowedNamespaces,
-    /// HTTPRoutes are among its kinds.
-    pub(super) admits_routes: bool,
+    /// The kinds of route that may attach.
+    pub(super) kinds: Vec<&'static str>,
     /// The condition Accepted is True. The listener may still lack its certificate.
     pub(super) is_accepted: bool,
     /// Why it serves nothing: reason and message; `None` for a listener that serves.
     pub(super) broken: Option<(&'static str, String)>,
     /// Sorted; empty without TLS.
     pub(super) certificates: Vec<CertificateUse>,
+    /// The CAs of the clients that may connect, each as PEM; `None` if all may.
+    pub(super) authorities: Option<Arc<[String]>>,
 }
 
 impl ListenerFacts {
@@ -226,6 +245,9 @@ pub(super) struct RouteAnswer {
     pub(super) claims: Box<[Claim]>,
     pub(super) contributions: Box<[Arc<Contribution>]>,
     pub(super) counted: Box<[(Key, usize)]>,
+    pub(super) bids: Box<[Arc<Bid>]>,
+    /// Each BackendTLSPolicy of the route's backends, with each Gateway that the route attaches to.
+    pub(super) policies: Box<[(Key, Key)]>,
 }
 
 /// The stored results of the stages.
@@ -236,4 +258,6 @@ pub(super) struct Answers {
     pub(super) attached: BTreeMap<(TargetKind, Key), Attached>,
     pub(super) routes: BTreeMap<Key, Box<RouteAnswer>>,
     pub(super) definitions: BTreeMap<Key, DefinitionVerdict>,
+    pub(super) policies: BTreeMap<Key, PolicyVerdict>,
+    pub(super) rivals: Rivals,
 }

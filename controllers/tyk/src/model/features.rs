@@ -15,9 +15,18 @@ pub(super) fn list_supported(
     let adds_headers = has(Extension::HeaderAdd) && abilities.raw_header_names;
     let (redirects, ports) = (has(Extension::RedirectPath), has(Extension::DataPlanes));
     let mirrors = has(Extension::Mirrors) && abilities.can_mirror() && adds_headers;
+    // Only a managed class gives every Gateway ports of its own.
+    let clients = has(Extension::ClientCertificates) && is_managed && abilities.has_no_default_certificate;
     let features = [
+        ("GRPCRoute", has(Extension::GrpcRoutes)),
+        ("GRPCRouteNamedRouteRule", has(Extension::GrpcRoutes)),
         ("Gateway", true),
         ("GatewayAddressEmpty", has(Extension::StaticAddresses)),
+        ("GatewayFrontendClientCertificateValidation", clients),
+        (
+            "GatewayFrontendClientCertificateValidationInsecureFallback",
+            clients,
+        ),
         ("GatewayHTTPListenerIsolation", ports),
         ("GatewayInfrastructure", is_managed),
         ("GatewayPort8080", ports),

@@ -64,6 +64,14 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         });
     }
     let mut offers = Vec::new();
+    let ancestors = draft.gateways.keys();
+    let policies = ancestors.flat_map(|gateway| {
+        draft
+            .policies
+            .iter()
+            .map(|policy| (policy.clone(), gateway.clone()))
+    });
+    let policies = policies.collect();
     for (key, gateway) in draft.gateways {
         let mut parents = draft.parents.iter().zip(&by_parent);
         let is_kept = parents.any(|(parent, one)| parent.gateway == key && *one == Disposition::Keep);
@@ -78,6 +86,8 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             .map(|offer| Arc::clone(&offer.contribution))
             .collect(),
         counted: counted.into_iter().collect(),
+        bids: draft.bids.into(),
+        policies,
     };
     (answer, offers)
 }
@@ -103,6 +113,9 @@ fn sort_out(
         .into_iter()
         .filter(|(parents, _, claim)| decide(parents, claim.as_ref()) == Disposition::Keep);
     let mut ids: BTreeSet<String> = unplanned.map(|(_, id, _)| id).collect();
+    let guards = gateway.client_guards.into_iter();
+    let guards = guards.filter(|(_, parents)| decide(parents, None) != Disposition::Remove);
+    verdict.apis.extend(guards.map(|(plan, _)| plan));
     let mut seen = BTreeSet::new();
     for (plan, claim, parents) in gateway.plans {
         // Each match of a leaf has a copy of its plan.
@@ -229,10 +242,8 @@ fn describe_loss(rule: usize, plan: &ApiPlan, loser: &Claimant, winner: &Claiman
         "which comes first (the oldest, then by name); take another host or path"
     };
     let (host, path) = (text::host(plan.host.as_deref()), &plan.path);
-    let Claimant { route, gateway, .. } = winner;
-    format!(
-        "spec.rules[{rule}]: {host}, path {path} is served by HTTPRoute {route} on Gateway {gateway}, {why}"
-    )
+    let (route, gateway) = (winner.route.route_title(), &winner.gateway);
+    format!("spec.rules[{rule}]: {host}, path {path} is served by {route} on Gateway {gateway}, {why}")
 }
 
 /// Describes a claim that was lost to another parent of the same route.

@@ -13,7 +13,8 @@ use super::super::{
         context::{ConnectionFields, DataPlane},
         core::{Certificate, ServicePort},
         definition::{ConfigMapRef, TargetRef},
-        gateway::{AllowedNamespaces, CertificateRef, Listener, ListenerTls},
+        gateway::{AllowedNamespaces, Listener, ListenerTls},
+        gateway_tls::CertificateRef,
         route::{BackendRef, Match, Method, ParentRef, Rule},
     },
     verdict::{Changes, DefinitionVerdict, GatewayVerdict, ListenerVerdict, ParentVerdict, RouteVerdict},
@@ -344,6 +345,7 @@ pub(super) fn config_map(namespace: &str) -> ConfigMap {
     ConfigMap {
         key: key(namespace, "docs"),
         documents: [("api.json".to_owned(), Ok(document.into()))].into(),
+        authorities: None,
     }
 }
 

@@ -6,8 +6,8 @@ use reconcile_kit::Condition;
 
 use super::{
     addresses::{self, Addresses},
-    claims, class, data_planes,
-    facts::{ClassFacts, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
+    claims, class, client_certificates, data_planes,
+    facts::{ClassFacts, Fault, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
     listener_sets::{self, JudgedSet},
     managed, text,
@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{
     extension::Extension,
-    objects::{Gateway, OperatorContext, Service, class::GATEWAY_NAMESPACES},
-    verdict::{Connection, GatewayVerdict, Mode, Notice},
+    objects::{Gateway, Kind, OperatorContext, Service, class::GATEWAY_NAMESPACES},
+    verdict::{CertificateUse, Connection, GatewayVerdict, Mode, Notice},
 };
 
 /// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
@@ -30,14 +30,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         .as_ref()
         .or_else(|| data_planes::select(view, gateway, class));
     let class = entry.map_or(class, |entry| &entry.class);
-    let own = gateway.parameters.as_ref().map(|parameters| {
-        class::find_context(
-            view,
-            "spec.infrastructure.parametersRef",
-            parameters,
-            &key.namespace,
-        )
-    });
+    let own = find_own_context(view, gateway);
     let forbidden = check_namespace(gateway, class).err();
     let refused = forbidden.clone().map(|why| ("Invalid", why));
     let refused = refused.or_else(|| find_refusal(view, gateway, class, &own));
@@ -47,6 +40,8 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         find_entry_service(view, entry).unwrap_or_else(|| find_service(view, gateway, class, plane.as_ref()));
     let plane_fault = managed::find_fault(gateway, class);
     let surroundings = Surroundings {
+        gateway,
+        abilities: class.abilities,
         // A managed Service follows the listeners.
         service: service.as_deref().ok().filter(|_| own_plane.is_none()),
         entry,
@@ -74,10 +69,11 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
     let sets = sets
         .into_iter()
         .map(|set| set.finish(key, is_programmed, &mut facts));
+    let (client_certificate, of_tls) = judge_tls(view, gateway, is_refused);
     GatewayAnswer {
         accepted: accepted.message.clone(),
         verdict: GatewayVerdict {
-            conditions: vec![accepted, programmed],
+            conditions: [vec![accepted, programmed], of_tls].concat(),
             addresses,
             listeners: verdicts,
             notices,
@@ -92,9 +88,50 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
             allows_pause: gateway.allows_pause,
+            client_certificate,
             listeners: facts,
         },
     }
+}
+
+fn find_own_context<'a>(view: &View<'a>, gateway: &Gateway) -> OwnContext<'a> {
+    let (field, namespace) = ("spec.infrastructure.parametersRef", &gateway.meta.key.namespace);
+    Some(class::find_context(
+        view,
+        field,
+        gateway.parameters.as_ref()?,
+        namespace,
+    ))
+}
+
+/// Returns the Gateway's certificate for backends, and the conditions about `spec.tls`.
+fn judge_tls(
+    view: &View<'_>,
+    gateway: &Gateway,
+    is_refused: bool,
+) -> (Option<Arc<CertificateUse>>, Vec<Condition>) {
+    if is_refused {
+        return Default::default();
+    }
+    let reference = gateway.client_certificate.as_ref();
+    let reference = reference.filter(|_| view.settings.extensions.has(Extension::BackendTls));
+    let resolved =
+        reference.map(|one| listener::resolve_certificate(view, (Kind::Gateway, &gateway.meta.key), one));
+    let locate = |(reason, why): &Fault| {
+        let reason = if *reason == "RefNotPermitted" {
+            *reason
+        } else {
+            "InvalidClientCertificateRef"
+        };
+        (reason, format!("spec.tls.backend.clientCertificateRef: {why}"))
+    };
+    let condition = resolved
+        .as_ref()
+        .map(|found| listener::report_fault("ResolvedRefs", found.as_ref().err().map(locate), String::new()));
+    let conditions = condition
+        .into_iter()
+        .chain(client_certificates::report_mode(gateway));
+    (resolved.and_then(Result::ok).map(Arc::new), conditions.collect())
 }
 
 /// Returns why no listener serves, as reason of Programmed and message.
@@ -141,6 +178,8 @@ fn find_refusal(
     } else if !gateway.problems.is_empty() {
         let problems = text::list(gateway.problems.iter().map(ToString::to_string));
         Some(("Invalid", problems))
+    } else if let Some(why) = client_certificates::check_gateway(view, gateway) {
+        Some(("Invalid", why))
     } else if view.settings.extensions.has(Extension::StaticAddresses) {
         addresses::type_fault(gateway).map(|why| ("UnsupportedAddress", why))
     } else {

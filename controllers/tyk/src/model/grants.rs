@@ -1,6 +1,6 @@
 //! ReferenceGrants: whether a reference into another namespace is allowed.
 
-use super::view::View;
+use super::{facts::Fault, view::View};
 use crate::objects::{GATEWAY_GROUP, Key, ReferenceGrant};
 
 /// Whether a Gateway API object may refer to a target: always within its namespace, otherwise by a grant in the target's
@@ -19,4 +19,21 @@ pub(super) fn is_permitted(
         })
     };
     to.namespace == from_namespace || view.grants(&to.namespace).any(allows)
+}
+
+/// Like [`is_permitted`], with the fault to report. Callers ask this before a message reveals anything about the target.
+pub(super) fn require_grant(
+    view: &View<'_>,
+    from: (&str, &str),
+    to: (&str, &str, &Key),
+) -> Result<(), Fault> {
+    if is_permitted(view, from, to) {
+        return Ok(());
+    }
+    let ((from_kind, own), (_, kind, key)) = (from, to);
+    let message = format!(
+        "no ReferenceGrant in namespace {} allows {from_kind}s of namespace {own} to use {kind} {key}",
+        key.namespace
+    );
+    Err(("RefNotPermitted", message))
 }

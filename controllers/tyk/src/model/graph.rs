@@ -11,7 +11,7 @@ pub(super) enum TargetKind {
     Route,
 }
 
-/// The first three kinds are inputs from the store; the stages compute the rest.
+/// The first four kinds are inputs from the store; the stages compute the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum CellKind {
     /// An object, there or not.
@@ -20,6 +20,8 @@ pub(super) enum CellKind {
     Slices,
     /// The ReferenceGrants of a namespace (the key's namespace).
     Grants,
+    /// The BackendTLSPolicies of a Service.
+    Policies,
     /// The result for a GatewayClass.
     Class,
     /// The result for a Gateway.
@@ -32,6 +34,8 @@ pub(super) enum CellKind {
     Route,
     /// The answer for a definition.
     Definition,
+    /// The answer for a BackendTLSPolicy.
+    Policy,
 }
 
 /// A node of the graph: an input or a computed result.

@@ -11,7 +11,10 @@ use super::{
         translate::{EXTENSION, translate},
     },
     Model,
-    random::{self, Random, Snapshot},
+    fixtures::seen,
+    random::{self, Random},
+    random_protocols,
+    snapshot::Snapshot,
 };
 
 /// The result of a history: the remaining objects, and the last event about bundles.
@@ -167,6 +170,67 @@ fn incremental_equals_scratch_with_listener_sets_and_data_planes() {
             random::extended_event,
         );
     }
+}
+
+fn with_every_protocol() -> Settings {
+    Settings {
+        extensions: crate::extension::Extensions::known(),
+        ..Settings::default()
+    }
+}
+
+#[test]
+fn incremental_equals_scratch_with_grpc_tls_and_sessions() {
+    for seed in 0..600 {
+        play(
+            seed,
+            with_every_protocol(),
+            random_protocols::objects,
+            random_protocols::event,
+        );
+    }
+}
+
+#[test]
+fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
+    let (settings, mut guards) = (with_every_protocol(), 0);
+    for seed in 0..3_000 {
+        let mut model = Model::new(settings.clone());
+        model.apply_all(
+            random_protocols::objects(&mut Random::new(seed))
+                .into_iter()
+                .map(seen),
+        );
+        let plans = model.routes().flat_map(|(_, verdict)| &verdict.apis);
+        let read = |plan: &crate::verdict::ApiPlan| {
+            (
+                plan.connection.digest(),
+                translate(plan, &settings).unwrap().document[EXTENSION]["server"].clone(),
+            )
+        };
+        let servers: Vec<_> = plans.map(read).collect();
+        for (tyk, guard) in servers
+            .iter()
+            .filter(|(_, one)| one["clientCertificates"]["enabled"] == true)
+        {
+            guards += 1;
+            for (_, other) in servers
+                .iter()
+                .filter(|(other, one)| other == tyk && one["port"] == guard["port"])
+            {
+                let domain = &other["customDomain"];
+                let is_hidden = domain["name"]
+                    .as_str()
+                    .is_some_and(|name| name.find(':') > Some(16));
+                let is_alike = other["clientCertificates"] == guard["clientCertificates"];
+                assert!(
+                    is_alike || (is_hidden && domain["certificates"].is_null()),
+                    "seed {seed}: {other}"
+                );
+            }
+        }
+    }
+    assert!(guards > 20, "{guards}");
 }
 
 #[test]

@@ -9,6 +9,7 @@ use super::{
     actions::{label_slice, list_slices},
     choice::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
     mirrors,
+    sessions::NEW_SESSIONS,
 };
 use crate::{
     ranked::{Branch, Forwarder, Preflights, RequestCheck},
@@ -89,7 +90,8 @@ impl<'a> Kept<'a> {
             keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
             let backends = (0..self.choice.rule.backends.len()).map(Some).chain([None]);
             keys.extend(backends.map(|backend| self.choice.name_hop(&label, backend)));
-            let words = mirrors::list_words(self.choice.rule);
+            let mut words = mirrors::list_words(self.choice.rule);
+            words.extend(self.choice.rule.session.iter().map(|_| NEW_SESSIONS.to_owned()));
             keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
         }
         keys

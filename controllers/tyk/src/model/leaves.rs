@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use super::{
     actions::Hop,
-    choice::{ANSWER, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
+    choice::{ANSWER, Choice, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
     group::{GroupMember, LeafGroup},
     mirrors::{self, MirrorHop},
+    sessions::{self, NEW_SESSIONS},
     weights,
 };
 use crate::{
@@ -200,16 +201,23 @@ impl LeafPlanner<'_> {
         let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, port, |word| {
             locate_hop(&name(word), frame)
         });
-        let own = member.action.hops.iter().map(|hop| {
-            let leaf = Leaf {
-                mirroring: source.clone(),
-                ..hop.leaf.clone()
-            };
-            plan(name_hop(member, hop), &hop.operation, hop.targets.clone(), leaf)
-        });
+        let mut plans = Vec::new();
+        for hop in &member.action.hops {
+            let (mut targets, mut leaf) = (hop.targets.clone(), hop.leaf.clone());
+            leaf.mirroring.clone_from(&source);
+            if let Some((pods, cookie)) = hop.sessions.as_ref().zip(describe_cookie(&member.choice, frame)) {
+                let key = name(NEW_SESSIONS);
+                let second;
+                let address = format!("127.0.0.1:{port}{}", locate_hop(&key, frame));
+                (targets, [leaf, second]) = pods.plan_hops((&hop.targets, &hop.leaf), cookie, &address);
+                plans.push(plan(key, &OperationPlan::default(), Vec::new(), second));
+            }
+            plans.push(plan(name_hop(member, hop), &hop.operation, targets, leaf));
+        }
         let carry =
             |MirrorHop { word, targets, leaf }| plan(name(&word), &OperationPlan::default(), targets, leaf);
-        own.chain(carriers.into_iter().map(carry)).collect()
+        plans.extend(carriers.into_iter().map(carry));
+        plans
     }
 }
 
@@ -217,7 +225,7 @@ impl LeafPlanner<'_> {
 pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
     // An API that only answers 404 needs one method, so that it gets an allow list.
     let methods = match role {
-        Role::Dispatcher(_) | Role::Forwarder(_) | Role::Guard => &[Method::Get][..],
+        Role::Dispatcher(_) | Role::Forwarder(_) | Role::Guard | Role::ClientGuard(_) => &[Method::Get][..],
         _ => &Method::ALL,
     };
     let is_public = matches!(entrance, Entrance::Public(_));
@@ -241,6 +249,22 @@ pub(super) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: R
         })),
         ..plan.clone()
     }
+}
+
+/// Returns the cookie of a match's rule. Its default name follows from the rule's first match, and not from its position.
+fn describe_cookie(choice: &Choice<'_>, frame: &ApiPlan) -> Option<(String, String)> {
+    let (cookie, route) = (choice.rule.session.as_ref()?, &frame.route);
+    let first = Choice {
+        matched: choice.rule.matches.first()?,
+        port: None,
+        ..*choice
+    };
+    let is_secure = choice.port.is_some_and(|port| port.is_secure);
+    Some(sessions::describe_cookie(
+        cookie,
+        [&route.namespace, &route.name, &first.name_match()],
+        is_secure,
+    ))
 }
 
 fn name_hop(member: &GroupMember<'_>, hop: &Hop) -> String {

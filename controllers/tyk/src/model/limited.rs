@@ -7,7 +7,7 @@ use reconcile_kit::Condition;
 use super::{decisions::Decisions, fronts::Offer};
 use crate::{
     objects::{Key, route::Method},
-    ranked::{Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector},
+    ranked::{CallType, Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector, Transport},
     translate::needs::DefinitionNeeds,
     verdict::{ApiPlan, RouteVerdict},
 };
@@ -27,7 +27,9 @@ enum Limit {
     FormBodies,
     TokensInUrl,
     Streams,
+    GrpcCodecs,
     MirroredBodies,
+    UpgradeCookie,
     SeparateKeys,
     EncodedSlash,
     AmbiguousScopes,
@@ -75,9 +77,16 @@ impl Limit {
                 "a rewrite, or conditions of this or another route, cut a URL at $secret_, $tyk_ or $kv{ (send the $ as %24)"
             }
             Self::Streams => "gRPC streams hang behind a changed hostname or beside HTTP/1.1 backends",
+            Self::GrpcCodecs => {
+                "every call reaches the backend as application/grpc, so codecs other than Protocol Buffers fail (set \
+                 spec.gateway.rawHeaderNames, and attach no definition)"
+            }
             Self::MirroredBodies => {
                 "a mirrored rule reads each request whole and passes it through a script, so streams hang, and bodies above \
                  1 MiB are not copied and may get 500 (give streams and uploads a rule without a mirror)"
+            }
+            Self::UpgradeCookie => {
+                "a WebSocket handshake follows a session, but begins none (load a page of the rule first)"
             }
             Self::SeparateKeys => &format!(
                 "the rules for {path} have several API ids, which keys need and limits count one by one (see \"API ids\" in the \
@@ -174,7 +183,10 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
                 let is_second =
                     plan.base.is_some() && !places.insert((&plan.host, &plan.path, leaf.protocol));
                 add(&[(Limit::SeparateKeys, is_second)], &plan.path);
-                protocols.extend((leaf.mirroring != Some(Mirroring::Sink)).then_some((is_hop, leaf.is_h2c)));
+                protocols.extend(
+                    (leaf.mirroring != Some(Mirroring::Sink))
+                        .then_some((is_hop, leaf.transport == Transport::H2c)),
+                );
                 if (leaf.cors.is_some() || leaf.preflight.is_some())
                     && plan.operations.contains_key(&Method::Options)
                 {
@@ -206,6 +218,15 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
     add(&of_all, "");
     for (limit, path) in judge_definition(plans, is_selected) {
         add(&[(limit, true)], path);
+    }
+    if plans.iter().any(|plan| plan.route.is_grpc) {
+        // A call is a POST without a form or a query.
+        found.retain(|limit, _| {
+            !matches!(
+                limit,
+                Limit::OtherMethods | Limit::FormBodies | Limit::TokensInUrl
+            )
+        });
     }
     found
 }
@@ -246,7 +267,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
     ]
 }
 
-fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 6] {
+fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 8] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
     let is_scripted = leaf
         .location
@@ -269,7 +290,13 @@ fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 6] {
             skips_checks || edits_in_hop || misses_operations(plan, is_scripted),
         ),
         (Limit::FormBodies, leaf.needs_variables()),
+        (
+            Limit::GrpcCodecs,
+            leaf.grpc
+                .is_some_and(|type_| type_ == CallType::Fixed || plan.base.is_some()),
+        ),
         (Limit::MirroredBodies, leaf.mirroring.is_some()),
+        (Limit::UpgradeCookie, leaf.sessions.is_some()),
         (
             Limit::TokensInUrl,
             is_rewritten || operations().any(|one| one.full_path.is_some()),

@@ -5,21 +5,20 @@ use std::collections::BTreeSet;
 use reconcile_kit::Condition;
 
 use super::{
+    client_certificates::{self, ClientCheck},
     data_planes,
-    facts::{ListenerFacts, PlaneEntry},
+    facts::{Abilities, Fault, ListenerFacts, PlaneEntry},
     grants, host, text,
     view::View,
 };
 use crate::{
-    objects::{
-        GATEWAY_GROUP, Gateway, Key, Kind, Service,
-        gateway::{CertificateRef, Listener},
-    },
+    extension::Extension,
+    objects::{GATEWAY_GROUP, Gateway, Key, Kind, Service, gateway::Listener, gateway_tls::CertificateRef},
     verdict::{CertificateUse, ListenerVerdict},
 };
 
-/// The kind of routes that attach here.
-const ROUTE: (&str, &str) = (GATEWAY_GROUP, "HTTPRoute");
+/// Why an HTTPS listener admits no GRPCRoute.
+pub(super) const NO_GRPC_OVER_TLS: &str = "a GRPCRoute on HTTPS needs HTTP/2 in Tyk, and spec.gateway.http2 in the OperatorContext of the GatewayClass";
 
 /// A listener with its conditions.
 pub(super) struct JudgedListener {
@@ -50,8 +49,6 @@ impl<'a> ListenerOwner<'a> {
         self.earlier.map_or(Kind::Gateway, |_| Kind::ListenerSet)
     }
 }
-
-type Fault = (&'static str, String);
 
 /// Checks the protocol and TLS mode of a listener.
 fn protocol_fault(listener: &Listener) -> Option<Fault> {
@@ -166,7 +163,7 @@ fn certificates(
     let (mut denied, mut invalid) = (Vec::new(), Vec::new());
     for (index, reference) in refs.iter().enumerate() {
         let place = format!("tls.certificateRefs[{index}]");
-        match certificate(view, owner, reference) {
+        match resolve_certificate(view, (owner.kind(), owner.key), reference) {
             Ok(use_) => {
                 found.insert(use_);
             }
@@ -183,27 +180,21 @@ fn certificates(
     Ok(found.into_iter().collect())
 }
 
-fn certificate(
+/// Resolves a reference of a Gateway or ListenerSet to a TLS Secret.
+pub(super) fn resolve_certificate(
     view: &View<'_>,
-    owner: &ListenerOwner<'_>,
+    (kind, owner): (Kind, &Key),
     reference: &CertificateRef,
 ) -> Result<CertificateUse, Fault> {
     let invalid = |why: String| ("InvalidCertificateRef", why);
     if !reference.group.is_empty() || reference.kind != "Secret" {
         return Err(invalid("must refer to a Secret of the core group".to_owned()));
     }
-    let (kind, own) = (owner.kind(), &owner.key.namespace);
-    let namespace = reference.namespace.as_ref().unwrap_or(own);
-    let key = Key::new(namespace, &reference.name);
-    // Check the grant before a message reveals anything about the target.
-    if !grants::is_permitted(view, (kind.as_str(), own), ("", "Secret", &key)) {
-        return Err((
-            "RefNotPermitted",
-            format!(
-                "no ReferenceGrant in namespace {namespace} allows {kind}s of namespace {own} to use Secret {key}"
-            ),
-        ));
-    }
+    let key = Key::new(
+        reference.namespace.as_ref().unwrap_or(&owner.namespace),
+        &reference.name,
+    );
+    grants::require_grant(view, (kind.as_str(), &owner.namespace), ("", "Secret", &key))?;
     let secret = view.secret(&key).ok_or_else(|| {
         let why = view.absence(Kind::Secret, &key);
         invalid(format!("Secret {key} {why}"))
@@ -265,15 +256,23 @@ fn check_certificate_names(
 }
 
 /// The kinds that may attach, and what is wrong with the list of kinds.
-fn kinds(listener: &Listener) -> (Vec<(&'static str, &'static str)>, Option<Fault>) {
+fn kinds(view: &View<'_>, listener: &Listener, abilities: Abilities) -> (Vec<&'static str>, Option<Fault>) {
     if protocol_fault(listener).is_some() {
         return (Vec::new(), None);
     }
-    let is_route = |(group, kind): &&(String, String)| (group.as_str(), kind.as_str()) == ROUTE;
+    let (possible, hint) = match view.settings.extensions.has(Extension::GrpcRoutes) {
+        false => (&["HTTPRoute"][..], "only HTTPRoute is"),
+        true if listener.protocol == "HTTP" || abilities.has_http2 => (
+            &["HTTPRoute", "GRPCRoute"][..],
+            "only HTTPRoute and GRPCRoute are",
+        ),
+        true => (&["HTTPRoute"][..], NO_GRPC_OVER_TLS),
+    };
+    let is = |(group, kind): &(String, String), name: &str| group == GATEWAY_GROUP && kind == name;
     let other: Vec<String> = listener
         .kinds
         .iter()
-        .filter(|kind| !is_route(kind))
+        .filter(|kind| !possible.iter().any(|name| is(kind, name)))
         .map(|(group, kind)| {
             if group.is_empty() {
                 kind.clone()
@@ -282,19 +281,16 @@ fn kinds(listener: &Listener) -> (Vec<(&'static str, &'static str)>, Option<Faul
             }
         })
         .collect();
-    let supported = if listener.kinds.is_empty() || listener.kinds.iter().any(|kind| is_route(&kind)) {
-        vec![ROUTE]
-    } else {
-        Vec::new()
-    };
+    let is_wanted =
+        |name: &&str| listener.kinds.is_empty() || listener.kinds.iter().any(|kind| is(kind, name));
     let fault = (!other.is_empty()).then(|| {
         let message = format!(
-            "allowedRoutes.kinds: not supported: {}; only HTTPRoute is",
+            "allowedRoutes.kinds: not supported: {}; {hint}",
             text::list(other)
         );
         ("InvalidRouteKinds", message)
     });
-    (supported, fault)
+    (possible.iter().copied().filter(is_wanted).collect(), fault)
 }
 
 /// Whether another HTTPS listener of the port can be meant by the same name.
@@ -326,6 +322,8 @@ fn overlapping(index: usize, listeners: &[Listener]) -> Option<Condition> {
 
 /// The facts about a Gateway that all its listeners share.
 pub(super) struct Surroundings<'a> {
+    pub(super) gateway: &'a Gateway,
+    pub(super) abilities: Abilities,
     /// The Service of the data plane, if it is known and exists.
     pub(super) service: Option<&'a Service>,
     pub(super) entry: Option<&'a PlaneEntry>,
@@ -374,6 +372,7 @@ fn judge(
     let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
     let earlier = owner.earlier.filter(|_| matches!(tyk_port, Ok(None)));
     let conflict = conflict.or_else(|| conflict_on_main_port(listener, earlier?));
+    let clients = judge_clients(view, owner, listener, surroundings);
     let refused = if let Some(problem) = listener.problems.first() {
         Some(("UnsupportedValue", problem.to_string()))
     } else {
@@ -382,8 +381,9 @@ fn judge(
             .or_else(|| protocol_fault(listener))
             .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
             .or_else(|| port_fault(listener, surroundings.service))
+            .or(clients.refused)
     };
-    let (supported_kinds, wrong_kinds) = kinds(listener);
+    let (supported_kinds, wrong_kinds) = kinds(view, listener, surroundings.abilities);
     let secured = listener.protocol == "HTTPS" && protocol_fault(listener).is_none();
     let (certificates, bad_certificates) = match secured.then(|| certificates(view, owner, listener)) {
         Some(Ok(certificates)) => (certificates, None),
@@ -394,18 +394,12 @@ fn judge(
         .clone()
         .or_else(|| bad_certificates.clone())
         .or(only_wrong_kinds);
-    let unresolved = bad_certificates.or(wrong_kinds);
+    let unresolved = bad_certificates.or(clients.unresolved).or(wrong_kinds);
     let clean = refused.is_none() && unresolved.is_none();
 
     let names = text::list(check_certificate_names(listener, owner, &certificates));
-    let accepted = match &refused {
-        None => Condition::new("Accepted", true, "Accepted", ""),
-        Some((reason, message)) => Condition::new("Accepted", false, reason, message.clone()),
-    };
-    let resolved = match unresolved {
-        None => Condition::new("ResolvedRefs", true, "ResolvedRefs", names),
-        Some((reason, message)) => Condition::new("ResolvedRefs", false, reason, message),
-    };
+    let accepted = report_fault("Accepted", refused.clone(), String::new());
+    let resolved = report_fault("ResolvedRefs", unresolved, names);
     let programmed = match (surroundings.unusable, &conflict, &broken) {
         (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
         (None, Some((reason, message)), _) => Condition::new("Programmed", false, reason, message.clone()),
@@ -425,19 +419,44 @@ fn judge(
             hostname: listener.hostname.clone(),
             has_bad_hostname: has_bad_hostname(listener),
             namespaces: listener.namespaces.clone(),
-            admits_routes: !supported_kinds.is_empty(),
+            kinds: supported_kinds.clone(),
             is_accepted: refused.is_none(),
             broken,
             certificates,
+            authorities: clients.authorities,
         },
         verdict: ListenerVerdict {
             name: listener.name.clone(),
-            supported_kinds,
+            supported_kinds: supported_kinds
+                .iter()
+                .map(|kind| (GATEWAY_GROUP, *kind))
+                .collect(),
             attached_routes: 0,
             conditions,
         },
         clean,
     })
+}
+
+/// Returns a condition whose reason is its type while nothing is wrong.
+pub(super) fn report_fault(type_: &'static str, fault: Option<Fault>, remark: String) -> Condition {
+    match fault {
+        None => Condition::new(type_, true, type_, remark),
+        Some((reason, message)) => Condition::new(type_, false, reason, message),
+    }
+}
+
+fn judge_clients(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+    around: &Surroundings<'_>,
+) -> ClientCheck {
+    let others = owner
+        .listeners
+        .iter()
+        .chain(owner.earlier.into_iter().flatten().copied());
+    client_certificates::judge_clients(view, (around.gateway, around.entry), listener, others)
 }
 
 fn has_bad_hostname(listener: &Listener) -> bool {

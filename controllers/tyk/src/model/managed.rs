@@ -47,6 +47,8 @@ pub(super) fn adopt_class(view: &View<'_>, context: &OperatorContext, facts: &mu
             raw_header_names: true,
             hop_port: Some(HOP_PORT),
             runs_scripts: settings.runs_scripts,
+            has_http2: view.settings.extensions.has(Extension::GrpcRoutes),
+            has_no_default_certificate: !settings.has_default_certificate(),
         };
         facts.connection = Err(Unusable::Environment(NOT_DEPLOYED.to_owned()));
         return;
@@ -68,6 +70,7 @@ pub(super) fn build_entry(view: &View<'_>, gateway: &Gateway, class: &ClassFacts
         },
         service: Some(objects),
         ports: Vec::new(),
+        exposed_ports: Default::default(),
     })
 }
 
@@ -126,6 +129,7 @@ pub(super) fn find_demand(
         settings: Arc::clone(settings),
         infrastructure: gateway.infrastructure.as_deref().cloned().unwrap_or_default(),
         ports: ports.collect(),
+        serves_grpc: class.abilities.has_http2,
         address: find_requested_ip(gateway)
             .filter(|_| view.settings.extensions.has(Extension::StaticAddresses)),
     };

@@ -9,21 +9,24 @@ use std::{
 use super::{
     actions::{Action, ActionPlanner},
     backend::Resolved,
-    choice::{Choice, FORWARDER, append, name_on_port},
+    choice::{Choice, FORWARDER, append},
     claims::{ApiAddress, Claim, Claimant},
     decisions::{Contribution, Load, PLACE_LIMIT},
-    doors::{Door, Doors, Guard},
+    doors::{Door, Doors},
     draft::{Base, DraftGateway, build_claimant, certificates, read_record},
     facts::{Attached, GatewayFacts},
     fronts::{Offer, name_fronts},
     group::LeafGroup,
+    guards::{name_client_guard, name_guard, offer_guard, plan_client_guard},
     kept::Kept,
     leaves::{LeafPlanner, derive_plan},
     limits::RouteSize,
     mirrors,
     parent::Parents,
     place::Place,
-    rules, sharing, text,
+    rules,
+    sessions::SessionPods,
+    sharing, text,
     view::View,
 };
 use crate::{
@@ -159,6 +162,9 @@ impl<'a> Matching<'a> {
     pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
         for (port, door) in &self.doors {
             let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
+            if let Some(authorities) = door.find_authorities() {
+                size.add_apis(1, authorities.iter().map(String::len).sum(), None);
+            }
             for choice in self.list_choices(*port) {
                 let checks = list_nameless_branches(&choice)
                     .into_iter()
@@ -172,6 +178,9 @@ impl<'a> Matching<'a> {
                     size.add_apis(copies, estimate(&action.operation, &action.targets), document);
                     for hop in &action.hops {
                         size.add_bytes(estimate(&hop.operation, &hop.targets) * hosts);
+                        if let Some(bytes) = hop.sessions.as_ref().map(SessionPods::estimate_bytes) {
+                            size.add_apis(hosts, bytes, None);
+                        }
                     }
                     // One API for each backend, or one more for a changed Host.
                     let more = action
@@ -225,6 +234,9 @@ impl<'a> Matching<'a> {
                 base: base.clone().unwrap_or_default(),
                 ..self.build_frame(connection)
             };
+            draft
+                .client_guards
+                .extend(plan_client_guard(self.route, (*port, door), &frame));
             self.plan_door(&mut draft, (*port, door), &site, &frame);
         }
         if let (Ok(_), Some(refusal)) = (&base, draft.refusal.clone()) {
@@ -250,6 +262,9 @@ impl<'a> Matching<'a> {
             draft
                 .unplanned
                 .extend(ids.map(|id| (Arc::clone(&parents), id, None)));
+        }
+        if let Some((key, parents)) = name_client_guard(port, door) {
+            draft.unplanned.push((parents, self.identify(None, &key), None));
         }
         for (name, guard) in &door.guards {
             let id = self.identify(Some(name), &name_guard(port));
@@ -286,6 +301,7 @@ impl<'a> Matching<'a> {
             path: "/".to_owned(),
             tags: self.gateway.tags.to_vec(),
             certificates: Vec::new(),
+            client_certificate: self.gateway.client_certificate.clone(),
             targets: Vec::new(),
             prefix: None,
             operations: Default::default(),
@@ -310,7 +326,12 @@ impl<'a> Matching<'a> {
         site: &Arc<str>,
         frame: &ApiPlan,
     ) {
-        let certificates = certificates(self.route, door.listeners.iter().copied());
+        // On a port that demands client certificates, only the guard has those of the listeners.
+        let open = door
+            .listeners
+            .iter()
+            .filter(|listener| listener.authorities.is_none());
+        let certificates = certificates(self.route, open.copied());
         let choices = self.list_choices(port);
         let planner = LeafPlanner {
             needs: &self.needs,
@@ -481,41 +502,4 @@ enum Front {
 /// Lists the branches of a match, to measure them.
 fn list_nameless_branches(choice: &Choice<'_>) -> Vec<Branch> {
     choice.list_branches("", &DefinitionNeeds::default(), |_| Arc::default())
-}
-
-fn offer_guard(
-    (host, Guard { parents, .. }): (&str, &Guard),
-    frame: &ApiPlan,
-    port: Option<TykPort>,
-    site: &Arc<str>,
-    claimant: &Arc<Claimant>,
-) -> Offer {
-    // Another spelling of the host must not get past the guard.
-    let entrance = Entrance::Public(PublicEntrance {
-        path: PathKind::Rest,
-        port,
-        is_any_case: true,
-    });
-    let mut guard = derive_plan(frame, &name_guard(port), entrance, Role::Guard);
-    (guard.host, guard.certificates) = (Some(host.to_owned()), Vec::new());
-    let contribution = Arc::new(Contribution {
-        place: Place::new(site, Some(host), "/", PathKind::Rest),
-        claimant: Arc::clone(claimant),
-        position: (0, 0),
-        specificity: Default::default(),
-        branches: Vec::new(),
-        is_conditional: false,
-        has_selector: false,
-        pattern: None,
-    });
-    Offer {
-        contribution,
-        parents: parents.iter().copied().collect(),
-        claim: None,
-        front: Some(guard),
-    }
-}
-
-fn name_guard(port: Option<TykPort>) -> String {
-    name_on_port("guard", port)
 }

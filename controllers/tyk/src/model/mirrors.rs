@@ -3,7 +3,7 @@
 use super::{backend::Resolved, weights};
 use crate::{
     objects::route::{Mirror, Rule},
-    ranked::{Leaf, Mirroring},
+    ranked::{Leaf, Mirroring, Transport},
     verdict::Target,
 };
 
@@ -24,7 +24,7 @@ pub(super) struct LiveMirror {
     position: usize,
     share: (u32, u32),
     pub(super) targets: Vec<Target>,
-    is_h2c: bool,
+    transport: Transport,
 }
 
 /// One API on the hop port.
@@ -53,7 +53,7 @@ pub(super) fn list_words(rule: &Rule) -> Vec<String> {
 pub(super) fn list_live(
     rule: &Rule,
     resolved: &[Resolved],
-    is_h2c: impl Fn(&Mirror) -> bool,
+    find_transport: impl Fn(&Mirror) -> Option<Transport>,
 ) -> Vec<LiveMirror> {
     let all = rule
         .filters
@@ -64,7 +64,7 @@ pub(super) fn list_live(
         position,
         share: mirror.share,
         targets: weights::targets_of([(&mirror.backend, found)]),
-        is_h2c: found.is_ok() && is_h2c(mirror),
+        transport: find_transport(mirror).unwrap_or_default(),
     });
     live.filter(|one| one.share.0 > 0 && one.targets.iter().any(|target| target.authority.is_some()))
         .collect()
@@ -100,7 +100,7 @@ pub(super) fn plan_hops(
         word: name_sink(mirror.position),
         targets: mirror.targets.clone(),
         leaf: Leaf {
-            is_h2c: mirror.is_h2c,
+            transport: mirror.transport,
             ..leaf(Some(MIRROR_WAIT), Some(Mirroring::Sink))
         },
     };

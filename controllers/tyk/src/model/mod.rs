@@ -1,8 +1,8 @@
 //! The model: holds the latest objects and computes their verdicts. `apply` is incremental; the verdicts do not depend on
 //! the order of events. No I/O, no clock, no secrets.
 //!
-//! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `claims`, `finish`,
-//! and the verdict of each `definition`. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
+//! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `rivals`, `claims`,
+//! `finish`, and the verdicts of each `definition` and `backend_tls` policy. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
 //!
 //! With extensions, `matching` plans the route from its `doors` and `actions`: `sharing` groups the matches of a path, and
@@ -12,9 +12,11 @@
 mod actions;
 mod addresses;
 mod backend;
+mod backend_tls;
 mod choice;
 mod claims;
 mod class;
+mod client_certificates;
 mod connection;
 mod context_use;
 mod data_planes;
@@ -31,6 +33,7 @@ mod gateway;
 mod grants;
 mod graph;
 mod group;
+mod guards;
 mod host;
 mod kept;
 mod leaves;
@@ -47,9 +50,11 @@ mod place;
 mod queries;
 mod recompute;
 mod redirect;
+mod rivals;
 mod route;
 mod rules;
 mod selector;
+mod sessions;
 mod sharing;
 mod store;
 mod text;
@@ -81,12 +86,17 @@ mod parent_tests;
 #[cfg(test)]
 mod random;
 #[cfg(test)]
+mod random_protocols;
+#[cfg(test)]
 mod route_tests;
 #[cfg(test)]
 mod size_tests;
 #[cfg(test)]
+mod snapshot;
+#[cfg(test)]
 mod tenancy_tests;
 
+pub use client_certificates::INSECURE_MODE;
 pub use connection::connection_of;
 pub use definition::unavailable;
 pub use host::intersect as intersect_hosts;

@@ -6,11 +6,17 @@ use reconcile_kit::Condition;
 
 use super::{
     facts::{GatewayFacts, ListenerFacts, Unusable},
+    listener::NO_GRPC_OVER_TLS,
+    rivals::Bid,
     selector, text,
     view::View,
 };
 use crate::{
-    objects::{HttpRoute, Key, route::ParentRef},
+    extension::Extension,
+    objects::{
+        HttpRoute, Key,
+        route::{ParentRef, Rule},
+    },
     verdict::Disposition,
 };
 
@@ -128,7 +134,7 @@ pub(super) fn attach(
         Err(why) => Some(ParentRefusal::remove("NoMatchingParent", why)),
         Ok(selected) => {
             // A missing connection is reported first. The listeners still decide which APIs may be kept meanwhile.
-            let attached = attach_listeners(view, route, set.as_ref(), selected, &mut draft);
+            let attached = attach_listeners(view, route, (set.as_ref(), gateway), selected, &mut draft);
             match &gateway.connection {
                 Err(Unusable::Environment(why)) => Some(ParentRefusal::keep(
                     "EnvironmentUnresolved",
@@ -139,6 +145,48 @@ pub(super) fn attach(
         }
     };
     draft
+}
+
+/// Returns the bid of an attached parent against routes of the other kind, and refuses the parent if it has lost. A route that
+/// cannot be served makes no bid, so that it takes no other route offline.
+pub(super) fn contest(
+    view: &View<'_>,
+    route: &HttpRoute,
+    (position, parent): (usize, &mut DraftParent),
+    gateway: &GatewayFacts,
+) -> Option<Arc<Bid>> {
+    let extensions = view.settings.extensions;
+    let is_served = |rule: &Rule| rule.list_refusals(extensions).is_empty();
+    let is_bidding = extensions.has(Extension::GrpcRoutes)
+        && parent.is_attached()
+        && !route.meta.deleting
+        && route.problems.is_empty()
+        && route.rules.iter().any(is_served);
+    if !is_bidding {
+        return None;
+    }
+    if let Some(winner) = view.rival(&gateway.key, &route.meta.key, position) {
+        let message = format!(
+            "spec.hostnames: {} has an overlapping hostname on the same listener, and comes first (the oldest, then by name); \
+             give HTTPRoutes and GRPCRoutes different hostnames or listeners",
+            winner.route_title()
+        );
+        parent.refusal = Some(ParentRefusal::remove("HostnameConflict", message));
+    }
+    let hosts = parent.listeners.iter().flat_map(|index| {
+        let hosts = gateway
+            .listeners
+            .get(*index)
+            .map(|listener| listener.effective(&route.hostnames));
+        hosts.into_iter().flatten().map(|host| (*index, host))
+    });
+    Some(Arc::new(Bid {
+        created: route.meta.created,
+        route: route.meta.key.clone(),
+        parent: position,
+        gateway: gateway.key.clone(),
+        hosts: hosts.collect(),
+    }))
 }
 
 /// Listeners with their index in the Gateway.
@@ -189,7 +237,7 @@ fn select_listeners<'a>(
 fn attach_listeners(
     view: &View<'_>,
     route: &HttpRoute,
-    set: Option<&Key>,
+    (set, gateway): (Option<&Key>, &GatewayFacts),
     selected: Listeners<'_>,
     draft: &mut DraftParent,
 ) -> Result<(), ParentRefusal> {
@@ -198,20 +246,27 @@ fn attach_listeners(
         &set.unwrap_or(&draft.gateway).namespace,
         &route.meta.key.namespace,
     );
+    let kind = route.meta.key.route_kind();
     let (admitting, others): (Vec<_>, Vec<_>) = selected
         .into_iter()
-        .partition(|(_, l)| l.admits_routes && selector::admits(view, &l.namespaces, own, namespace));
+        .partition(|(_, l)| l.kinds.contains(&kind) && selector::admits(view, &l.namespaces, own, namespace));
     if admitting.is_empty() {
         let against = others.iter().map(|(_, l)| {
             let why = match &l.broken {
                 Some(("UnsupportedProtocol", why)) => why,
-                _ if !l.admits_routes => "allowedRoutes.kinds names others",
+                _ if route.meta.key.is_grpc && l.secure && !gateway.abilities.has_http2 => NO_GRPC_OVER_TLS,
+                _ if !l.kinds.contains(&kind) => "allowedRoutes.kinds names others",
                 _ => "allowedRoutes.namespaces names others",
             };
             format!("listener {}: {why}", l.name)
         });
         let message = format!(
-            "no listener of {name} admits an HTTPRoute of namespace {}: {}",
+            "no listener of {name} admits {} of namespace {}: {}",
+            if route.meta.key.is_grpc {
+                "a GRPCRoute"
+            } else {
+                "an HTTPRoute"
+            },
             route.meta.key.namespace,
             text::list(against)
         );

@@ -10,7 +10,9 @@ use super::{
 use crate::{
     extension::Extension,
     objects::{GatewayClass, Key, Kind, class::ParametersRef},
-    verdict::{ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, RouteVerdict},
+    verdict::{
+        ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict, RouteVerdict,
+    },
 };
 
 impl Model {
@@ -41,7 +43,7 @@ impl Model {
         sets.map(|set| (&set.key, set))
     }
 
-    /// Returns the verdict for an HTTPRoute; `None` if the route is not found or has none of our Gateways as a parent.
+    /// Returns the verdict for a route; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Option<&RouteVerdict> {
         self.answers.routes.get(key).map(|answer| &answer.verdict)
     }
@@ -49,6 +51,16 @@ impl Model {
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
     pub fn definition(&self, key: &Key) -> Option<&DefinitionVerdict> {
         self.answers.definitions.get(key)
+    }
+
+    /// Returns the verdict for a BackendTLSPolicy; `None` unless a route of our Gateways uses its Service.
+    pub fn policy(&self, key: &Key) -> Option<&PolicyVerdict> {
+        self.answers.policies.get(key)
+    }
+
+    /// Every verdict for a BackendTLSPolicy, by namespace and name.
+    pub fn policies(&self) -> impl Iterator<Item = (&Key, &PolicyVerdict)> {
+        self.answers.policies.iter()
     }
 
     /// Every verdict for a GatewayClass, by name.
@@ -67,7 +79,7 @@ impl Model {
             .map(|(key, answer)| (key, &answer.verdict))
     }
 
-    /// Every verdict for an HTTPRoute, by namespace and name.
+    /// Every verdict for a route, by namespace and name.
     pub fn routes(&self) -> impl Iterator<Item = (&Key, &RouteVerdict)> {
         self.answers
             .routes
@@ -156,7 +168,8 @@ impl Model {
             Kind::GatewayClass => &self.store.classes.get(key)?.meta,
             Kind::Gateway => &self.store.gateways.get(key)?.meta,
             Kind::ListenerSet => &self.store.listener_sets.get(key)?.meta,
-            Kind::HttpRoute => &self.store.routes.get(key)?.meta,
+            Kind::HttpRoute | Kind::GrpcRoute => &self.store.routes.get(key)?.meta,
+            Kind::BackendTlsPolicy => &self.store.policies.get(key)?.meta,
             Kind::TykOasApiDefinition => &self.store.definitions.get(key)?.meta,
             _ => return None,
         };
@@ -180,7 +193,7 @@ impl Model {
                 Cell::new(CellKind::Gateway, key),
                 Cell::new(CellKind::Attachment(TargetKind::Gateway), key),
             ],
-            Kind::HttpRoute => vec![
+            Kind::HttpRoute | Kind::GrpcRoute => vec![
                 Cell::new(CellKind::Object(kind), key),
                 Cell::new(CellKind::Route, key),
             ],
@@ -210,7 +223,7 @@ impl Model {
         let object_of = |cell: Cell| match cell.kind {
             CellKind::Class => Some((Kind::GatewayClass, cell.key)),
             CellKind::Gateway => Some((Kind::Gateway, cell.key)),
-            CellKind::Route => Some((Kind::HttpRoute, cell.key)),
+            CellKind::Route => Some((Kind::of_route(&cell.key), cell.key)),
             CellKind::Definition => Some((Kind::TykOasApiDefinition, cell.key)),
             _ => None,
         };

@@ -1,23 +1,15 @@
 //! Random small worlds from a seed: few names, so that objects meet; mostly right, so that more than the first error
 //! is reached.
 
-use std::collections::BTreeMap;
-
 use super::{
-    super::{
-        objects::{
-            Event, Gateway, HttpRoute, Key, Kind, Object, Problem, Service,
-            context::ConnectionFields,
-            core::IngressAddress,
-            data_planes::{DataPlaneEntry, GatewaySelection, PortMapping},
-            gateway::{AllowedNamespaces, LabelSelector, Listener},
-            route::{BackendRef, HeaderEdit, Method, ParentRef, PathRewrite, Redirect, Rule},
-        },
-        verdict::{
-            Changes, ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, RouteVerdict,
-        },
+    super::objects::{
+        Event, Gateway, HttpRoute, Key, Kind, Object, Problem, Service,
+        context::ConnectionFields,
+        core::IngressAddress,
+        data_planes::{DataPlaneEntry, GatewaySelection, PortMapping},
+        gateway::{AllowedNamespaces, LabelSelector, Listener},
+        route::{BackendRef, HeaderEdit, Method, ParentRef, PathRewrite, Redirect, Rule},
     },
-    Model,
     fixtures::*,
 };
 use crate::markers::FINALIZER;
@@ -215,6 +207,7 @@ fn object(r: &mut Random, kind: Kind, namespace: &str, name: &str) -> Object {
             o.into()
         }
         Kind::Namespace => namespace_object(r, name),
+        Kind::GrpcRoute | Kind::BackendTlsPolicy => unreachable!("only random_protocols has {kind}"),
     }
 }
 
@@ -489,88 +482,5 @@ fn entry_object(r: &mut Random, selector: &LabelSelector) -> DataPlaneEntry {
         service_ref: r.some(30, &[("web".to_owned(), Some("shop".to_owned()))]),
         ports: r.some(70, &[ports.to_vec()]).unwrap_or_default(),
         context_name: r.some(30, &["alt", "own"]).map(str::to_owned),
-    }
-}
-
-/// Every answer of a model.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Snapshot {
-    pub(super) classes: BTreeMap<String, ClassVerdict>,
-    pub(super) gateways: BTreeMap<Key, GatewayVerdict>,
-    pub(super) listener_sets: BTreeMap<Key, ListenerSetVerdict>,
-    pub(super) routes: BTreeMap<Key, RouteVerdict>,
-    pub(super) definitions: BTreeMap<Key, DefinitionVerdict>,
-}
-
-impl Snapshot {
-    pub(super) fn of(model: &Model) -> Self {
-        Self {
-            classes: model.classes().map(|(k, v)| (k.to_owned(), v.clone())).collect(),
-            gateways: model.gateways().map(|(k, v)| (k.clone(), v.clone())).collect(),
-            listener_sets: model
-                .listener_sets()
-                .map(|(k, v)| (k.clone(), v.clone()))
-                .collect(),
-            routes: model.routes().map(|(k, v)| (k.clone(), v.clone())).collect(),
-            definitions: model.definitions().map(|(k, v)| (k.clone(), v.clone())).collect(),
-        }
-    }
-
-    /// Takes over the answers of a model; where they differed.
-    pub(super) fn follow(&mut self, model: &Model) -> Changes {
-        fn follow<'a, K, Q, V>(
-            known: &mut BTreeMap<K, V>,
-            now: impl Iterator<Item = (&'a Q, &'a V)>,
-        ) -> std::collections::BTreeSet<K>
-        where
-            K: Ord + Clone + std::borrow::Borrow<Q>,
-            Q: Ord + ToOwned<Owned = K> + ?Sized + 'a,
-            V: PartialEq + Clone + 'a,
-        {
-            let now: BTreeMap<&Q, &V> = now.collect();
-            let gone: Vec<K> = known
-                .keys()
-                .filter(|key| !now.contains_key((*key).borrow()))
-                .cloned()
-                .collect();
-            for key in &gone {
-                known.remove(key.borrow());
-            }
-            let mut changed: std::collections::BTreeSet<K> = gone.into_iter().collect();
-            for (key, value) in now {
-                if known.get(key) != Some(value) {
-                    known.insert(key.to_owned(), value.clone());
-                    changed.insert(key.to_owned());
-                }
-            }
-            changed
-        }
-        Changes {
-            classes: follow(&mut self.classes, model.classes()),
-            gateways: follow(&mut self.gateways, model.gateways()),
-            listener_sets: follow(&mut self.listener_sets, model.listener_sets()),
-            routes: follow(&mut self.routes, model.routes()),
-            definitions: follow(&mut self.definitions, model.definitions()),
-            ..Changes::default()
-        }
-    }
-
-    /// Where two differ.
-    pub(super) fn changes(&self, after: &Self) -> Changes {
-        fn differing<K: Ord + Clone, V: PartialEq>(
-            a: &BTreeMap<K, V>,
-            b: &BTreeMap<K, V>,
-        ) -> std::collections::BTreeSet<K> {
-            let keys = a.keys().chain(b.keys());
-            keys.filter(|key| a.get(key) != b.get(key)).cloned().collect()
-        }
-        Changes {
-            classes: differing(&self.classes, &after.classes),
-            gateways: differing(&self.gateways, &after.gateways),
-            listener_sets: differing(&self.listener_sets, &after.listener_sets),
-            routes: differing(&self.routes, &after.routes),
-            definitions: differing(&self.definitions, &after.definitions),
-            ..Changes::default()
-        }
     }
 }

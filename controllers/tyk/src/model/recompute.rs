@@ -7,6 +7,7 @@ use std::{
 };
 
 use super::{
+    backend_tls,
     claims::Claims,
     class,
     decisions::Decisions,
@@ -89,6 +90,8 @@ pub struct Model {
     pub(super) counts: BTreeMap<(Key, usize), u32>,
     /// Gateways through which a route cannot be served just now: it does not count for their listeners.
     failing: BTreeMap<Key, BTreeSet<Key>>,
+    /// The number of routes that use a BackendTLSPolicy, by policy and Gateway.
+    policy_uses: BTreeMap<(Key, Key), u32>,
 }
 
 impl Model {
@@ -115,7 +118,7 @@ impl Model {
             }
             for cell in self.store.changed.drain(..) {
                 match cell.kind {
-                    CellKind::Object(_) | CellKind::Slices | CellKind::Grants => {
+                    CellKind::Object(_) | CellKind::Slices | CellKind::Grants | CellKind::Policies => {
                         pass.mark_readers(&self.graph, &cell)
                     }
                     _ => pass.mark(cell),
@@ -167,6 +170,9 @@ impl Model {
         self.recompute_routes(&mut pass);
         for key in pass.take_dirty(CellKind::Definition) {
             self.recompute_definition(key, &mut pass);
+        }
+        for key in pass.take_dirty(CellKind::Policy) {
+            self.recompute_policy(key, &mut pass);
         }
         for (key, old) in pass.old_gateways {
             let new = self.answers.gateways.get(&key).map(|new| &new.verdict);
@@ -262,13 +268,11 @@ impl Model {
     /// Drafts the dirty routes and settles the claims. Then finishes those routes, and the routes that won or lost a claim
     /// or whose selectors list a changed match.
     fn recompute_routes(&mut self, pass: &mut Pass) {
-        let mut drafts: BTreeMap<Key, Option<Draft>> = BTreeMap::new();
-        for key in pass.take_dirty(CellKind::Route) {
-            let draft = self.draft(&key);
+        let mut drafts = self.draft_dirty(pass);
+        for (key, draft) in &drafts {
             let new = draft.as_ref().map(Draft::claims).unwrap_or_default();
-            let old = self.answers.routes.get(&key);
+            let old = self.answers.routes.get(key);
             self.claims.replace(old.map_or(&[], |old| &old.claims), &new);
-            drafts.insert(key, draft);
         }
         for key in self.claims.settle() {
             drafts.entry(key).or_insert_with_key(|key| self.draft(key));
@@ -306,11 +310,32 @@ impl Model {
             let had = self.without_failing(&key, old.as_ref().map_or(&[], |old| &old.counted));
             let has = self.without_failing(&key, new.as_ref().map_or(&[], |new| &new.counted));
             self.recount(&had, &has, pass);
+            let [had, has] =
+                [old.as_deref(), new.as_ref()].map(|answer| answer.map_or(&[][..], |one| &one.policies));
+            self.recount_policies(had, has, pass);
             if new.is_none() {
                 self.failing.remove(&key);
             }
             set_entry(&mut self.answers.routes, key, new.map(Box::new));
         }
+    }
+
+    /// Drafts the dirty routes, and then those that have won or lost against a route of the other kind.
+    fn draft_dirty(&mut self, pass: &mut Pass) -> BTreeMap<Key, Option<Draft>> {
+        let mut drafts = BTreeMap::new();
+        for key in pass.take_dirty(CellKind::Route) {
+            let draft = self.draft(&key);
+            let old = self.answers.routes.get(&key).map_or(&[][..], |old| &old.bids);
+            self.answers
+                .rivals
+                .replace(old, draft.as_ref().map_or(&[], |new| &new.bids));
+            drafts.insert(key, draft);
+        }
+        for key in self.answers.rivals.settle() {
+            let draft = self.draft(&key);
+            drafts.insert(key, draft);
+        }
+        drafts
     }
 
     fn draft(&mut self, key: &Key) -> Option<Draft> {
@@ -321,9 +346,7 @@ impl Model {
 
     /// Moves a route from the counts of the listeners that it `had` to those that it `has`.
     fn recount(&mut self, had: &[(Key, usize)], has: &[(Key, usize)], pass: &mut Pass) {
-        let removed = had.iter().filter(|at| !has.contains(at)).map(|at| (at, -1));
-        let added = has.iter().filter(|at| !had.contains(at)).map(|at| (at, 1));
-        for (at @ (key, index), step) in removed.chain(added) {
+        for (at @ (key, index), step) in list_steps(had, has) {
             let count = self.counts.get(at).unwrap_or(&0).saturating_add_signed(step);
             set_entry(&mut self.counts, at.clone(), (count > 0).then_some(count));
             if let Some(answer) = self.answers.gateways.get_mut(key) {
@@ -332,6 +355,36 @@ impl Model {
                     listener.attached_routes = count;
                 }
             }
+        }
+    }
+
+    fn recount_policies(&mut self, had: &[(Key, Key)], has: &[(Key, Key)], pass: &mut Pass) {
+        for (used, step) in list_steps(had, has) {
+            let count = self
+                .policy_uses
+                .get(used)
+                .unwrap_or(&0)
+                .saturating_add_signed(step);
+            set_entry(&mut self.policy_uses, used.clone(), (count > 0).then_some(count));
+            pass.mark(Cell::new(CellKind::Policy, &used.0));
+        }
+    }
+
+    fn recompute_policy(&mut self, key: Key, pass: &mut Pass) {
+        let uses = self
+            .policy_uses
+            .range((key.clone(), Key::default())..)
+            .map(|(used, _)| used);
+        let gateways: Vec<Key> = uses
+            .map_while(|(policy, gateway)| (*policy == key).then(|| gateway.clone()))
+            .collect();
+        let new = self.run_stage(CellKind::Policy, &key, |view, store| {
+            let policy = store.policies.get(&key).filter(|_| !gateways.is_empty())?;
+            Some(backend_tls::evaluate(view, policy, gateways))
+        });
+        if self.answers.policies.get(&key) != new.as_ref() {
+            pass.changes.policies.insert(key.clone());
+            set_entry(&mut self.answers.policies, key, new);
         }
     }
 
@@ -344,4 +397,10 @@ impl Model {
             set_entry(&mut self.answers.definitions, key, new);
         }
     }
+}
+
+/// Lists the entries that only `had` has with -1, and those that only `has` has with 1.
+fn list_steps<'a, T: PartialEq>(had: &'a [T], has: &'a [T]) -> impl Iterator<Item = (&'a T, i32)> {
+    let removed = had.iter().filter(|at| !has.contains(at)).map(|at| (at, -1));
+    removed.chain(has.iter().filter(|at| !had.contains(at)).map(|at| (at, 1)))
 }

@@ -1,4 +1,4 @@
-//! Drafts one HTTPRoute by itself: its parents, API plans, claims and notices. `finish` applies the outcome of the claims.
+//! Drafts one route by itself: its parents, API plans, claims and notices. `finish` applies the outcome of the claims.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -41,7 +41,10 @@ enum Arranged<'a> {
 /// Drafts the answer for a route; `None` if no parent is ours.
 pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let own = &route.meta.key;
-    let mut parents: Vec<DraftParent> = Vec::new();
+    if own.is_grpc && !view.settings.extensions.has(Extension::GrpcRoutes) {
+        return None;
+    }
+    let (mut parents, mut bids) = (Vec::<DraftParent>::new(), Vec::new());
     let mut facts: BTreeMap<Key, &GatewayFacts> = BTreeMap::new();
     for parent in &route.parents {
         let Some(key) = parent::find_gateway(view, parent, own) else {
@@ -54,7 +57,10 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         let Some(gateway) = view.gateway(&key) else {
             continue;
         };
-        parents.push(parent::attach(view, route, parent, gateway));
+        let mut attached = parent::attach(view, route, parent, gateway);
+        let position = parents.len();
+        bids.extend(parent::contest(view, route, (position, &mut attached), gateway));
+        parents.push(attached);
         facts.insert(key, gateway);
     }
     if parents.is_empty() {
@@ -101,6 +107,8 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         parents,
         gateways,
         resolved: backend::condition(route, &resolved),
+        bids,
+        policies: backend::list_policies(view, route),
         notices: notices
             .into_iter()
             .map(|(reason, message)| Notice::warning(reason, message))
@@ -207,6 +215,9 @@ impl<'a> RoutePlanner<'a> {
             format!("Gateway {key} does not allow a pause; ask its owner to annotate it with {name}={value}")
         } else if backend::has_denied(self.resolved) {
             "a backend has no ReferenceGrant; see the condition ResolvedRefs".to_owned()
+        } else if !backend::list_policies(self.view, self.route).is_empty() {
+            // The kept APIs may be older than the policy, and send plain text.
+            "a backend has a BackendTLSPolicy".to_owned()
         } else {
             return true;
         };
@@ -311,6 +322,7 @@ impl<'a> RoutePlanner<'a> {
                 path: (*path).to_owned(),
                 tags: gateway.tags.to_vec(),
                 certificates: Vec::new(),
+                client_certificate: None,
                 targets: targets(route, group.backends, self.resolved),
                 prefix: group.prefix.clone(),
                 operations: group.operations.clone().into(),

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Cell, CellKind, TargetKind};
 use crate::objects::{
-    ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Kind, ListenerSet,
-    Namespace, Object, OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition,
-    class::ParametersRef, definition::TargetRef,
+    BackendTlsPolicy, ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key,
+    Kind, ListenerSet, Namespace, Object, OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP,
+    TykOasApiDefinition, class::ParametersRef, definition::TargetRef,
 };
 
 /// Objects by kind and key.
@@ -22,6 +22,7 @@ pub(super) struct Store {
     pub(super) grants: BTreeMap<Key, ReferenceGrant>,
     pub(super) contexts: BTreeMap<Key, OperatorContext>,
     pub(super) definitions: BTreeMap<Key, TykOasApiDefinition>,
+    pub(super) policies: BTreeMap<Key, BackendTlsPolicy>,
     pub(super) services: BTreeMap<Key, Service>,
     slices: BTreeMap<Key, EndpointSlice>,
     pub(super) secrets: BTreeMap<Key, Secret>,
@@ -34,6 +35,7 @@ pub(super) struct Store {
     gateways_of: BTreeMap<String, BTreeSet<Key>>,
     sets_of: BTreeMap<Key, BTreeSet<Key>>,
     slices_of: BTreeMap<Key, BTreeSet<Key>>,
+    policies_of: BTreeMap<Key, BTreeSet<Key>>,
     attached_to: BTreeMap<(TargetKind, Key), BTreeSet<Key>>,
 }
 
@@ -42,10 +44,14 @@ pub(super) fn target(definition: &Key, reference: &TargetRef) -> Option<(TargetK
     if reference.group != GATEWAY_GROUP {
         return None;
     }
-    let key = Key::new(&definition.namespace, &reference.name);
+    let key = Key::of_route(
+        reference.kind == "GRPCRoute",
+        &definition.namespace,
+        &reference.name,
+    );
     match reference.kind.as_str() {
         "Gateway" => Some((TargetKind::Gateway, key)),
-        "HTTPRoute" => Some((TargetKind::Route, key)),
+        "HTTPRoute" | "GRPCRoute" => Some((TargetKind::Route, key)),
         _ => None,
     }
 }
@@ -153,7 +159,7 @@ impl Store {
                     self.invalidate(CellKind::Gateway, &gateway);
                 }
             }
-            Kind::HttpRoute => {
+            Kind::HttpRoute | Kind::GrpcRoute => {
                 let new = match object {
                     Some(Object::HttpRoute(new)) => Some(Box::new(new)),
                     _ => None,
@@ -184,6 +190,10 @@ impl Store {
                     self.invalidate(CellKind::Slices, &service);
                 }
             }
+            Kind::BackendTlsPolicy => {
+                let old = swap!(policies, BackendTlsPolicy)?;
+                self.index_policy(key, old.as_ref());
+            }
             Kind::OperatorContext => drop(swap!(contexts, OperatorContext)?),
             Kind::Service => drop(swap!(services, Service)?),
             Kind::Secret => drop(swap!(secrets, Secret)?),
@@ -192,6 +202,25 @@ impl Store {
         }
         self.invalidate(CellKind::Object(kind), key);
         Some(())
+    }
+
+    fn index_policy(&mut self, key: &Key, old: Option<&BackendTlsPolicy>) {
+        let [old, new] = [old, self.policies.get(key)].map(|policy| {
+            let targets = policy.into_iter().flat_map(|policy| &policy.targets);
+            targets.map(|(service, _)| service.clone())
+        });
+        for service in regroup(&mut self.policies_of, key, old, new) {
+            self.invalidate(CellKind::Policies, &service);
+        }
+        self.invalidate(CellKind::Policy, key);
+    }
+
+    /// BackendTLSPolicies that name a Service, in order of precedence.
+    pub(super) fn policies_of(&self, service: &Key) -> Vec<&BackendTlsPolicy> {
+        let keys = self.policies_of.get(service).into_iter().flatten();
+        let mut found: Vec<_> = keys.filter_map(|key| self.policies.get(key)).collect();
+        found.sort_by(|a, b| a.meta.age().cmp(&b.meta.age()));
+        found
     }
 
     /// Explains why an object is absent, continuing "Secret a/b …".
@@ -249,7 +278,8 @@ impl Store {
             Kind::GatewayClass => self.classes.contains_key(key),
             Kind::Gateway => self.gateways.contains_key(key),
             Kind::ListenerSet => self.listener_sets.contains_key(key),
-            Kind::HttpRoute => self.routes.contains_key(key),
+            Kind::HttpRoute | Kind::GrpcRoute => self.routes.contains_key(key),
+            Kind::BackendTlsPolicy => self.policies.contains_key(key),
             Kind::ReferenceGrant => self.grants.contains_key(key),
             Kind::OperatorContext => self.contexts.contains_key(key),
             Kind::TykOasApiDefinition => self.definitions.contains_key(key),

@@ -12,8 +12,8 @@ use crate::{
     Settings,
     extension::Extension,
     objects::{
-        ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet, Namespace, OperatorContext,
-        ReferenceGrant, Secret, Service, TykOasApiDefinition,
+        BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet, Namespace,
+        OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
     },
 };
 
@@ -75,8 +75,22 @@ impl<'a> View<'a> {
     }
 
     pub(super) fn route_object(&self, key: &Key) -> Option<&'a HttpRoute> {
-        self.record_read(CellKind::Object(Kind::HttpRoute), key);
+        self.record_read(CellKind::Object(Kind::of_route(key)), key);
         self.store.routes.get(key).map(Box::as_ref)
+    }
+
+    /// Returns the policies of a Service in order of precedence; none unless `backend-tls` is enabled.
+    pub(super) fn policies(&self, service: &Key) -> Vec<&'a BackendTlsPolicy> {
+        if !self.settings.extensions.has(Extension::BackendTls) {
+            return Vec::new();
+        }
+        self.record_read(CellKind::Policies, service);
+        self.store.policies_of(service)
+    }
+
+    /// Returns the route of the other kind that a parent loses to. Not recorded: settling names the routes to draft again.
+    pub(super) fn rival(&self, gateway: &Key, route: &Key, parent: usize) -> Option<&'a Key> {
+        self.answers.rivals.find_winner(gateway, route, parent)
     }
 
     pub(super) fn slices(&self, service: &Key) -> impl Iterator<Item = &'a EndpointSlice> {

@@ -1,7 +1,7 @@
 //! Kinds of Kubernetes itself: Service, EndpointSlice, Secret, ConfigMap, Namespace. A Secret's content is read once,
 //! when it is decoded, and only conclusions are kept.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use k8s_openapi::{
     ByteString,
@@ -85,6 +85,8 @@ pub struct ConfigMap {
     pub(crate) key: Key,
     /// The JSON or YAML document under each key, or why the value is not a document. Values are shared, not copied.
     pub(crate) documents: BTreeMap<String, Result<Document, String>>,
+    /// The certificates under the key `ca.crt` as PEM, or why there are none; `None` without the key.
+    pub(crate) authorities: Option<Result<Arc<[String]>, String>>,
 }
 
 /// A Namespace.
@@ -202,6 +204,8 @@ impl ConfigMap {
                 Err("is binary, not a JSON or YAML document".to_owned()),
             );
         }
+        let bundle = value.pointer("/data/ca.crt").and_then(Value::as_str);
+        map.authorities = bundle.map(tls::parse_authorities);
         let mut bytes = 0;
         for (name, text) in values("data") {
             let parsed = match text.as_str() {

@@ -15,6 +15,8 @@ pub struct GatewaySettings {
     pub(crate) raw_header_names: bool,
     pub(crate) websockets: bool,
     pub(crate) javascript: bool,
+    pub(crate) http2: bool,
+    pub(crate) no_default_certificate: bool,
     pub(crate) hop_port: Option<u16>,
     /// `None` when the field is left out.
     pub(crate) reserved_ports: Option<Vec<u16>>,
@@ -57,6 +59,8 @@ impl GatewaySettings {
             "rawHeaderNames",
             "websockets",
             "javascript",
+            "http2",
+            "noDefaultCertificate",
             "hopPort",
             "reservedPorts",
             "readinessMarker",
@@ -68,6 +72,8 @@ impl GatewaySettings {
             raw_header_names: is_true("rawHeaderNames"),
             websockets: is_true("websockets"),
             javascript: is_true("javascript"),
+            http2: is_true("http2"),
+            no_default_certificate: is_true("noDefaultCertificate"),
             hop_port: Some(at.field("hopPort"))
                 .filter(Field::is_set)
                 .and_then(read_port),

@@ -6,8 +6,9 @@ use serde_json::Value;
 
 pub use super::meta::own_annotations;
 use super::{
-    ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, ListenerSet,
-    Namespace, OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP, TykOasApiDefinition,
+    BackendTlsPolicy, ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute,
+    Key, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP,
+    TykOasApiDefinition,
 };
 
 /// The kinds that the model looks at.
@@ -18,6 +19,8 @@ pub enum Kind {
     Gateway,
     ListenerSet,
     HttpRoute,
+    GrpcRoute,
+    BackendTlsPolicy,
     ReferenceGrant,
     OperatorContext,
     TykOasApiDefinition,
@@ -31,11 +34,13 @@ pub enum Kind {
 const V1_OR_BETA: &[&str] = &["v1", "v1beta1"];
 
 /// Kinds with their API groups and the versions that are read: the same shape in each.
-const KINDS: [(Kind, &str, &[&str], &str); 12] = [
+const KINDS: [(Kind, &str, &[&str], &str); 14] = [
     (Kind::GatewayClass, GATEWAY_GROUP, V1_OR_BETA, "GatewayClass"),
     (Kind::Gateway, GATEWAY_GROUP, V1_OR_BETA, "Gateway"),
     (Kind::ListenerSet, GATEWAY_GROUP, &["v1"], "ListenerSet"),
     (Kind::HttpRoute, GATEWAY_GROUP, V1_OR_BETA, "HTTPRoute"),
+    (Kind::GrpcRoute, GATEWAY_GROUP, &["v1"], "GRPCRoute"),
+    (Kind::BackendTlsPolicy, GATEWAY_GROUP, &["v1"], "BackendTLSPolicy"),
     (Kind::ReferenceGrant, GATEWAY_GROUP, V1_OR_BETA, "ReferenceGrant"),
     (Kind::OperatorContext, TYK_GROUP, &["v1alpha1"], "OperatorContext"),
     (
@@ -71,6 +76,25 @@ impl Kind {
             .map_or("", |(.., name)| name)
     }
 
+    /// Returns the kind of the route that a key names.
+    pub fn of_route(key: &Key) -> Self {
+        if key.is_grpc {
+            Self::GrpcRoute
+        } else {
+            Self::HttpRoute
+        }
+    }
+
+    /// Whether this is a kind of route.
+    pub fn is_route(self) -> bool {
+        matches!(self, Self::HttpRoute | Self::GrpcRoute)
+    }
+
+    /// Returns the key of an object of this kind.
+    pub fn name_object(self, namespace: impl Into<String>, name: impl Into<String>) -> Key {
+        Key::of_route(self == Self::GrpcRoute, namespace, name)
+    }
+
     /// Returns whether objects of the kind live in namespaces.
     pub fn scope(self) -> Scope {
         match self {
@@ -93,7 +117,9 @@ pub enum Object {
     GatewayClass(GatewayClass),
     Gateway(Gateway),
     ListenerSet(ListenerSet),
+    /// A GRPCRoute too.
     HttpRoute(HttpRoute),
+    BackendTlsPolicy(BackendTlsPolicy),
     ReferenceGrant(ReferenceGrant),
     OperatorContext(OperatorContext),
     TykOasApiDefinition(TykOasApiDefinition),
@@ -111,7 +137,8 @@ impl Object {
             Self::GatewayClass(o) => (Kind::GatewayClass, &o.meta.key),
             Self::Gateway(o) => (Kind::Gateway, &o.meta.key),
             Self::ListenerSet(o) => (Kind::ListenerSet, &o.meta.key),
-            Self::HttpRoute(o) => (Kind::HttpRoute, &o.meta.key),
+            Self::HttpRoute(o) => (Kind::of_route(&o.meta.key), &o.meta.key),
+            Self::BackendTlsPolicy(o) => (Kind::BackendTlsPolicy, &o.meta.key),
             Self::ReferenceGrant(o) => (Kind::ReferenceGrant, &o.key),
             Self::OperatorContext(o) => (Kind::OperatorContext, &o.key),
             Self::TykOasApiDefinition(o) => (Kind::TykOasApiDefinition, &o.meta.key),
@@ -135,14 +162,19 @@ impl Object {
         if !value.is_object() {
             return Err(DecodeError::new("the document", "must be an object"));
         }
-        let Some(kind) = Kind::of(field("apiVersion")?, field("kind")?) else {
-            return Ok(None);
-        };
-        Ok(Some(match kind {
+        let kind = Kind::of(field("apiVersion")?, field("kind")?);
+        kind.map(|kind| Self::decode_as(kind, value)).transpose()
+    }
+
+    /// Reads an object of a known kind. The items of a list do not name theirs.
+    pub fn decode_as(kind: Kind, value: &Value) -> Result<Self, DecodeError> {
+        Ok(match kind {
             Kind::GatewayClass => Self::GatewayClass(GatewayClass::decode(value)?),
             Kind::Gateway => Self::Gateway(Gateway::decode(value)?),
             Kind::ListenerSet => Self::ListenerSet(ListenerSet::decode(value)?),
             Kind::HttpRoute => Self::HttpRoute(HttpRoute::decode(value)?),
+            Kind::GrpcRoute => Self::HttpRoute(HttpRoute::decode_grpc(value)?),
+            Kind::BackendTlsPolicy => Self::BackendTlsPolicy(BackendTlsPolicy::decode(value)?),
             Kind::ReferenceGrant => Self::ReferenceGrant(ReferenceGrant::decode(value)?),
             Kind::OperatorContext => Self::OperatorContext(OperatorContext::decode(value)?),
             Kind::TykOasApiDefinition => Self::TykOasApiDefinition(TykOasApiDefinition::decode(value)?),
@@ -151,7 +183,7 @@ impl Object {
             Kind::Secret => Self::Secret(Secret::decode(value)?),
             Kind::ConfigMap => Self::ConfigMap(ConfigMap::decode(value)?),
             Kind::Namespace => Self::Namespace(Namespace::decode(value)?),
-        }))
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use super::{
     DecodeError, GATEWAY_GROUP, Meta, Problem, Scope,
     class::ParametersRef,
     field::{Field, non_empty},
+    gateway_tls::{CertificateRef, FrontendTls},
     managed::{Infrastructure, ReportedReadiness},
     meta::{has_annotation, read_labels},
     problem::Quoted,
@@ -41,6 +42,10 @@ pub struct Gateway {
     pub(crate) set_namespaces: Option<AllowedNamespaces>,
     /// Fields of spec.allowedListeners that do not decode. They refuse the ListenerSets, never the Gateway.
     pub(crate) set_problems: Vec<Problem>,
+    /// spec.tls.frontend
+    pub(crate) frontend: Option<Box<FrontendTls>>,
+    /// spec.tls.backend.clientCertificateRef
+    pub(crate) client_certificate: Option<Box<CertificateRef>>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
 }
@@ -69,18 +74,6 @@ pub struct ListenerTls {
     /// mode, as written; `Terminate` when left out.
     pub(crate) mode: String,
     pub(crate) certificates: Vec<CertificateRef>,
-}
-
-/// A reference to a certificate.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CertificateRef {
-    /// API group, empty for core.
-    pub(crate) group: String,
-    /// Kind; `Secret` when left out.
-    pub(crate) kind: String,
-    pub(crate) name: String,
-    /// Namespace, if written (default: the Gateway's).
-    pub(crate) namespace: Option<String>,
 }
 
 /// The namespaces whose routes may attach.
@@ -130,11 +123,11 @@ impl Gateway {
             let type_ = non_empty(address.r#type).unwrap_or_else(|| "IPAddress".into());
             (type_, address.value.unwrap_or_default())
         });
-        spec.field("tls").forbid(
-            "frontend",
-            "client certificates are not verified for a Gateway; remove the field and attach a \
-             TykOasApiDefinition with mutual TLS",
-        );
+        let tls = spec.field("tls");
+        // A reference that does not decode names no Secret.
+        let (client_certificate, _) = tls
+            .field("backend")
+            .collect(|at| CertificateRef::read(at.field("clientCertificateRef")));
         Self {
             meta,
             labels: BTreeMap::new(),
@@ -147,6 +140,8 @@ impl Gateway {
             addresses: addresses.collect(),
             set_namespaces: set_namespaces.filter(|_| set_problems.is_empty()),
             set_problems,
+            frontend: FrontendTls::read(tls.field("frontend")),
+            client_certificate: client_certificate.map(Box::new),
             problems: Vec::new(),
         }
     }
@@ -193,7 +188,7 @@ impl Listener {
             protocol: at.require("protocol", listener.protocol).unwrap_or_default(),
             port: at.check_port(Some(listener.port)).unwrap_or_default(),
             hostname: hostname.and_then(|name| at.field("hostname").accept(parse_hostname(&name, true))),
-            tls: listener.tls.map(|tls| ListenerTls::reduce(tls, at.field("tls"))),
+            tls: listener.tls.map(|_| ListenerTls::read(at.field("tls"))),
             namespaces: AllowedNamespaces::reduce(namespaces, allowed_at.field("namespaces")),
             kinds: kinds.collect(),
             problems: Vec::new(),
@@ -202,30 +197,19 @@ impl Listener {
 }
 
 impl ListenerTls {
-    fn reduce(tls: api::GatewayListenersTls, at: Field<'_>) -> Self {
+    fn read(at: Field<'_>) -> Self {
         // Older experimental CRDs have this field; the crate does not.
         at.forbid(
             "frontendValidation",
-            "client certificates are not verified for a listener; remove the field and attach a \
-             TykOasApiDefinition with mutual TLS",
+            "client certificates are not verified for a listener; use spec.tls.frontend of the Gateway",
         );
-        let (references, list) = (
-            tls.certificate_refs.unwrap_or_default(),
-            at.field("certificateRefs"),
-        );
-        let certificates = zip(references, list.items()).map(|(reference, at)| CertificateRef {
-            group: reference.group.unwrap_or_default(),
-            kind: non_empty(reference.kind).unwrap_or_else(|| "Secret".into()),
-            name: at.require("name", reference.name).unwrap_or_default(),
-            namespace: non_empty(reference.namespace),
-        });
         let mode = at.field("mode");
         if mode.is_refused() {
             mode.refuse_value::<()>("use Terminate");
         }
         Self {
             mode: mode.text().unwrap_or("Terminate").to_owned(),
-            certificates: certificates.collect(),
+            certificates: at.field("certificateRefs").read_each(CertificateRef::read),
         }
     }
 }

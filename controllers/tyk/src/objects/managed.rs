@@ -44,6 +44,8 @@ pub struct ManagedSettings {
     pub(crate) service_type: Option<String>,
     /// `javascript`; true when left out.
     pub(crate) runs_scripts: bool,
+    /// A ConfigMap in each Gateway's namespace with further CAs for backends.
+    pub(crate) authorities: Option<String>,
     /// Further variables of Tyk, each with its name.
     pub(crate) env: Vec<(String, Value)>,
     pub(crate) pod: Map<String, Value>,
@@ -83,6 +85,7 @@ impl ManagedSettings {
             "resources",
             "serviceType",
             "javascript",
+            "caConfigMapName",
             "env",
             "pod",
             "redis",
@@ -102,11 +105,21 @@ impl ManagedSettings {
                 Some(_) => service_type.refuse_value("use LoadBalancer, NodePort or ClusterIP"),
             },
             runs_scripts: at.field("javascript").decode::<Option<bool>>() != Some(false),
+            authorities: non_empty(at.field("caConfigMapName").decode()),
             env: read_variables(at.field("env")),
             pod: pod.entries().map(copy).collect(),
             redis: ContainerSettings::read(redis),
             redis_secret: non_empty(redis.field("secretName").decode()),
         })
+    }
+
+    /// Whether a variable gives Tyk a certificate that belongs to no API.
+    pub(crate) fn has_default_certificate(&self) -> bool {
+        let names = [
+            "TYK_GW_HTTPSERVEROPTIONS_CERTIFICATES",
+            "TYK_GW_HTTPSERVEROPTIONS_SSLCERTIFICATES",
+        ];
+        self.env.iter().any(|(name, _)| names.contains(&name.as_str()))
     }
 }
 

@@ -38,15 +38,33 @@ pub struct KeyParts {
     pub namespace: String,
     /// Name.
     pub name: String,
+    /// The key names a GRPCRoute. Both kinds of route share all indexes, and may share a name.
+    pub is_grpc: bool,
 }
 
 impl Key {
     /// A namespaced name.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
+        Self::of_route(false, namespace, name)
+    }
+
+    /// Names a GRPCRoute, or else an HTTPRoute.
+    pub fn of_route(is_grpc: bool, namespace: impl Into<String>, name: impl Into<String>) -> Self {
         Self(Arc::new(KeyParts {
             namespace: namespace.into(),
             name: name.into(),
+            is_grpc,
         }))
+    }
+
+    /// Returns the kind of the route that this key names.
+    pub fn route_kind(&self) -> &'static str {
+        if self.is_grpc { "GRPCRoute" } else { "HTTPRoute" }
+    }
+
+    /// Returns `Kind namespace/name` of a route.
+    pub fn route_title(&self) -> String {
+        format!("{} {self}", self.route_kind())
     }
 
     /// A cluster-scoped name.

@@ -4,6 +4,7 @@
 //! compact type. A fault that shows in one object alone, such as an unsupported filter, is a [`Problem`] of that object.
 //! Verdicts that need several objects belong to `model`.
 
+mod backend_tls;
 pub mod class;
 pub mod context;
 pub mod core;
@@ -14,6 +15,7 @@ mod deserializer;
 pub mod document;
 mod field;
 pub mod gateway;
+pub mod gateway_tls;
 pub mod grant;
 pub mod listener_set;
 pub mod managed;
@@ -25,6 +27,7 @@ pub mod text;
 mod tls;
 
 pub use self::core::{ConfigMap, EndpointSlice, Namespace, Secret, Service};
+pub use backend_tls::BackendTlsPolicy;
 pub use class::GatewayClass;
 pub use context::OperatorContext;
 pub use decode::{Event, Kind, Object};

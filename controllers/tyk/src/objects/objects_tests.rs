@@ -70,7 +70,7 @@ fn a_kind_or_version_that_is_not_looked_at_is_passed_over() {
     for (api_version, kind) in [
         ("apps/v1", "Deployment"),
         ("gateway.networking.k8s.io/v1alpha2", "HTTPRoute"),
-        ("gateway.networking.k8s.io/v1", "GRPCRoute"),
+        ("gateway.networking.k8s.io/v1", "TLSRoute"),
         ("serving.knative.dev/v1", "Service"),
     ] {
         let value = json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}});
@@ -252,15 +252,13 @@ fn a_listener_field_that_does_not_decode_is_named_and_admits_nothing() {
 }
 
 #[test]
-fn a_gateway_that_asks_for_client_certificates_has_a_problem() {
+fn a_misspelt_field_about_client_certificates_is_a_problem() {
     let gateway = decoded!(
         Gateway,
         "gateway.networking.k8s.io/v1",
-        json!({"spec": {"gatewayClassName": "c", "listeners": [], "tls": {"frontend": {"default": {}}}}})
+        json!({"spec": {"gatewayClassName": "c", "listeners": [], "tls": {"frontend": {"default": {"validate": {}}}}}})
     );
-    assert!(
-        said(&gateway.problems)[0].starts_with("spec.tls.frontend: client certificates are not verified")
-    );
+    assert!(said(&gateway.frontend.unwrap().problems)[0].starts_with("spec.tls.frontend.default.validate: "));
 }
 
 #[test]

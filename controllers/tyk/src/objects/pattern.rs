@@ -42,6 +42,19 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
     Ok(literals.collect())
 }
 
+/// Checks a pattern that becomes a part of a longer one, and removes the anchors at its ends.
+pub(super) fn remove_anchors(pattern: &str) -> Result<&str, String> {
+    let inner = pattern.strip_prefix('^').unwrap_or(pattern);
+    let inner = inner.strip_suffix('$').unwrap_or(inner);
+    check_pattern(inner)?;
+    let has_anchor =
+        regex_syntax::parse(inner).is_ok_and(|tree| tree.properties().look_set().contains_anchor());
+    match has_anchor {
+        true => Err("must not hold ^ or $ inside; the pattern always matches the whole name".to_owned()),
+        false => Ok(inner),
+    }
+}
+
 /// A checked regular expression for a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PathPattern {

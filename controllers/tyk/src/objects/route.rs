@@ -1,13 +1,15 @@
-//! The compact form of an HTTPRoute. The submodules decode it: an unsupported field is a [`Problem`] of its rule, and never
+//! The compact form of an HTTPRoute or GRPCRoute. The submodules decode it: an unsupported field is a [`Problem`] of its rule, and never
 //! loses the route.
 
 mod backend;
 mod cors;
 mod filters;
+mod grpc;
 mod matches;
 mod mirror;
 mod needs;
 mod rule;
+mod session;
 mod spec;
 
 use std::{
@@ -21,7 +23,7 @@ use crate::extension::Extensions;
 
 pub use needs::Need;
 
-/// An HTTPRoute.
+/// An HTTPRoute, or a GRPCRoute as the HTTPRoute that takes the same calls. The key tells them apart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpRoute {
     /// Metadata.
@@ -91,6 +93,8 @@ pub struct Rule {
     pub backends: Vec<BackendRef>,
     /// The shorter of `timeouts.request` and `timeouts.backendRequest` in milliseconds; `None` without a limit.
     pub timeout: Option<u32>,
+    /// sessionPersistence
+    pub session: Option<Box<SessionCookie>>,
     /// The fields that need an extension.
     pub needs: Vec<Need>,
     /// Why the rule cannot be served with any extensions.
@@ -113,6 +117,15 @@ impl Rule {
     pub(crate) fn filters_mut(&mut self) -> &mut Filters {
         Arc::make_mut(&mut self.filters)
     }
+}
+
+/// The cookie that keeps a client on one Pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SessionCookie {
+    /// sessionName; `None` for a name that follows from the rule.
+    pub name: Option<String>,
+    /// The lifetime in seconds; `None` until the browser closes.
+    pub max_age: Option<u32>,
 }
 
 /// Indices of filters in a rule's list, which is merged otherwise.
@@ -318,6 +331,11 @@ pub struct BackendRef {
 }
 
 impl BackendRef {
+    /// Returns the object that this reference of `route` names.
+    pub(crate) fn target(&self, route: &Key) -> Key {
+        Key::new(self.namespace.as_ref().unwrap_or(&route.namespace), &self.name)
+    }
+
     /// Returns whether the reference did not decode; its rule then has a problem.
     pub(crate) fn is_unreadable(&self) -> bool {
         self.name.is_empty()

@@ -1,5 +1,5 @@
 //! Pure checks of one string before it goes into a Tyk document: substitution tokens, control characters, and the syntax
-//! of hostnames, header names and paths.
+//! of hostnames, header names, durations and paths.
 
 use std::net::Ipv4Addr;
 
@@ -101,6 +101,21 @@ pub(super) fn header_name(text: &str) -> Option<String> {
             fits.then_some(spelled)
         })
         .collect()
+}
+
+/// Parses a duration of Gateway API into milliseconds.
+pub(super) fn parse_duration(text: &str) -> Option<u32> {
+    const UNITS: [(&str, u32); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
+    let (mut rest, mut total) = (text, 0_u32);
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let (unit, factor) = UNITS.into_iter().find(|(unit, _)| tail.starts_with(unit))?;
+        total = total.checked_add(number.parse::<u32>().ok()?.checked_mul(factor)?)?;
+        rest = tail.strip_prefix(unit)?;
+        if rest.is_empty() {
+            return (total <= 3_600_000_000).then_some(total);
+        }
+    }
 }
 
 /// The purpose of a path.

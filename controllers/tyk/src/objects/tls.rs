@@ -1,7 +1,9 @@
 //! Secrets of type `kubernetes.io/tls`: certificate chain and key are parsed, compared and forgotten; an identity stays.
+//! Bundles of CAs are public, and stay whole.
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use k8s_openapi::ByteString;
 use rustls::{
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
@@ -113,6 +115,29 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
         // A certificate without names fits every listener, so unreadable names must not count as none.
         names: read_names(&leaf).ok_or(UNREADABLE_NAMES)?,
     })
+}
+
+/// Splits a bundle into one PEM for each certificate. Each is written anew, so that no key or comment gets into a document.
+pub(super) fn parse_authorities(bundle: &str) -> Result<Arc<[String]>, String> {
+    if bundle.len() > MOST_BYTES {
+        return Err(format!(
+            "has more than {MOST_BYTES} bytes; keep only the CAs of your clients"
+        ));
+    }
+    let mut found = Vec::new();
+    for certificate in CertificateDer::pem_slice_iter(bundle.trim_start_matches('\u{feff}').as_bytes()) {
+        let certificate = certificate.map_err(|_| "is no valid PEM")?;
+        x509_parser::parse_x509_certificate(&certificate).map_err(|_| "holds an invalid certificate")?;
+        let encoded = serde_json::json!(ByteString(certificate.to_vec()));
+        let encoded = encoded.as_str().unwrap_or_default();
+        found.push(format!(
+            "-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n"
+        ));
+    }
+    match found.is_empty() {
+        true => Err("holds no PEM certificate".to_owned()),
+        false => Ok(found.into()),
+    }
 }
 
 /// Names that Tyk serves a leaf for: all DNS names among its alternative names, and its common name. Go takes names that

@@ -299,8 +299,10 @@ fn is_same_owner(a: &Owner, b: &Owner) -> bool {
 /// Describes an owner in messages.
 pub(super) fn owner_name(owner: &Owner) -> String {
     format!(
-        "HTTPRoute {} of cluster {} (controllerName {})",
-        owner.route, owner.cluster, owner.controller
+        "{} of cluster {} (controllerName {})",
+        owner.route.route_title(),
+        owner.cluster,
+        owner.controller
     )
 }
 

@@ -213,7 +213,7 @@ pub trait Routes: Send + Sync + 'static {
     /// The cluster and the controllerName whose documents are ours; `None` while it is not known.
     fn installation(&self) -> Option<(String, String)>;
 
-    /// Whether an HTTPRoute of this name exists, for any controller; `None` while the cache is not synced.
+    /// Whether a route of this kind and name exists, for any controller; `None` while the cache is not synced.
     fn exists(&self, route: &Key) -> Option<bool>;
 
     /// Whether a GatewayClass of this installation leads to this Tyk now. Another Tyk is not swept, and no route learns of

@@ -96,7 +96,11 @@ pub fn identity_of(route: &Key, gateway: &Key, host: Option<&str>, path: &str) -
         &gateway.name,
         host.unwrap_or_default(),
     ];
-    format!("{ID}{}", crate::digest::hash_fields(fields, 10))
+    let kind = route.is_grpc.then(|| route.route_kind());
+    format!(
+        "{ID}{}",
+        crate::digest::hash_fields(fields.into_iter().chain(kind), 10)
+    )
 }
 
 /// Tyk's id of a certificate: the organisation and the digest of the leaf. Known without asking Tyk.

@@ -95,7 +95,7 @@ pub fn check(document: &Value) -> Result<(), Vec<String>> {
 }
 
 /// Where the rule for methods that no rule matches goes.
-pub(super) const FORBIDDEN: &str = "x-tyk-api-gateway.errorOverrides.value.403";
+const FORBIDDEN: &str = "x-tyk-api-gateway.errorOverrides.value.403";
 
 pub(super) fn pointer<'a>(map: &'a Map<String, Value>, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;

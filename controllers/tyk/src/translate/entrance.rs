@@ -3,11 +3,17 @@
 //! Tyk tries its APIs from the longest listen path to the shortest, and counts the names of template variables too. So the
 //! length of a variable's name encodes Gateway API's precedence. The length follows from the API's own host and path alone.
 
+use std::collections::BTreeSet;
+
 use regex_syntax::escape;
 use serde_json::{Map, Value, json};
 
-use super::{api::ID, selector};
+use super::{
+    api::{ID, certificate_id},
+    selector,
+};
 use crate::{
+    digest::hash_fields,
     ranked::{
         Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi,
         Role, count_segments,
@@ -44,7 +50,14 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
                 set("port", port.number.into());
                 set("protocol", if port.is_secure { "https" } else { "http" }.into());
             }
-            set_any_case(server, plan, public);
+            match (
+                &ranked.role,
+                public.port.is_some_and(|port| port.verifies_clients),
+            ) {
+                (Role::ClientGuard(authorities), _) => demand_certificates(server, plan, authorities),
+                (_, true) => hide_domain(server, plan, public),
+                (_, false) => set_any_case(server, plan, public),
+            }
         }
         Entrance::Internal => {
             // Tyk renames internal APIs too if two have the same domain and listen path.
@@ -75,13 +88,50 @@ fn set_any_case(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicE
         .get_mut("customDomain")
         .and_then(|domain| domain.get_mut("name"));
     if let (Some(name), Some(host), true) = (name, &plan.host, public.is_any_case) {
-        // A colon in the pattern would make Tyk compare the port too.
-        let pattern = match host.as_str() {
-            ID_HOSTS => format!(r"\[?{ID}[0-9a-f]+\]?"),
-            _ => host.replace('.', "[.]").replace('*', ".+"),
-        };
-        *name = format!("{{h:(?i){pattern}[.]?}}").into();
+        *name = format!("{{h:{}}}", match_host(host, true)).into();
     }
+}
+
+/// A colon in the pattern would make Tyk compare the port too.
+fn match_host(host: &str, is_any_case: bool) -> String {
+    let pattern = match host {
+        ID_HOSTS => format!(r"\[?{ID}[0-9a-f]+\]?"),
+        _ => host.replace('.', "[.]").replace('*', ".+"),
+    };
+    if is_any_case {
+        format!("(?i){pattern}[.]?")
+    } else {
+        pattern
+    }
+}
+
+/// Tyk asks the clients of a port for certificates while an API without a domain demands them. Only this API has the port's
+/// own certificates, so no handshake succeeds without it.
+fn demand_certificates(server: &mut Map<String, Value>, plan: &ApiPlan, authorities: &[String]) {
+    let ids = plan.certificates.iter();
+    let ids: BTreeSet<String> = ids
+        .map(|used| certificate_id(&plan.connection.org, &used.certificate))
+        .collect();
+    server.insert(
+        "customDomain".to_owned(),
+        json!({"enabled": true, "name": "", "certificates": ids}),
+    );
+    server.insert(
+        "clientCertificates".to_owned(),
+        json!({"enabled": true, "allowlist": authorities}),
+    );
+}
+
+/// Tyk asks for no certificate if the server name of a handshake equals the text of any other API's domain, or if such an API
+/// has no domain. So each API gets a template whose text depends on the credential for Tyk.
+fn hide_domain(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicEntrance) {
+    let secret = hash_fields([plan.connection.fingerprint.0.as_str(), "domain"], 16);
+    let pattern = plan
+        .host
+        .as_deref()
+        .map(|host| match_host(host, public.is_any_case));
+    let name = format!("{{h{secret}:{}}}", pattern.as_deref().unwrap_or(".*"));
+    server.insert("customDomain".to_owned(), json!({"enabled": true, "name": name}));
 }
 
 /// Returns the length that a listen path must have. Two matches of one request differ in the number of labels or segments,
@@ -122,6 +172,7 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
         }
         // A version in the path begins behind the listen path.
         Role::Forwarder(_) if kind == PathKind::Prefix && folder.is_empty() => root("a^/|".to_owned()),
+        Role::ClientGuard(_) => root("a^/".to_owned()),
         _ => match_path(&plan.path, kind),
     }
 }

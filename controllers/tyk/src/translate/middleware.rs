@@ -6,9 +6,8 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    api::{REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, object},
-    base::{self, FORBIDDEN},
-    rewrite,
+    api::{EXTENSION, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal, object},
+    base, rewrite,
 };
 use crate::{
     objects::route::{HeaderEdit, Method},
@@ -215,25 +214,34 @@ pub(super) fn transform(add: &[Value], remove: &[Value], edit: &HeaderEdit) -> V
     Value::Object(entry)
 }
 
-/// Puts the rule for forbidden methods in front of the definition's own, since the first that fits counts.
+/// Makes the refusal of an allow list a 404.
 pub(super) fn override_forbidden(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
+    override_error(extension, "403", not_found_rule())
+}
+
+/// Puts a rule for a status code in front of the definition's own, since the first that fits counts.
+pub(super) fn override_error(
+    extension: &mut Map<String, Value>,
+    code: &str,
+    rule: Value,
+) -> Result<(), Refusal> {
     let overrides = object(extension, "errorOverrides")?;
     if overrides.get("enabled").and_then(Value::as_bool) != Some(true) {
         // Overrides that the definition disabled stay disabled.
         overrides.clear();
     }
     overrides.insert("enabled".to_owned(), Value::Bool(true));
-    let forbidden = object(overrides, "value")?
-        .entry("403")
-        .or_insert_with(|| Value::Array(Vec::new()));
-    if forbidden.is_null() {
-        *forbidden = Value::Array(Vec::new());
+    let rules = object(overrides, "value")?.entry(code).or_insert(Value::Null);
+    if rules.is_null() {
+        *rules = Value::Array(Vec::new());
     }
-    match forbidden {
+    match rules {
         Value::Array(rules) => {
-            rules.insert(0, not_found_rule());
+            rules.insert(0, rule);
             Ok(())
         }
-        _ => Err(Refusal::Base(format!("{FORBIDDEN}: must be a list"))),
+        _ => Err(Refusal::Base(format!(
+            "{EXTENSION}.errorOverrides.value.{code}: must be a list"
+        ))),
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! `assemble` builds an `api` from its `upstream` and `middleware` (with `rewrite` and `token_free` for paths), on top of an
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
-//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect` and `mirror`.
+//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`,
+//! `mirror`, `session` and `grpc`.
 //! `needs` tells the model what a definition rules out. `stamp` adds the owner.
 
 mod api;
@@ -13,6 +14,7 @@ mod certain;
 mod cors;
 mod edit;
 mod entrance;
+mod grpc;
 mod middleware;
 mod mirror;
 pub(crate) mod needs;
@@ -21,6 +23,7 @@ mod rewrite;
 mod role;
 mod script;
 mod selector;
+mod session;
 mod spelling;
 pub mod stamp;
 mod token_free;

@@ -13,8 +13,9 @@ use super::{
         set_header,
     },
     entrance::set_entrance,
+    grpc,
     middleware::not_found,
-    mirror, needs, redirect, selector, ways,
+    mirror, needs, redirect, selector, session, upstream, ways,
 };
 use crate::{
     objects::route::Method,
@@ -47,7 +48,7 @@ pub(super) fn apply_role(
         Role::Leaf(leaf) => {
             let is_public = matches!(ranked.entrance, Entrance::Public(_));
             divert_preflights(extension, leaf.preflight.as_ref().filter(|_| is_public))?;
-            apply_leaf(root, plan, leaf)
+            apply_leaf(root, plan, leaf, &ranked.entrance)
         }
         Role::Forwarder(forwarder) => {
             set_versioning(extension, build_forwarding(forwarder))?;
@@ -72,7 +73,7 @@ pub(super) fn apply_role(
             cors::apply_preflight(extension, filter, leaf.is_some())?;
             leaf.as_ref().map_or(Ok(()), |leaf| set_upstream(extension, leaf))
         }
-        Role::Guard => answer_not_found(extension, plan),
+        Role::Guard | Role::ClientGuard(_) => answer_not_found(extension, plan),
     }
 }
 
@@ -137,7 +138,7 @@ fn keep_client_address(extension: &mut JsonMap) -> Result<(), Refusal> {
     refuse_other_methods(extension)
 }
 
-fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Refusal> {
+fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Result<(), Refusal> {
     if let Some(location) = &leaf.location {
         redirect::apply_location(root, plan, location)?;
     }
@@ -155,7 +156,14 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -> Result<(), Ref
             protocol,
         );
     }
+    if let Some(type_) = leaf.grpc {
+        grpc::apply_calls(extension, plan, type_, matches!(entrance, Entrance::Hop(..)))?;
+    }
+    if let (Some(sessions), Entrance::Hop(_, path)) = (&leaf.sessions, entrance) {
+        session::apply_sessions(extension, sessions, leaf.transport, path)?;
+    }
     let upstream = object(extension, "upstream")?;
+    upstream::apply_tls(upstream, plan, leaf.transport);
     if let Some(timeout) = leaf.timeout {
         let limit = json!({"enabled": true, "duration": format_duration(timeout)});
         upstream.insert("enforceTimeout".to_owned(), limit);

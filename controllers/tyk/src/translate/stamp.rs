@@ -20,7 +20,7 @@ pub struct Owner {
     pub cluster: String,
     /// The installation, by its controllerName: several share a cluster, and a route may be served by each of them.
     pub controller: String,
-    /// Namespace and name of the HTTPRoute.
+    /// Kind, namespace and name of the route.
     pub route: Key,
     /// Its metadata.uid.
     pub uid: String,
@@ -35,20 +35,22 @@ impl Owner {
                 .as_str()
                 .map(ToOwned::to_owned)
         };
+        let is_grpc = text(&["route", "kind"]).is_some();
         Some(Self {
             cluster: text(&["cluster"])?,
             controller: text(&["controller"])?,
-            route: Key::new(text(&["route", "namespace"])?, text(&["route", "name"])?),
+            route: Key::of_route(is_grpc, text(&["route", "namespace"])?, text(&["route", "name"])?),
             uid: text(&["route", "uid"])?,
         })
     }
 
     fn value(&self) -> Value {
-        json!({
-            "cluster": self.cluster,
-            "controller": self.controller,
-            "route": {"namespace": self.route.namespace, "name": self.route.name, "uid": self.uid},
-        })
+        let mut route = json!({"namespace": self.route.namespace, "name": self.route.name, "uid": self.uid});
+        // The owner of an HTTPRoute's API has no kind.
+        if let Some(fields) = route.as_object_mut().filter(|_| self.route.is_grpc) {
+            fields.insert("kind".to_owned(), self.route.route_kind().into());
+        }
+        json!({"cluster": self.cluster, "controller": self.controller, "route": route})
     }
 }
 

@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::rewrite;
+use super::{api::certificate_id, edit::JsonMap, rewrite};
 use crate::{
-    ranked::Role,
+    ranked::{Role, Transport},
     verdict::{ApiPlan, Target},
 };
 
@@ -23,15 +23,15 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
         Role::Leaf(leaf) => Some(&**leaf),
         _ => None,
     });
-    let (keeps_path, is_h2c, interleaves) = leaf
-        .map(|leaf| (leaf.keeps_path, leaf.is_h2c, leaf.interleaves))
+    let (keeps_path, transport, interleaves) = leaf
+        .map(|leaf| (leaf.keeps_path, leaf.transport, leaf.interleaves))
         .unwrap_or_default();
     let path = if keeps_path {
         ""
     } else {
         rewrite::upstream_path(plan)
     };
-    let url = |target: &Target| format_url(target, is_h2c, path);
+    let url = |target: &Target| format_url(target, transport, path);
     let mut targets: Vec<&Target> = plan.targets.iter().collect();
     targets.sort_by_key(|target| (target.authority.is_none(), *target));
     let mut upstream = Map::new();
@@ -53,11 +53,30 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
 }
 
 /// Formats the URL of a target. The first request decides the protocol of a whole API, so an unresolved target has it too.
-pub(super) fn format_url(target: &Target, is_h2c: bool, path: &str) -> String {
-    let scheme = if is_h2c { "h2c" } else { "http" };
+pub(super) fn format_url(target: &Target, transport: Transport, path: &str) -> String {
+    let scheme = match transport {
+        Transport::Http => "http",
+        Transport::H2c => "h2c",
+        Transport::Tls | Transport::EnforcedTls => "https",
+    };
     match &target.authority {
         Some(authority) => format!("{scheme}://{authority}{path}"),
         None => UNRESOLVED.replacen("http", scheme, 1),
+    }
+}
+
+/// Adds the Gateway's client certificate to `upstream`, unless the definition names one. Under a policy, removes the settings
+/// of a definition that switch Tyk's verification off.
+pub(super) fn apply_tls(upstream: &mut JsonMap, plan: &ApiPlan, transport: Transport) {
+    if transport == Transport::EnforcedTls {
+        upstream.remove("tlsTransport");
+        upstream.remove("certificatePinning");
+    }
+    if let Some(used) = plan.find_client_certificate() {
+        let id = certificate_id(&plan.connection.org, &used.certificate);
+        let own =
+            json!({"enabled": true, "domainToCertificateMapping": [{"domain": "*", "certificate": id}]});
+        upstream.entry("mutualTLS").or_insert(own);
     }
 }
 

@@ -34,7 +34,7 @@ pub(super) fn apply_ways(extension: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf) -
                 .map(|text| text.split_at(text.find('/').unwrap_or(text.len())));
             let (authority, weight) = (parts.map(|(host, _)| host.to_owned()), *weight);
             let path = format!("{listen}{}{prefix}$1", parts.map_or("", |(_, path)| path));
-            format_url(&Target { authority, weight }, leaf.is_h2c, &path)
+            format_url(&Target { authority, weight }, leaf.transport, &path)
         }
     };
     if leaf.needs_variables() {

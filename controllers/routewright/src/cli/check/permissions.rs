@@ -1,9 +1,12 @@
 //! Checks by access reviews that the user may install the chart, and that the operator may do its work. Pure.
 
-use routewright_tyk::objects::{GATEWAY_GROUP, Key, TYK_GROUP};
+use routewright_tyk::{
+    extension::Extension,
+    objects::{GATEWAY_GROUP, Key, TYK_GROUP},
+};
 
 use crate::cli::{
-    diagnosis::{link::Link, operator::Installation},
+    diagnosis::{extensions::has_extension, link::Link, operator::Installation},
     snapshot::{Query, Snapshot},
 };
 
@@ -88,6 +91,24 @@ const FEATURE_RULES: [(&str, &[PermissionRule]); 5] = [
     ),
 ];
 
+/// The same for the extensions that `all` leaves out.
+const EXTENSION_RULES: [(Extension, [PermissionRule; 2]); 2] = [
+    (
+        Extension::GrpcRoutes,
+        [
+            (GATEWAY_GROUP, &["grpcroutes"], &["list", "watch", "patch"]),
+            (GATEWAY_GROUP, &["grpcroutes/status"], &["patch"]),
+        ],
+    ),
+    (
+        Extension::BackendTls,
+        [
+            (GATEWAY_GROUP, &["backendtlspolicies"], READ),
+            (GATEWAY_GROUP, &["backendtlspolicies/status"], &["patch"]),
+        ],
+    ),
+];
+
 pub(super) fn check_installer(snapshot: &Snapshot, namespace: &str) -> Vec<Link> {
     let cluster_wide: [PermissionRule; 3] = [
         (
@@ -140,7 +161,11 @@ pub(super) fn check_operator(snapshot: &Snapshot, installation: &Installation<'_
     let enabled = FEATURE_RULES
         .iter()
         .filter(|(feature, _)| installation.is_enabled(feature));
-    let rules: Vec<PermissionRule> = enabled.flat_map(|(_, rules)| rules.iter().copied()).collect();
+    let mut rules: Vec<PermissionRule> = enabled.flat_map(|(_, rules)| rules.iter().copied()).collect();
+    let extended = EXTENSION_RULES
+        .into_iter()
+        .filter(|(extension, _)| has_extension(installation, *extension));
+    rules.extend(extended.flat_map(|(_, rules)| rules));
     let (account, mut namespaces) = (installation.account(), installation.namespaces());
     if namespaces.is_empty() {
         namespaces.push("");

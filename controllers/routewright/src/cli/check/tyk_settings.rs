@@ -48,7 +48,23 @@ const ADVISED: [Switch; 2] = [
 ];
 
 /// The switches that a context declares, by their field in `spec.gateway`.
-const DECLARED: [(&str, Switch); 3] = [
+const DECLARED: [(&str, Switch); 5] = [
+    (
+        "http2",
+        (
+            "http_server_options.enable_http2",
+            "TYK_GW_HTTPSERVEROPTIONS_ENABLEHTTP2",
+            "HTTPS listeners refuse gRPC clients",
+        ),
+    ),
+    (
+        "http2",
+        (
+            "proxy_enable_http2",
+            "TYK_GW_PROXYENABLEHTTP2",
+            "gRPC calls fail at backends with TLS",
+        ),
+    ),
     (
         "javascript",
         ("enable_jsvm", "TYK_GW_ENABLEJSVM", "redirects answer 500"),
@@ -128,6 +144,9 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
         spec.at("gateway.hopPort").as_u64(),
         &service,
     ));
+    if *spec.at("gateway.noDefaultCertificate") == true {
+        links.extend(find_default_certificate(configuration, pod, &service));
+    }
     if pods.len() > 1 && is_open_source {
         links.extend(judge_replicas(
             spec.at("gateway"),
@@ -137,6 +156,27 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
         ));
     }
     links
+}
+
+/// Finds a certificate that the context denies. With it, Tyk completes handshakes while no API demands a client certificate.
+fn find_default_certificate(configuration: &Value, pod: &Value, service: &Key) -> Option<Link> {
+    let settings = [
+        ("certificates", "TYK_GW_HTTPSERVEROPTIONS_CERTIFICATES"),
+        ("ssl_certificates", "TYK_GW_HTTPSERVEROPTIONS_SSLCERTIFICATES"),
+    ];
+    let (setting, variable) = settings.into_iter().find(|(setting, variable)| {
+        let mut values = pod
+            .items("spec.containers")
+            .iter()
+            .filter_map(|one| find_variable(one, variable));
+        !configuration.at("http_server_options").items(setting).is_empty()
+            || values.any(|value| !matches!(value, "" | "[]"))
+    })?;
+    let message = "the context declares noDefaultCertificate, so clients without a certificate may pass";
+    let link = Link::broken(format!("{setting} of {service}"), "SettingEnabled", message);
+    Some(link.with_remedy(format!(
+        "Remove {variable} or http_server_options.{setting} from the Tyk gateway."
+    )))
 }
 
 /// Warns if the operator cannot find several open-source gateways, or cannot keep a new one out of traffic.

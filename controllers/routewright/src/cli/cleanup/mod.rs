@@ -337,10 +337,8 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         .map_err(failed)?;
         println!("{report}");
         for not_ours in &report.foreign {
-            eprintln!(
-                "not deleted, since {}: {} of HTTPRoute {}",
-                not_ours.why, not_ours.id, not_ours.route
-            );
+            let (why, id, route) = (&not_ours.why, &not_ours.id, not_ours.route.route_title());
+            eprintln!("not deleted, since {why}: {id} of {route}");
         }
         for left in &report.left {
             eprintln!("{left}");

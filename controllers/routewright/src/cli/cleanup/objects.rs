@@ -8,7 +8,10 @@ use kube::{
     core::{ApiResource, GroupVersionKind},
 };
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
-use routewright_tyk::objects::{GATEWAY_GROUP, Key};
+use routewright_tyk::{
+    extension::{Extension, Extensions},
+    objects::{GATEWAY_GROUP, Key},
+};
 use serde_json::{Value, json};
 
 use crate::cli::connect;
@@ -23,16 +26,43 @@ pub(super) const PAUSE: Duration = Duration::from_secs(2);
 pub(super) struct Objects<'a> {
     client: &'a Client,
     resource: ApiResource,
+    /// A refused list counts as an empty one.
+    is_optional: bool,
 }
 
 impl<'a> Objects<'a> {
     pub(super) fn new(client: &'a Client, group: &str, version: &str, kind: &str) -> Self {
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
-        Self { client, resource }
+        Self {
+            client,
+            resource,
+            is_optional: false,
+        }
     }
 
     pub(super) fn of_gateway_api(client: &'a Client, kind: &str) -> Self {
         Self::new(client, GATEWAY_GROUP, "v1", kind)
+    }
+
+    /// Returns both kinds of route. Without the extension, GRPCRoutes may still have traces from a time with it.
+    pub(super) fn of_routes(client: &'a Client, extensions: Extensions) -> [Self; 2] {
+        let grpc = Self::of_gateway_api(client, "GRPCRoute");
+        [
+            Self::of_gateway_api(client, "HTTPRoute"),
+            grpc.optional_unless(extensions.has(Extension::GrpcRoutes)),
+        ]
+    }
+
+    /// Tolerates a missing right to list a kind that the installation does not serve.
+    pub(super) fn optional_unless(mut self, is_served: bool) -> Self {
+        self.is_optional = !is_served;
+        self
+    }
+
+    /// Returns the key of a route of this kind.
+    pub(super) fn name_route(&self, route: &DynamicObject) -> Key {
+        let namespace = route.namespace().unwrap_or_default();
+        Key::of_route(self.resource.kind == "GRPCRoute", namespace, route.name_any())
     }
 
     fn api(&self, namespace: &str) -> Api<Pruned<DynamicObject>> {
@@ -53,6 +83,9 @@ impl<'a> Objects<'a> {
             let list = match retry_request(|| api.list(&page)).await {
                 Ok(list) => list,
                 Err(error) if classify(&error).0 == ErrorClass::NotServed => return Ok(()),
+                Err(error) if self.is_optional && classify(&error).0 == ErrorClass::Forbidden => {
+                    return Ok(());
+                }
                 Err(error) => return Err(error),
             };
             each(list.items.into_iter().map(|item| item.0).collect()).await;

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use kube::{Client, api::DynamicObject};
 use serde_json::Value;
 
-use super::objects::{Objects, key_of, status_list, text_at};
+use super::objects::{Objects, status_list, text_at};
 use routewright_tyk::{
     Settings,
+    extension::Extension,
     model::Model,
     objects::{
         DecodeError, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Object, TYK_GROUP,
@@ -21,14 +22,19 @@ use routewright_tyk::{
 /// installation reports the same on it. Lists a kind only if the answer can depend on it.
 pub(super) async fn find_their_definitions(
     client: &Client,
+    kinds: &[Objects<'_>; 2],
     controller: &str,
     definitions: &[DynamicObject],
 ) -> Result<BTreeSet<Key>, kube::Error> {
     let (mut keys, mut routes, mut objects) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     for definition in decode_all(definitions, TykOasApiDefinition::decode).filter(|d| !d.targets.is_empty()) {
         for target in &definition.targets {
-            if target.group == GATEWAY_GROUP && target.kind == "HTTPRoute" {
-                routes.insert(Key::new(&definition.meta.key.namespace, &target.name));
+            if target.group == GATEWAY_GROUP && matches!(target.kind.as_str(), "HTTPRoute" | "GRPCRoute") {
+                routes.insert(Key::of_route(
+                    target.kind == "GRPCRoute",
+                    &definition.meta.key.namespace,
+                    &target.name,
+                ));
             }
         }
         keys.insert(definition.meta.key.clone());
@@ -46,17 +52,24 @@ pub(super) async fn find_their_definitions(
     Objects::of_gateway_api(client, "Gateway")
         .for_each_page(async |page| objects.extend(decode_all(&page, Gateway::decode).map(Object::Gateway)))
         .await?;
-    if !routes.is_empty() {
-        Objects::of_gateway_api(client, "HTTPRoute")
-            .for_each_page(async |mut page| {
-                page.retain(|route| routes.contains(&key_of(route)));
-                objects.extend(decode_all(&page, HttpRoute::decode).map(Object::HttpRoute));
+    for (api, is_grpc) in kinds.iter().zip([false, true]) {
+        if routes.iter().any(|route| route.is_grpc == is_grpc) {
+            let decode = if is_grpc {
+                HttpRoute::decode_grpc
+            } else {
+                HttpRoute::decode
+            };
+            api.for_each_page(async |mut page| {
+                page.retain(|route| routes.contains(&api.name_route(route)));
+                objects.extend(decode_all(&page, decode).map(Object::HttpRoute));
             })
             .await?;
+        }
     }
     for controller_name in others {
         let mut model = Model::new(Settings {
             controller_name,
+            extensions: [Extension::GrpcRoutes].into_iter().collect(),
             ..Settings::default()
         });
         model.apply_all(objects.iter().map(|object| Event::Seen(Box::new(object.clone()))));

@@ -6,13 +6,13 @@ use routewright_tyk::{annotation::RecordedIds, controllers::gatewayclass, marker
 use serde_json::Value;
 
 use crate::cli::{
-    diagnosis::{conditions::is_unreported, operator::find_installations},
+    diagnosis::{conditions::is_unreported, extensions::list_if_relevant, operator::find_installations},
     output::count_noun,
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
 };
 
 fn list_if_served<'a>(snapshot: &'a Snapshot, kind: ObjectKind, namespace: &str) -> Result<&'a [Value], Gap> {
-    match snapshot.list(kind, namespace) {
+    match list_if_relevant(snapshot, kind, namespace) {
         Err(Gap::NotServed) => Ok(&[]),
         other => other,
     }
@@ -57,19 +57,25 @@ pub(super) fn preview_tyk(
     controller: &str,
     keeps_apis: bool,
 ) -> Result<Vec<String>, Gap> {
-    let [routes, classes] =
-        [kinds::ROUTE, kinds::GATEWAY_CLASS].map(|kind| list_if_served(snapshot, kind, ""));
-    let (routes, classes) = (routes?, classes?);
+    let [routes, grpc_routes, classes] = [kinds::ROUTE, kinds::GRPC_ROUTE, kinds::GATEWAY_CLASS]
+        .map(|kind| list_if_served(snapshot, kind, ""));
+    let (routes, grpc_routes, classes) = (routes?, grpc_routes?, classes?);
+    let noun = if grpc_routes.is_empty() {
+        "HTTPRoute"
+    } else {
+        "route"
+    };
+    let routes = || routes.iter().chain(grpc_routes);
     let classes: Vec<&Value> = classes
         .iter()
         .filter(|class| class.text("spec.controllerName") == controller)
         .collect();
-    let held_routes = count_held(routes, &markers::finalizer(controller));
+    let held_routes = count_held(routes(), &markers::finalizer(controller));
     let held_classes = count_held(classes.iter().copied(), gatewayclass::FINALIZER);
     let finalizers = (held_routes + held_classes > 0).then(|| {
         format!(
             "remove the finalizer from {} in all namespaces, and from {}",
-            count_noun(held_routes, "HTTPRoute"),
+            count_noun(held_routes, noun),
             count_noun(held_classes, "GatewayClass"),
         )
     });
@@ -79,19 +85,16 @@ pub(super) fn preview_tyk(
         ));
     }
     let annotation = markers::annotation(controller);
-    let mut apis: BTreeMap<Key, (BTreeSet<String>, BTreeSet<Key>)> = BTreeMap::new();
-    for route in routes {
+    let mut apis: BTreeMap<Key, (BTreeSet<String>, BTreeSet<String>)> = BTreeMap::new();
+    for route in routes() {
         for (place, ids) in RecordedIds::parse(route.annotation(&annotation)).places() {
             let (known, owners) = apis.entry(place.context.clone()).or_default();
             known.extend(ids.iter().cloned());
-            owners.insert(route.key());
+            owners.insert(route.title());
         }
     }
-    let describe = |(context, (ids, owners)): (&Key, &(BTreeSet<String>, BTreeSet<Key>))| {
-        let (ids, owners) = (
-            count_noun(ids.len(), "API"),
-            count_noun(owners.len(), "HTTPRoute"),
-        );
+    let describe = |(context, (ids, owners)): (&Key, &(BTreeSet<String>, BTreeSet<String>))| {
+        let (ids, owners) = (count_noun(ids.len(), "API"), count_noun(owners.len(), noun));
         format!("DELETE {ids} from the Tyk of OperatorContext {context}, which stops the traffic of {owners}")
     };
     let mut lines: Vec<String> = apis.iter().map(describe).collect();
@@ -111,13 +114,13 @@ pub(super) fn preview_tyk(
         .iter()
         .filter(is_own);
     lines.extend(finalizers);
-    let routes = routes.iter().filter(has_entry).count();
+    let routes = routes().filter(has_entry).count();
     let gateways = gateways.filter(is_reported).count();
     let classes = classes.iter().copied().filter(is_reported).count();
     if routes + gateways + classes > 0 {
         lines.push(format!(
             "clear the status of {}, {} and {}, and of their ListenerSets, definitions and OperatorContexts",
-            count_noun(routes, "HTTPRoute"),
+            count_noun(routes, noun),
             count_noun(gateways, "Gateway"),
             count_noun(classes, "GatewayClass"),
         ));

@@ -21,8 +21,11 @@ impl fmt::Display for RemainingApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "left in Tyk: {} of HTTPRoute {}, by OperatorContext {}: {}",
-            self.id, self.route, self.context, self.why
+            "left in Tyk: {} of {}, by OperatorContext {}: {}",
+            self.id,
+            self.route.route_title(),
+            self.context,
+            self.why
         )
     }
 }
@@ -38,7 +41,9 @@ pub struct Report {
     pub foreign: Vec<RemainingApi>,
     /// HTTPRoutes without the finalizer now.
     pub routes: usize,
-    /// Entries removed from status.parents.
+    /// GRPCRoutes without the finalizer now.
+    pub grpc_routes: usize,
+    /// Entries removed from status.parents, and from status.ancestors of policies.
     pub entries: usize,
     /// GatewayClasses without the finalizer now.
     pub classes: usize,
@@ -59,6 +64,9 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "APIs deleted from Tyk: {}", self.deleted)?;
         writeln!(f, "HTTPRoutes freed of their finalizer: {}", self.routes)?;
+        if self.grpc_routes > 0 {
+            writeln!(f, "GRPCRoutes freed of their finalizer: {}", self.grpc_routes)?;
+        }
         writeln!(f, "entries removed from status.parents: {}", self.entries)?;
         writeln!(f, "GatewayClasses freed of {CLASS_FINALIZER}: {}", self.classes)?;
         write!(

@@ -1,5 +1,5 @@
-//! `routewright cleanup --tyk`: deletes the operator's APIs from Tyk, and takes its traces off HTTPRoutes, GatewayClasses,
-//! Gateways, ListenerSets, OperatorContexts and TykOasApiDefinitions, so that nothing waits for an operator that is gone.
+//! `routewright cleanup --tyk`: deletes the operator's APIs from Tyk, and takes its traces off routes, GatewayClasses,
+//! Gateways, ListenerSets, policies, OperatorContexts and definitions, so that nothing waits for an operator that is gone.
 //!
 //! An API that cannot be deleted is reported and blocks nothing. The calls to Tyk belong to `tyk_apis`.
 
@@ -14,6 +14,7 @@ use routewright_tyk::{
     },
     extension::{Extension, Extensions},
     markers,
+    model::INSECURE_MODE,
     objects::{Key, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
     sync::REPLICAS_IN_SYNC,
 };
@@ -53,8 +54,9 @@ pub async fn clean_with(
     extensions: Extensions,
 ) -> Result<Report, kube::Error> {
     let mut report = Report::default();
+    let routes = Objects::of_routes(client, extensions);
     let settled = match access {
-        Some(access) => delete_apis(client, controller, access, &mut report).await?,
+        Some(access) => delete_apis(client, &routes, controller, access, &mut report).await?,
         None => SettledIds::new(),
     };
     for apis in [&mut report.left, &mut report.foreign] {
@@ -72,14 +74,19 @@ pub async fn clean_with(
         foreign_contexts: BTreeSet::new(),
         report,
     };
-    cleaner.release_routes().await?;
+    for kind in &routes {
+        cleaner.release_routes(kind).await?;
+    }
     let classes = cleaner.release_classes().await?;
     if !cleaner.keeps_apis {
         let gateways = cleaner.reset_gateways(&classes).await?;
         if extensions.has(Extension::ListenerSets) {
             cleaner.reset_listener_sets(&gateways).await?;
         }
-        cleaner.reset_definitions().await?;
+        cleaner
+            .reset_policies(extensions.has(Extension::BackendTls))
+            .await?;
+        cleaner.reset_definitions(&routes).await?;
         cleaner.reset_contexts().await?;
     }
     Ok(cleaner.report)
@@ -96,11 +103,10 @@ struct Cleaner<'a> {
 }
 
 impl Cleaner<'_> {
-    async fn release_routes(&mut self) -> Result<(), kube::Error> {
-        let api = Objects::of_gateway_api(self.client, "HTTPRoute");
+    async fn release_routes(&mut self, api: &Objects<'_>) -> Result<(), kube::Error> {
         api.for_each_page(async |page| {
             for route in page {
-                let release = async |route| self.release_route(&api, route).await;
+                let release = async |route| self.release_route(api, route).await;
                 let result = api.update_object(route, release).await;
                 self.report.refused.extend(result.err());
             }
@@ -110,7 +116,7 @@ impl Cleaner<'_> {
 
     /// Removes the finalizer, the settled ids and the operator's entries of status.
     async fn release_route(&mut self, api: &Objects<'_>, route: DynamicObject) -> Result<(), kube::Error> {
-        let key = key_of(&route);
+        let key = api.name_route(&route);
         let finalizer = markers::finalizer(self.controller);
         let annotation = markers::annotation(self.controller);
         let held = route.finalizers().iter().any(|f| *f == finalizer);
@@ -134,23 +140,52 @@ impl Cleaner<'_> {
             }
 
             version = api.patch_metadata(&key, metadata.into()).await?;
-            self.report.routes += usize::from(held);
+            match key.is_grpc {
+                true => self.report.grpc_routes += usize::from(held),
+                false => self.report.routes += usize::from(held),
+            }
             // A deleted route is gone with its last finalizer.
             if route.meta().deletion_timestamp.is_some() && rest.is_empty() {
                 return Ok(());
             }
         }
-        let parents = status_list(&route, "parents");
+        self.remove_entries(api, &route, "parents", version).await
+    }
+
+    /// Removes the operator's entries from a list of the status.
+    async fn remove_entries(
+        &mut self,
+        api: &Objects<'_>,
+        object: &DynamicObject,
+        list: &str,
+        version: Option<String>,
+    ) -> Result<(), kube::Error> {
+        let entries = status_list(object, list);
         let is_foreign = |entry: &&Value| text_at(entry, "/controllerName") != self.controller;
-        let foreign: Vec<&Value> = parents.iter().filter(is_foreign).collect();
-        if self.keeps_apis || foreign.len() == parents.len() {
+        let foreign: Vec<&Value> = entries.iter().filter(is_foreign).collect();
+        if self.keeps_apis || foreign.len() == entries.len() {
             return Ok(());
         }
         // The list is atomic: without the version, the patch could drop another controller's new entry.
-        api.patch_status(&key, version, json!({ "parents": foreign }))
+        api.patch_status(&key_of(object), version, json!({ list: foreign }))
             .await?;
-        self.report.entries += parents.len() - foreign.len();
+        self.report.entries += entries.len() - foreign.len();
         Ok(())
+    }
+
+    async fn reset_policies(&mut self, is_served: bool) -> Result<(), kube::Error> {
+        let api = Objects::of_gateway_api(self.client, "BackendTLSPolicy").optional_unless(is_served);
+        api.for_each_page(async |page| {
+            for policy in page {
+                let reset = async |policy: DynamicObject| {
+                    self.remove_entries(&api, &policy, "ancestors", policy.resource_version())
+                        .await
+                };
+                let result = api.update_object(policy, reset).await;
+                self.report.refused.extend(result.err());
+            }
+        })
+        .await
     }
 
     /// Returns the names of the operator's classes.
@@ -211,7 +246,14 @@ impl Cleaner<'_> {
                 .chain(has_sets.then_some("attachedListenerSets"));
             build_withdrawal(
                 gateway,
-                &["Accepted", "Programmed", REPLICAS_IN_SYNC, DATA_PLANE_READY],
+                &[
+                    "Accepted",
+                    "Programmed",
+                    "ResolvedRefs",
+                    INSECURE_MODE,
+                    REPLICAS_IN_SYNC,
+                    DATA_PLANE_READY,
+                ],
                 &fields.collect::<Vec<_>>(),
             )
         };
@@ -248,7 +290,7 @@ impl Cleaner<'_> {
     }
 
     /// Withdraws each Accepted that the operator wrote, unless another installation reports on the definition.
-    async fn reset_definitions(&mut self) -> Result<(), kube::Error> {
+    async fn reset_definitions(&mut self, routes: &[Objects<'_>; 2]) -> Result<(), kube::Error> {
         let api = Objects::new(self.client, TYK_GROUP, "v1alpha1", "TykOasApiDefinition");
         let patch = |definition: &DynamicObject| {
             build_withdrawal(definition, &["Accepted"], &[])
@@ -257,7 +299,7 @@ impl Cleaner<'_> {
         let mut written = Vec::new();
         api.for_each_page(async |page| written.extend(page.into_iter().filter(|d| patch(d).is_some())))
             .await?;
-        let theirs = find_their_definitions(self.client, self.controller, &written).await?;
+        let theirs = find_their_definitions(self.client, routes, self.controller, &written).await?;
         for definition in written {
             if !theirs.contains(&key_of(&definition)) {
                 self.withdraw_status(&api, definition, patch).await;

@@ -27,7 +27,7 @@ use routewright_tyk::{
 use tokio::time::Instant;
 
 use super::{
-    objects::{Objects, PAUSE, key_of, text_at},
+    objects::{Objects, PAUSE, text_at},
     report::{RemainingApi, Report},
 };
 
@@ -66,28 +66,30 @@ pub(super) fn drop_settled(recorded: &mut RecordedIds, route: &Key, settled: &Se
 /// Deletes the recorded APIs that belong to their routes. Retries transient failures until the time limit.
 pub(super) async fn delete_apis(
     client: &Client,
+    kinds: &[Objects<'_>],
     controller: &str,
     access: &TykAccess,
     report: &mut Report,
 ) -> Result<SettledIds, kube::Error> {
     let mut routes = Vec::new();
     let annotation = markers::annotation(controller);
-    let api = Objects::of_gateway_api(client, "HTTPRoute");
-    api.for_each_page(async |page| {
-        routes.extend(page.iter().filter_map(|route| {
-            let recorded = parse_recorded(route, &annotation);
-            (!recorded.is_empty()).then(|| RecordedRoute {
-                owner: Owner {
-                    cluster: access.cluster.clone(),
-                    controller: controller.to_owned(),
-                    route: key_of(route),
-                    uid: route.uid().unwrap_or_default(),
-                },
-                recorded,
-            })
-        }));
-    })
-    .await?;
+    for api in kinds {
+        api.for_each_page(async |page| {
+            routes.extend(page.iter().filter_map(|route| {
+                let recorded = parse_recorded(route, &annotation);
+                (!recorded.is_empty()).then(|| RecordedRoute {
+                    owner: Owner {
+                        cluster: access.cluster.clone(),
+                        controller: controller.to_owned(),
+                        route: api.name_route(route),
+                        uid: route.uid().unwrap_or_default(),
+                    },
+                    recorded,
+                })
+            }));
+        })
+        .await?;
+    }
     if routes.is_empty() {
         return Ok(SettledIds::new());
     }

@@ -151,7 +151,7 @@ fn add_listeners<'a>(
                 link.state = link.state.min(Health::Warning);
             }
             match link.reason.as_str() {
-                "RefNotPermitted" => {
+                "RefNotPermitted" if !link.message.contains("caCertificateRefs") => {
                     let command = build_reference_grant(
                         &link,
                         owner,

@@ -7,6 +7,7 @@ pub mod absence;
 mod bucket;
 mod chain;
 pub mod conditions;
+pub mod extensions;
 mod gateway;
 mod ingress;
 pub mod link;

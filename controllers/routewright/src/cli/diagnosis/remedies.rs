@@ -37,6 +37,8 @@ const NAMESPACES: &str = "Let the operator's ServiceAccount list and watch names
 const FIELD: &str = "Correct the field that the message names.";
 const LISTENERS: &str = "Correct the listeners that are not valid.";
 const CLASS: &str = "Repair the OperatorContext of the GatewayClass, or ask the owner of the class to.";
+const AUTHORITIES: &str =
+    "Point caCertificateRefs at a ConfigMap with CA certificates as PEM in its key ca.crt.";
 const HUNG_POD: &str =
     "Read the log of the Pod that the message names, or delete that Pod. Routewright retries.";
 const RESUME: &str = r#"{"metadata":{"annotations":{"routewright.dev/reconcile":null}}}"#;
@@ -156,6 +158,8 @@ const GATEWAY_STEPS: &[StepRow] = &[
     ("InvalidParameters", "", Edit, "Point spec.infrastructure.parametersRef at a valid OperatorContext in the Gateway's namespace."),
     ("UnsupportedAddress", "spec.addresses[", Edit, "Use only the types IPAddress and Hostname in spec.addresses."),
     ("UnsupportedAddress", "", Plain, "Set spec.dataPlane.serviceRef of the OperatorContext to the Service of the Tyk gateways."),
+    ("InvalidClientCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls, or correct spec.tls.backend.clientCertificateRef."),
+    ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to."),
     ("Pending", "", Symptom, CLASS),
     ("AddressNotAssigned", "", Plain, "Give the Gateway's Service an address: install a load balancer provider, or use the type ClusterIP."),
     ("AddressNotUsable", "", Edit, "Remove the address from spec.addresses, or give it to the Service of the data plane."),
@@ -165,12 +169,17 @@ const GATEWAY_STEPS: &[StepRow] = &[
 const LISTENER_STEPS: &[StepRow] = &[
     ("UnsupportedProtocol", "", Edit, "Set the listener's protocol to HTTP, or to HTTPS with tls.mode: Terminate."),
     ("UnsupportedValue", "", Edit, FIELD),
+    ("PortUnavailable", "client certificates", Plain, "Give the listener a port of Tyk that can demand client certificates, as the message says."),
+    ("NoValidCACertificate", "", Symptom, AUTHORITIES),
+    ("InvalidCACertificateRef", "", Edit, AUTHORITIES),
+    ("InvalidCACertificateKind", "", Edit, AUTHORITIES),
+    ("RefNotPermitted", "caCertificateRefs", Plain, "Create a ReferenceGrant in the ConfigMap's namespace, or ask its owner to."),
     ("PortUnavailable", "", Edit, "Set the listener's port to one that the message lists, or add the port to the Service."),
     ("ProtocolConflict", "", Edit, "Move one of the two listeners to another port."),
     ("HostnameConflict", "", Edit, "Remove one of the two listeners, or give it another hostname."),
     ("InvalidCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls whose key fits its certificate, or correct tls.certificateRefs."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to. The grant hands the private key to all Gateways of this namespace."),
-    ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds."),
+    ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds. GRPCRoute needs grpc-routes in the chart value tyk.extensions."),
     ("Invalid", "", Symptom, "Correct the listener or its Gateway, as their other conditions say."),
     ("Pending", "", Symptom, CLASS),
     ("OverlappingHostnames", "", Edit, "Give the HTTPS listeners hostnames that do not overlap, unless the overlap is intended."),
@@ -208,16 +217,25 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the backend's namespace, or ask its owner to."),
     ("BackendNotFound", "requestMirror", Edit, "Create the Service, or correct the reference that the message names. A rule is served without its missing mirror."),
     ("BackendNotFound", "", Edit, "Create the Service, or correct its name and port in backendRefs."),
+    ("UnsupportedProtocol", "BackendTLSPolicy", Plain, "Correct or delete the BackendTLSPolicy that the message names."),
     ("UnsupportedProtocol", "", Plain, "Set appProtocol of the Service's port to http, or remove it."),
+    ("HostnameConflict", "", Edit, "Give this route or the older route of the other kind another hostname."),
+];
+
+#[rustfmt::skip]
+const POLICY_STEPS: &[StepRow] = &[
+    ("Invalid", "", Edit, FIELD),
+    ("Conflicted", "", Plain, "Delete one of the two policies that have the same target."),
+    ("TargetNotFound", "", Edit, "Create the Service, or correct spec.targetRefs."),
 ];
 
 #[rustfmt::skip]
 const DEFINITION_STEPS: &[StepRow] = &[
-    ("NotAttached", "", Edit, "Point spec.targetRefs at an HTTPRoute or Gateway of this namespace that Routewright serves."),
+    ("NotAttached", "", Edit, "Point spec.targetRefs at a route or Gateway of this namespace that Routewright serves."),
     ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that spec.tykOAS.configmapRef names."),
     ("DocumentInvalid", "", Plain, "Correct spec.tykOAS.configmapRef, or the document in the ConfigMap, as the message says."),
     ("AttachmentConflict", "", Plain, "Remove one of the definitions that have the same target."),
-    ("UnsupportedTarget", "", Edit, "Use only HTTPRoute and Gateway of gateway.networking.k8s.io in spec.targetRefs."),
+    ("UnsupportedTarget", "", Edit, "Use only HTTPRoute, GRPCRoute and Gateway of gateway.networking.k8s.io in spec.targetRefs."),
     ("GatewayAPIUnavailable", "", Plain, "Install the Gateway API CRDs, and upgrade the Helm release with --set tyk.enabled=true."),
 ];
 
@@ -254,7 +272,8 @@ fn find_table(name: &str) -> Vec<&'static [StepRow]> {
         "GatewayClass" => vec![CLASS_STEPS, CONNECTION_STEPS, REPLICA_STEPS],
         "Gateway" => vec![GATEWAY_STEPS, REPLICA_STEPS],
         "ListenerSet" => vec![LISTENER_SET_STEPS],
-        "HTTPRoute" => vec![ROUTE_STEPS],
+        "HTTPRoute" | "GRPCRoute" => vec![ROUTE_STEPS],
+        "BackendTLSPolicy" => vec![POLICY_STEPS],
         "TykOasApiDefinition" => vec![DEFINITION_STEPS],
         CONNECTION => vec![CONNECTION_STEPS],
         LISTENER => vec![LISTENER_STEPS],

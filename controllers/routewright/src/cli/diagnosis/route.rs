@@ -1,4 +1,4 @@
-//! Walks from an HTTPRoute to its traffic: parents, the APIs in Tyk, backends, a request. Works for any Gateway controller.
+//! Walks from a route to its traffic: parents, the APIs in Tyk, backends, a request. Works for any Gateway controller.
 
 use std::collections::BTreeSet;
 
@@ -72,6 +72,16 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_fou
     for key in backends.iter().take(MAX_BACKENDS) {
         add_backend(chain, key, if_missing);
     }
+    if route.text("kind") == kinds::GRPC_ROUTE.name {
+        if chain.may_probe() {
+            let link = Link::unknown(
+                format!("Call to {}", route.title()),
+                "a call needs the service's schema",
+            );
+            chain.push(link.with_remedy("Call a method through the Gateway, for example with grpcurl."));
+        }
+        return;
+    }
     let request = entrances.iter().find_map(|entrance| {
         let url = match &chain.request {
             Some(request) => place_request(request, entrance),
@@ -110,10 +120,12 @@ fn walk_parent<'a>(chain: &mut Chain<'a>, route: &'a Value, reference: &'a Value
     };
     let conditions = find_parent_entry(route, reference).map_or(&[][..], |entry| entry.items("conditions"));
     if conditions.is_empty() {
-        chain.add_unreported(
-            &subject,
-            &format!("Check that {kind} {key} exists and that its controller runs, or ask its owner."),
-        );
+        let mut remedy =
+            format!("Check that {kind} {key} exists and that its controller runs, or ask its owner.");
+        if route.text("kind") == kinds::GRPC_ROUTE.name {
+            remedy += " Routewright needs grpc-routes in the chart value tyk.extensions.";
+        }
+        chain.add_unreported(&subject, &remedy);
     }
     for link in explain_conditions(&subject, kinds::ROUTE.name, route, conditions) {
         chain.push(adapt_remedy(link, route));

@@ -65,7 +65,8 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
         "OperatorContext" => add_context(&mut chain, object),
         "Gateway" => drop(walk_gateway(&mut chain, object, None)),
         "ListenerSet" => drop(walk_listener_set(&mut chain, object, None)),
-        "HTTPRoute" => walk_route(&mut chain, object, IF_NOT_FOUND),
+        "BackendTLSPolicy" => walk_policy(&mut chain, object),
+        "HTTPRoute" | "GRPCRoute" => walk_route(&mut chain, object, IF_NOT_FOUND),
         "Ingress" => match find_owning_bucket(chain.snapshot, object) {
             Some(bucket) => walk_bucket(&mut chain, bucket),
             None => walk_ingress(&mut chain, object, None, IF_NOT_FOUND),
@@ -92,6 +93,22 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
             .unwrap_or(Health::Unknown),
         cause: choose_cause(&links).cloned(),
         links,
+    }
+}
+
+/// Adds the verdict of each Gateway that uses the Service of a BackendTLSPolicy.
+fn walk_policy(chain: &mut Chain<'_>, policy: &Value) {
+    let entries = policy.items("status.ancestors");
+    if entries.is_empty() {
+        let link = Link::unknown(policy.title(), "no Gateway reports on it");
+        chain.push(link.with_remedy(
+            "Use its Service as the backend of a route, and add backend-tls to the chart value tyk.extensions.",
+        ));
+    }
+    for entry in entries {
+        let gateway = entry.at("ancestorRef").target(policy.text("metadata.namespace"));
+        let subject = format!("{} on {gateway}", policy.title());
+        add_conditions(chain, &subject, policy, entry.items("conditions"));
     }
 }
 

@@ -6,7 +6,7 @@ use routewright_tyk::{annotation::RecordedIds, markers::ANNOTATION, objects::Key
 use serde_json::Value;
 
 use crate::cli::{
-    diagnosis::{conditions::NO_STATUS, count_ready, link::Health},
+    diagnosis::{conditions::NO_STATUS, count_ready, extensions::list_if_relevant, link::Health},
     output::count_noun,
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
     status::summary::{Relevance, judge_object},
@@ -41,7 +41,7 @@ fn identify(kind: &str, name: impl ToString) -> NodeId {
         "GatewayClass" | "IngressClass" => 0,
         "Gateway" => 1,
         "ListenerSet" => 2,
-        "HTTPRoute" | "Ingress" => 3,
+        "HTTPRoute" | "GRPCRoute" | "Ingress" => 3,
         "Tyk" => 4,
         "GarageBucket" => 6,
         "GarageCluster" => 7,
@@ -57,14 +57,15 @@ fn identify(kind: &str, name: impl ToString) -> NodeId {
 /// Builds the graph of the routes and buckets of a namespace, or of all if the name is empty.
 pub(super) fn build_topology(snapshot: &Snapshot, namespace: &str) -> Topology {
     let mut topology = Topology::default();
-    let mut list = |kind: ObjectKind, namespace: &str| match snapshot.list(kind, namespace) {
+    let mut list = |kind: ObjectKind, namespace: &str| match list_if_relevant(snapshot, kind, namespace) {
         Err(gap @ (Gap::Forbidden(_) | Gap::Failed(_))) => {
             topology.unseen.push(gap.to_string());
             None
         }
         found => Some(found.unwrap_or_default()),
     };
-    let own = [kinds::BUCKET, kinds::ROUTE].map(|kind| list(kind, namespace).unwrap_or_default());
+    let own = [kinds::BUCKET, kinds::ROUTE, kinds::GRPC_ROUTE]
+        .map(|kind| list(kind, namespace).unwrap_or_default());
     // In the order in which one refers to the next.
     let shared = [
         kinds::LISTENER_SET,
@@ -78,10 +79,14 @@ pub(super) fn build_topology(snapshot: &Snapshot, namespace: &str) -> Topology {
     if !snapshot.is_complete() {
         return topology;
     }
-    let [buckets, routes] = own;
+    let [buckets, routes, grpc_routes] = own;
     buckets.iter().for_each(|bucket| topology.add_bucket(bucket));
-    for route in routes {
-        if relevance.covers(route) || topology.nodes.contains_key(&identify("HTTPRoute", route.key())) {
+    for route in routes.iter().chain(grpc_routes) {
+        if relevance.covers(route)
+            || topology
+                .nodes
+                .contains_key(&identify(route.text("kind"), route.key()))
+        {
             topology.add_route(route);
         }
     }
@@ -167,7 +172,13 @@ impl Topology {
         let apis: usize = recorded.map(|text| RecordedIds::parse(text).len()).sum();
         let mut sender = id.clone();
         if apis > 0 {
-            sender = identify("Tyk", route.key());
+            // Routes of both kinds may share a name.
+            let suffix = if id.kind == kinds::GRPC_ROUTE.name {
+                " (gRPC)"
+            } else {
+                ""
+            };
+            sender = identify("Tyk", format!("{}{suffix}", route.key()));
             self.nodes.insert(
                 sender.clone(),
                 NodeState {

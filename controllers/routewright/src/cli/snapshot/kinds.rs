@@ -81,6 +81,10 @@ pub const GATEWAY: ObjectKind = ObjectKind::new(GATEWAY_API, "Gateway", "gateway
 pub const LISTENER_SET: ObjectKind = ObjectKind::new(GATEWAY_API, "ListenerSet", "listenersets");
 /// HTTPRoute
 pub const ROUTE: ObjectKind = ObjectKind::new(GATEWAY_API, "HTTPRoute", "httproutes");
+/// GRPCRoute
+pub const GRPC_ROUTE: ObjectKind = ObjectKind::new(GATEWAY_API, "GRPCRoute", "grpcroutes");
+/// BackendTLSPolicy
+pub const TLS_POLICY: ObjectKind = ObjectKind::new(GATEWAY_API, "BackendTLSPolicy", "backendtlspolicies");
 /// ReferenceGrant
 pub const GRANT: ObjectKind = ObjectKind::new(
     "gateway.networking.k8s.io/v1beta1",
@@ -134,5 +138,7 @@ pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (GATEWAY, &["gtw"]),
     (LISTENER_SET, &["lset"]),
     (ROUTE, &["route"]),
+    (GRPC_ROUTE, &["grpc"]),
+    (TLS_POLICY, &["btlspolicy"]),
     (DEFINITION, &["definition", "tykoas"]),
 ];

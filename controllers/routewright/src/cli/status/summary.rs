@@ -11,6 +11,7 @@ use crate::cli::{
     diagnosis::{
         absence::{check_namespace, report_no_deployment},
         conditions::{find_condition, summarize, summarize_current},
+        extensions::list_if_relevant,
         find_class_context, find_parent_entry, is_tyk_class,
         link::{Health, Link},
         lookalikes::separate_lookalikes,
@@ -113,7 +114,7 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
     summary.notes.extend(check_namespace(snapshot, namespace));
     let lists: Vec<_> = kinds::DIAGNOSED
         .iter()
-        .map(|(kind, _)| (*kind, snapshot.list(*kind, namespace)))
+        .map(|(kind, _)| (*kind, list_if_relevant(snapshot, *kind, namespace)))
         .collect();
     let relevance = Relevance::of(snapshot);
     if !snapshot.is_complete() {
@@ -178,7 +179,8 @@ impl Relevance {
             "GatewayClass" => !self.foreign_classes.contains(object.text("metadata.name")),
             "Gateway" => !self.foreign_gateways.contains(&object.key()),
             "ListenerSet" => self.covers_parent(object, object.at("spec.parentRef")),
-            "HTTPRoute" => object
+            "BackendTLSPolicy" => !object.items("status.ancestors").is_empty(),
+            "HTTPRoute" | "GRPCRoute" => object
                 .items("spec.parentRefs")
                 .iter()
                 .any(|parent| self.covers_parent(object, parent)),
@@ -203,7 +205,13 @@ impl Relevance {
 /// Returns the health and the reason of an object's worst condition. Those of parents and listeners count too.
 pub fn judge_object(object: &Value) -> (Health, &str) {
     let mut verdicts = match (object.text("kind"), object.items("status.conditions")) {
-        ("HTTPRoute", _) => {
+        ("BackendTLSPolicy", _) => {
+            let entries = object.items("status.ancestors").iter();
+            entries
+                .map(|entry| summarize_current(object, entry.items("conditions")))
+                .collect()
+        }
+        ("HTTPRoute" | "GRPCRoute", _) => {
             let entries = object
                 .items("spec.parentRefs")
                 .iter()

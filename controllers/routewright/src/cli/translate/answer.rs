@@ -10,7 +10,7 @@ use super::{
     buckets::Exposed,
     input::Found,
     objects::Input,
-    status::{format_class, format_conditions, format_gateway, format_listener_set},
+    status::{format_class, format_conditions, format_gateway, format_listener_set, format_policy},
 };
 use routewright_tyk::{
     Settings,
@@ -54,8 +54,11 @@ pub struct Answer {
 pub struct Api {
     /// The id of the API in Tyk.
     pub id: String,
-    /// `namespace/name` of the HTTPRoute.
+    /// `namespace/name` of the route.
     pub route: String,
+    /// `GRPCRoute`; left out for an HTTPRoute.
+    #[serde(rename = "routeKind", skip_serializing_if = "Option::is_none")]
+    pub route_kind: Option<&'static str>,
     /// `namespace/name` of the Gateway.
     pub gateway: String,
     /// Effective hostname; left out for any.
@@ -119,7 +122,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
         if model.gateway(gateway).is_some() {
             answer.rejected = true;
             answer.notes.push(format!(
-                "{route} is not served: Gateway {gateway} takes only HTTPRoutes"
+                "{route} is not served: Gateway {gateway} does not take this kind"
             ));
         }
     }
@@ -155,7 +158,7 @@ impl Answer {
                     .map(|verdict| format_listener_set(verdict, generation)),
                 Object::HttpRoute(route) if route.meta.deleting => {
                     self.notes.push(format!(
-                        "HTTPRoute {key} is being deleted: its APIs are removed from Tyk, and its status stays as it is"
+                        "{kind} {key} is being deleted: its APIs are removed from Tyk, and its status stays as it is"
                     ));
                     continue;
                 }
@@ -166,6 +169,13 @@ impl Answer {
                     let mut entries = find_foreign_parents(value, settings);
                     entries.extend(format_parents(verdict, generation, settings));
                     json!({ "parents": entries })
+                }),
+                Object::BackendTlsPolicy(_) => model.policy(key).map(|verdict| {
+                    self.rejected |= verdict
+                        .conditions
+                        .iter()
+                        .any(|one| one.status != ConditionStatus::True);
+                    format_policy(verdict, generation, &settings.controller_name)
                 }),
                 Object::TykOasApiDefinition(_) => model.definition(key).map(
                     |verdict| json!({"conditions": format_conditions([&verdict.condition], generation)}),
@@ -184,7 +194,7 @@ impl Answer {
                 .map(|(kind, key)| describe_remedy(*kind, key, settings)),
         );
         for (kind, key) in unanswered {
-            self.explain_unanswered(kind, &key, input, &missing, settings);
+            self.explain_unanswered((kind, &key), input, model, &missing, settings);
         }
     }
 
@@ -214,6 +224,7 @@ impl Answer {
                 Ok(api) => self.apis.push(Api {
                     id: api.id,
                     route: plan.route.to_string(),
+                    route_kind: key.is_grpc.then(|| key.route_kind()),
                     gateway: plan.gateway.to_string(),
                     host: plan.host.clone(),
                     path: plan.path.clone(),
@@ -228,7 +239,7 @@ impl Answer {
                 // The controller reports the same before it writes.
                 Err(refusal) => {
                     self.rejected = true;
-                    let route = format!("{} {key}", Kind::HttpRoute);
+                    let route = key.route_title();
                     self.record_event(route, true, "TranslationFailed", refusal.to_string());
                 }
             }
@@ -253,9 +264,9 @@ impl Answer {
     /// assign it to a controller.
     fn explain_unanswered(
         &mut self,
-        kind: Kind,
-        key: &Key,
+        (kind, key): (Kind, &Key),
         input: &Input,
+        model: &Model,
         missing: &BTreeSet<(Kind, Key)>,
         settings: &Settings,
     ) {
@@ -279,6 +290,15 @@ impl Answer {
                 true => format!("ListenerSet {key} is left alone: its parent is no Gateway of the input with a class of {ours:?}"),
                 false => format!("ListenerSet {key} is ignored: enable the extension listener-sets"),
             }),
+            Some(Object::BackendTlsPolicy(_)) => self.notes.push(match settings.extensions.has(Extension::BackendTls) {
+                true => format!("{kind} {key} gets no status: no route of the input uses its Service"),
+                false => format!("{kind} {key} is ignored, so its Service gets plain text: enable the extension backend-tls"),
+            }),
+            Some(Object::HttpRoute(route)) if key.is_grpc && !settings.extensions.has(Extension::GrpcRoutes) => {
+                let mut gateways = route.parents.iter().filter_map(|parent| gateway_of(parent, key, input));
+                self.rejected |= gateways.any(|gateway| model.gateway(&gateway).is_some());
+                self.notes.push(format!("{kind} {key} is not served: enable the extension grpc-routes"));
+            }
             Some(Object::HttpRoute(route)) => {
                 let lacks_set = |parent: &ParentRef| parent.listener_set(key).is_some_and(|set| missing.contains(&(Kind::ListenerSet, set)));
                 let lacks = route
@@ -293,10 +313,10 @@ impl Answer {
                     self.rejected = true;
                 } else if route.parents.is_empty() {
                     self.rejected = true;
-                    self.notes.push(format!("HTTPRoute {key} is not served: name a Gateway in spec.parentRefs"));
+                    self.notes.push(format!("{kind} {key} is not served: name a Gateway in spec.parentRefs"));
                 } else {
                     self.notes.push(format!(
-                        "HTTPRoute {key} is left alone: none of its parents is a Gateway of a class of {ours:?}"
+                        "{kind} {key} is left alone: none of its parents is a Gateway of a class of {ours:?}"
                     ));
                 }
             }
@@ -406,10 +426,15 @@ fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
         Kind::Secret => "add it; its values may be invented".to_owned(),
         Kind::Service => "add it, or what refers to it cannot be resolved".to_owned(),
         Kind::EndpointSlice => "add it, or its Service has no address".to_owned(),
-        Kind::ConfigMap => "add it: a definition takes its document from it".to_owned(),
-        Kind::HttpRoute | Kind::TykOasApiDefinition | Kind::ReferenceGrant | Kind::Namespace => {
-            "add it, or what refers to it refers to nothing".to_owned()
+        Kind::ConfigMap => {
+            "add it: it holds the document of a definition, or the CAs of a Gateway".to_owned()
         }
+        Kind::HttpRoute
+        | Kind::GrpcRoute
+        | Kind::BackendTlsPolicy
+        | Kind::TykOasApiDefinition
+        | Kind::ReferenceGrant
+        | Kind::Namespace => "add it, or what refers to it refers to nothing".to_owned(),
     };
     format!("{kind} {key} is not in the input: {what}")
 }

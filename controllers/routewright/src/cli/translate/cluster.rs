@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::input::{Found, Place};
 use crate::cli::{
-    diagnosis::{is_tyk_class, operator::find_installations},
+    diagnosis::{extensions::list_if_relevant, is_tyk_class, operator::find_installations},
     snapshot::{Fields, Gap, ObjectKind, Snapshot, kinds},
 };
 
@@ -27,7 +27,8 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         settings: read_settings(snapshot),
         ..ClusterInput::default()
     };
-    let own = [kinds::ROUTE, kinds::BUCKET].map(|kind| snapshot.list(kind, namespace));
+    let own = [kinds::ROUTE, kinds::GRPC_ROUTE, kinds::BUCKET]
+        .map(|kind| list_if_relevant(snapshot, kind, namespace));
     let shared = [
         kinds::GATEWAY_CLASS,
         kinds::GATEWAY,
@@ -36,21 +37,15 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         kinds::CONTEXT,
         kinds::DEFINITION,
         kinds::SERVICE,
+        kinds::TLS_POLICY,
         kinds::NAMESPACE,
         kinds::GARAGE_CLUSTER,
         kinds::GARAGE_GRANT,
         kinds::INGRESS_CLASS,
     ]
-    .map(|kind| snapshot.list(kind, ""));
-    // Only a headless Service is resolved to its endpoints.
-    let slices = snapshot.select(
-        kinds::ENDPOINT_SLICE,
-        "",
-        ("service.kubernetes.io/headless", ""),
-        None,
-    );
+    .map(|kind| list_if_relevant(snapshot, kind, ""));
     let mut live: Vec<&Value> = Vec::new();
-    for list in own.into_iter().chain(shared).chain([slices]) {
+    for list in own.into_iter().chain(shared) {
         live.extend(list.inspect_err(|gap| input.record_gap(gap)).unwrap_or_default());
     }
     let all: Vec<&Value> = live
@@ -58,6 +53,18 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         .copied()
         .chain(manifests.iter().map(|found| &found.value))
         .collect();
+    // Otherwise only a headless Service is resolved to its endpoints.
+    let labels = if all.iter().copied().any(reaches_pods) {
+        ""
+    } else {
+        "service.kubernetes.io/headless"
+    };
+    let slices = snapshot.select(kinds::ENDPOINT_SLICE, "", (labels, ""), None);
+    live.extend(
+        slices
+            .inspect_err(|gap| input.record_gap(gap))
+            .unwrap_or_default(),
+    );
     for (kind, key) in find_contents(&all) {
         live.extend(snapshot.get(kind, &key).inspect_err(|gap| input.record_gap(gap)));
     }
@@ -65,6 +72,11 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         input.objects = overlay(&live, manifests);
     }
     input
+}
+
+fn reaches_pods(object: &Value) -> bool {
+    let has_sessions = |rule: &Value| !rule.at("sessionPersistence").is_null();
+    object.text("kind") == kinds::GRPC_ROUTE.name || object.items("spec.rules").iter().any(has_sessions)
 }
 
 impl ClusterInput {
@@ -98,6 +110,7 @@ fn find_contents(objects: &[&Value]) -> BTreeSet<(ObjectKind, Key)> {
     let classes: BTreeSet<&str> = classes.map(|class| class.text("metadata.name")).collect();
     let mut contents = BTreeSet::new();
     for object in objects {
+        let namespace = object.text_or("metadata.namespace", "default");
         let certificates = object
             .items("spec.listeners")
             .iter()
@@ -105,7 +118,15 @@ fn find_contents(objects: &[&Value]) -> BTreeSet<(ObjectKind, Key)> {
         let (kind, references) = match object.text("kind") {
             "OperatorContext" => (kinds::SECRET, vec![object.at("spec.secretRef")]),
             "Gateway" if classes.contains(object.text("spec.gatewayClassName")) => {
-                (kinds::SECRET, certificates.collect())
+                let frontend = object.at("spec.tls.frontend");
+                let of_ports = frontend.items("perPort").iter().map(|port| port.at("tls"));
+                let authorities = of_ports
+                    .chain([frontend.at("default")])
+                    .flat_map(|tls| tls.items("validation.caCertificateRefs"));
+                contents
+                    .extend(authorities.map(|reference| (kinds::CONFIG_MAP, reference.target(namespace))));
+                let for_backends = object.pointer("/spec/tls/backend/clientCertificateRef");
+                (kinds::SECRET, certificates.chain(for_backends).collect())
             }
             "ListenerSet" => (kinds::SECRET, certificates.collect()),
             "TykOasApiDefinition" if !object.items("spec.targetRefs").is_empty() => {
@@ -113,7 +134,6 @@ fn find_contents(objects: &[&Value]) -> BTreeSet<(ObjectKind, Key)> {
             }
             _ => continue,
         };
-        let namespace = object.text_or("metadata.namespace", "default");
         contents.extend(
             references
                 .into_iter()

@@ -16,7 +16,7 @@ pub(super) fn find_breaches(object: &Value) -> Vec<String> {
         |from: &Value| from.at("namespace").is_null() == from.at("namespaceSelector").is_null();
     #[rustfmt::skip]
     let rules: &[(bool, &str)] = match object.text("kind") {
-        "HTTPRoute" => return find_missing_ports(spec),
+        "HTTPRoute" | "GRPCRoute" => return find_missing_ports(spec),
         "GarageBucket" => &[(has("clusterRef.kubeConfigSecretRef"), reserved)],
         "GarageReferenceGrant" => &[
             (spec.items("from").iter().any(is_ambiguous), "spec.from: set exactly one of namespace and namespaceSelector"),

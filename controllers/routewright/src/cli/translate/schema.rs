@@ -4,8 +4,9 @@
 use std::sync::LazyLock;
 
 use gateway_api::{
-    gatewayclasses::GatewayClassSpec, gateways::GatewaySpec, httproutes::HttpRouteSpec,
-    listenersets::ListenerSetSpec, referencegrants::ReferenceGrantSpec,
+    backendtlspolicies::BackendTlsPolicySpec, gatewayclasses::GatewayClassSpec, gateways::GatewaySpec,
+    grpcroutes::GrpcRouteSpec, httproutes::HttpRouteSpec, listenersets::ListenerSetSpec,
+    referencegrants::ReferenceGrantSpec,
 };
 use k8s_openapi::{
     api::{
@@ -108,6 +109,8 @@ static KNOWN: LazyLock<Vec<KnownKind>> = LazyLock::new(|| {
         KnownKind::standard::<GatewaySpec>(kinds::GATEWAY),
         KnownKind::standard::<ListenerSetSpec>(kinds::LISTENER_SET),
         KnownKind::standard::<HttpRouteSpec>(kinds::ROUTE),
+        KnownKind::standard::<GrpcRouteSpec>(kinds::GRPC_ROUTE),
+        KnownKind::standard::<BackendTlsPolicySpec>(kinds::TLS_POLICY),
         KnownKind::standard::<ReferenceGrantSpec>(kinds::GRANT),
         KnownKind::own::<OperatorContext>(kinds::CONTEXT),
         KnownKind::own::<TykOasApiDefinition>(kinds::DEFINITION),

@@ -1,12 +1,13 @@
-//! Formats the verdicts of classes, Gateways and ListenerSets as the API server would store their status. Decides nothing.
+//! Formats the verdicts of classes, Gateways, ListenerSets and policies as the API server would store their status. Decides nothing.
 
 use reconcile_kit::Condition;
 use routewright_tyk::{
     controllers::{
+        backend_tls::format_ancestor,
         gateway::{build_listener_entry, format_addresses},
         gatewayclass::format_features,
     },
-    verdict::{ClassVerdict, GatewayVerdict, ListenerSetVerdict, ListenerVerdict},
+    verdict::{ClassVerdict, GatewayVerdict, ListenerSetVerdict, ListenerVerdict, PolicyVerdict},
 };
 use serde_json::{Value, json};
 
@@ -49,6 +50,12 @@ pub(super) fn format_listener_set(verdict: &ListenerSetVerdict, generation: i64)
         "conditions": format_conditions(&verdict.conditions, generation),
         "listeners": format_listeners(&verdict.listeners, generation),
     })
+}
+
+pub(super) fn format_policy(verdict: &PolicyVerdict, generation: i64, controller: &str) -> Value {
+    let conditions = format_conditions(&verdict.conditions, generation);
+    let entry = |gateway| json!({"ancestorRef": format_ancestor(gateway), "controllerName": controller, "conditions": conditions});
+    json!({"ancestors": verdict.gateways.iter().map(entry).collect::<Value>()})
 }
 
 fn format_listeners(verdicts: &[ListenerVerdict], generation: i64) -> Value {

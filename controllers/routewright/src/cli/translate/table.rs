@@ -39,8 +39,18 @@ pub(super) fn render(answer: &Answer) -> String {
             of("HTTPRoute").flat_map(|route| format_parents(route, &answer.controller)),
         ),
         render_table(
+            "GRPCROUTE PARENT ACCEPTED RESOLVED MESSAGE",
+            of("GRPCRoute").flat_map(|route| format_parents(route, &answer.controller)),
+        ),
+        render_table(
+            "BACKENDTLSPOLICY ACCEPTED MESSAGE",
+            of("BackendTLSPolicy").map(format_policy),
+        ),
+        render_table(
             "LIMITED PARENT LIMIT",
-            of("HTTPRoute").flat_map(|route| format_limits(route, &answer.controller)),
+            of("HTTPRoute")
+                .chain(of("GRPCRoute"))
+                .flat_map(|route| format_limits(route, &answer.controller)),
         ),
         render_table(
             "TYKOASAPIDEFINITION ACCEPTED MESSAGE",
@@ -65,7 +75,10 @@ pub(super) fn render(answer: &Answer) -> String {
 fn format_api(api: &Api) -> Vec<String> {
     vec![
         api.id.clone(),
-        api.route.clone(),
+        match api.route_kind {
+            Some(_) => format!("{} (gRPC)", api.route),
+            None => api.route.clone(),
+        },
         api.gateway.clone(),
         api.host.clone().unwrap_or_else(|| "*".to_owned()),
         api.path.clone(),
@@ -75,6 +88,14 @@ fn format_api(api: &Api) -> Vec<String> {
         },
         match api.role {
             None | Some("leaf") => format_upstream(&api.document),
+            Some("guard")
+                if api
+                    .document
+                    .pointer("/x-tyk-api-gateway/server/clientCertificates/enabled")
+                    == Some(&Value::Bool(true)) =>
+            {
+                "(guard: client certificates)".to_owned()
+            }
             Some("guard") => "(guard: 404)".to_owned(),
             Some(role) => format!("({role})"),
         },
@@ -149,6 +170,12 @@ fn format_limits(route: &Value, controller: &str) -> Vec<Vec<String>> {
 fn format_condition(object: &Value, type_: &str) -> Vec<String> {
     let found = find_condition(object.get("status"), type_);
     vec![format_name(object), found.short(), found.message]
+}
+
+/// All Gateways have the same verdict.
+fn format_policy(policy: &Value) -> Vec<String> {
+    let found = find_condition(policy.pointer("/status/ancestors/0"), "Accepted");
+    vec![format_name(policy), found.short(), found.message]
 }
 
 fn format_event(event: &ObjectEvent) -> Vec<String> {

@@ -74,7 +74,8 @@ fn a_slip_is_named_and_never_green() {
         ("spec: {gatewayClassName: tyk, ", "spec: {", 2, "Gateway g: spec.gatewayClassName: must be set"),
         ("spec: {gatewayClassName: tyk, ", "spec: {gatewayClassName: '', ", 2, "spec.gatewayClassName: must be set"),
         (", parentRefs: [{name: public, namespace: infra}]", "", 1, "shop/r1 is not served: name a Gateway in spec.parentRefs"),
-        ("kind: HTTPRoute,", "kind: GRPCRoute,", 1, "GRPCRoute shop/r1 is not served: Gateway infra/public takes only HTTPRoutes"),
+        ("kind: HTTPRoute,", "kind: GRPCRoute,", 1, "GRPCRoute shop/r1 is not served: enable the extension grpc-routes"),
+        ("kind: HTTPRoute,", "kind: TLSRoute,", 1, "TLSRoute shop/r1 is not served: Gateway infra/public does not take this kind"),
         ("gateway.networking.k8s.io/v1beta1", "networking.istio.io/v1", 0, "Gateway is not handled"),
     ];
     for (from, to, expected, part) in slips {

@@ -35,6 +35,7 @@ pub(crate) fn plan() -> ApiPlan {
         path: "/orders".to_owned(),
         tags: Vec::new(),
         certificates: Vec::new(),
+        client_certificate: None,
         targets: vec![target("svc.team.svc.cluster.local:8080", 1)],
         prefix: None,
         operations: every_method(&OperationPlan::default()),

@@ -41,9 +41,13 @@ x-tyk-api-gateway:
 
 /// Creates a key for the APIs of `red/shop` that authenticate.
 pub(crate) fn create_key(site: &Site) -> String {
+    create_key_for(site, "red/shop")
+}
+
+pub(crate) fn create_key_for(site: &Site, route: &str) -> String {
     let plans = site
         .cluster
-        .verdict("red/shop")
+        .verdict(route)
         .apis
         .iter()
         .filter(|plan| plan.base.is_some());

@@ -3,17 +3,23 @@
 //! Every story runs against the stand-in, and also against a Tyk Gateway if `TYK_GATEWAY_BIN` gives one.
 
 mod attached;
+mod backend_tls;
+mod client_certificates;
 mod differential;
 mod filters;
+mod grpc;
+mod grpc_peers;
 mod hostile;
 mod listeners;
 mod matching;
 mod mirrors;
 mod pages;
 mod pages_beyond_routes;
+mod pki;
 mod platform;
 mod refusals;
 mod scopes;
+mod sessions;
 mod sharing;
 mod site;
 

@@ -121,8 +121,10 @@ impl Cluster {
     }
 
     pub(crate) fn delete(&mut self, kind: Kind, key: &str) {
-        self.objects.remove(&(kind, parse_key(key)));
-        self.model.apply(Event::Gone(kind, parse_key(key)));
+        let (namespace, name) = key.split_once('/').unwrap();
+        self.objects.remove(&(kind, kind.name_object(namespace, name)));
+        self.model
+            .apply(Event::Gone(kind, kind.name_object(namespace, name)));
     }
 
     pub(crate) fn verdict(&self, route: &str) -> &RouteVerdict {
@@ -152,7 +154,7 @@ impl Cluster {
         let conditions = self
             .model
             .routes()
-            .map(|(key, _)| self.conditions(&key.to_string()));
+            .map(|(key, _)| self.conditions(&format!("{}{key}", if key.is_grpc { "grpc:" } else { "" })));
         let is_good = |line: &str| {
             line.starts_with("Accepted=Accepted") || line.starts_with("ResolvedRefs=ResolvedRefs")
         };
@@ -175,9 +177,10 @@ impl Cluster {
     }
 }
 
-fn parse_key(key: &str) -> Key {
-    let (namespace, name) = key.split_once('/').unwrap();
-    Key::new(namespace, name)
+/// Reads `namespace/name`, or `grpc:namespace/name` for a GRPCRoute.
+pub(crate) fn parse_key(key: &str) -> Key {
+    let (namespace, name) = key.trim_start_matches("grpc:").split_once('/').unwrap();
+    Key::of_route(key.starts_with("grpc:"), namespace, name)
 }
 
 /// A cluster whose documents are in a gateway.
@@ -280,6 +283,16 @@ impl Site {
             assert!(is_as_sent, "sent {}\nshown {shown}", api.document);
         }
         gone.len() + changed.len()
+    }
+
+    /// Stores the certificate of a Secret in the gateway, and returns the Secret.
+    pub(crate) fn upload(&self, secret: Value) -> Value {
+        let bundle = ["tls.crt", "tls.key"]
+            .map(|key| secret["stringData"][key].as_str().unwrap())
+            .concat();
+        let answer = self.gateway.control("POST", "/tyk/certs", bundle.as_bytes());
+        assert_eq!(answer.status, 200, "{}", answer.body);
+        secret
     }
 
     /// Sends a request such as `GET shop.test/orders?a=1`.

@@ -225,7 +225,7 @@ impl Bench {
     /// One look at one route.
     pub(crate) async fn look(&mut self, namespace: &str, name: &str) -> Outcome {
         let Some(object) = self.server.get("HTTPRoute", namespace, name) else {
-            reconcile_kit::Effects::on_gone(&*self.process.effects, namespace, name);
+            reconcile_kit::Effects::<RouteController>::on_gone(&*self.process.effects, namespace, name);
             return Outcome::Done;
         };
         let route: WatchedRoute = serde_json::from_value(object).unwrap();

@@ -1,5 +1,7 @@
-//! Plans and reports for `tyk-httproute`: translates the model's verdict into documents, and Tyk's answers into status.
+//! Plans and reports for `tyk-httproute` and `tyk-grpcroute`: translates the model's verdict into documents, and Tyk's answers into status.
 //! Sends no request.
+
+use std::marker::PhantomData;
 
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
@@ -17,7 +19,10 @@ use crate::{
     Settings,
     annotation::RecordedIds,
     controllers::report::{report_failure, to_note},
-    index::{Answer, Index, WatchedRoute},
+    index::{
+        Answer, Index, Watched,
+        cached::{GrpcMarker, Marker, RouteMarker},
+    },
     markers,
     translate::Owner,
     verdict::{Notice, ParentVerdict},
@@ -64,24 +69,40 @@ pub struct RouteDone {
     pub(super) outcome: Outcome,
 }
 
-/// Reconciles the HTTPRoutes of our Gateways.
-pub struct RouteController {
+/// A kind of route.
+pub trait RouteKind: Marker<Scope = kube::core::NamespaceResourceScope> {
+    /// The name of its controller.
+    const CONTROLLER: &'static str;
+}
+
+impl RouteKind for RouteMarker {
+    const CONTROLLER: &'static str = "tyk-httproute";
+}
+
+impl RouteKind for GrpcMarker {
+    const CONTROLLER: &'static str = "tyk-grpcroute";
+}
+
+/// Reconciles the routes of one kind on our Gateways.
+pub struct RouteController<M = RouteMarker> {
     index: Index,
     settings: Settings,
     budget: Budget,
+    kind: PhantomData<M>,
 }
 
-impl RouteController {
+impl<M: RouteKind> RouteController<M> {
     /// Creates a controller that takes its verdicts from `index`.
     pub fn new(index: Index, settings: Settings) -> Self {
         Self {
             index,
             settings,
             budget: Budget::new(),
+            kind: PhantomData,
         }
     }
 
-    fn build_plan(&self, route: &WatchedRoute, deleting: bool) -> Result<RoutePlan, ReconcileError> {
+    fn build_plan(&self, route: &Watched<M>, deleting: bool) -> Result<RoutePlan, ReconcileError> {
         let key = route.key();
         let cluster = self
             .index
@@ -125,13 +146,13 @@ impl RouteController {
     }
 }
 
-impl Controller for RouteController {
-    type Object = WatchedRoute;
+impl<M: RouteKind> Controller for RouteController<M> {
+    type Object = Watched<M>;
     type Plan = RoutePlan;
     type Done = RouteDone;
-    const NAME: &'static str = "tyk-httproute";
+    const NAME: &'static str = M::CONTROLLER;
 
-    async fn plan(&self, request: &Request<WatchedRoute>) -> Result<Plan<RoutePlan>, ReconcileError> {
+    async fn plan(&self, request: &Request<Watched<M>>) -> Result<Plan<RoutePlan>, ReconcileError> {
         let deleting = request.deleting || request.object.meta().deletion_timestamp.is_some();
         let mut plan = self.build_plan(&request.object, deleting)?;
         while !plan.reservation.covers(plan.wanted.bytes()) {
@@ -146,7 +167,7 @@ impl Controller for RouteController {
         Ok(Plan::new(plan))
     }
 
-    fn report(&self, route: &WatchedRoute, end: End<'_, Self>) -> Report {
+    fn report(&self, route: &Watched<M>, end: End<'_, Self>) -> Report {
         let (plan, RouteDone { result, outcome }) = match end {
             End::Settled { plan, done, .. } => (plan, done),
             End::Held(_) => return Report::untouched(Outcome::Done),

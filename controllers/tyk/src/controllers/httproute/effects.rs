@@ -1,4 +1,4 @@
-//! The effects of `tyk-httproute`. This file holds their order: the finalizer and the ids are on the route before an API
+//! The effects of both route controllers. This file holds their order: the finalizer and the ids are on the route before an API
 //! is created in Tyk, and an id leaves the route only after its confirmed deletion. Status belongs to `controller`.
 
 use std::{
@@ -18,7 +18,7 @@ use tracing::Instrument as _;
 use super::{
     budget::WaitingRoom,
     context_cache::ContextCache,
-    controller::{RouteController, RouteDone, RoutePlan},
+    controller::{RouteController, RouteDone, RouteKind, RoutePlan},
     jobs::{build_removal_job, build_task_job, create_span, fail_task, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
@@ -28,7 +28,7 @@ use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::Record,
-    index::{Index, WatchedRoute},
+    index::{Index, Watched},
     markers,
     metrics::mark_span_failed,
     objects::Key,
@@ -52,6 +52,8 @@ pub struct RouteEffects {
     room: WaitingRoom,
     /// The routes whose last jobs removed APIs. The cache may still show a status that vouches for those APIs.
     removals: PerObject<()>,
+    /// The same for GRPCRoutes.
+    grpc_removals: PerObject<()>,
 }
 
 impl RouteEffects {
@@ -72,6 +74,7 @@ impl RouteEffects {
             events,
             room: WaitingRoom::new(),
             removals: PerObject::default(),
+            grpc_removals: PerObject::default(),
         }
     }
 
@@ -211,14 +214,23 @@ impl RouteEffects {
         Err(errors)
     }
 
+    fn find_removals(&self, route: &Key) -> &PerObject<()> {
+        if route.is_grpc {
+            &self.grpc_removals
+        } else {
+            &self.removals
+        }
+    }
+
     /// Records whether this plan removes APIs. Returns whether the route's previous jobs did.
     fn track_removals(&self, plan: &RoutePlan, sync_plan: &SyncPlan) -> bool {
         let (route, uid) = (&plan.owner.route, &plan.owner.uid);
-        let had_removals = self.removals.with(&route.namespace, &route.name, uid, |()| ());
+        let removals = self.find_removals(route);
+        let had_removals = removals.with(&route.namespace, &route.name, uid, |()| ());
         if !sync_plan.leftovers.is_empty() || sync_plan.tasks.iter().any(|task| !task.remove.is_empty()) {
-            self.removals.insert(&route.namespace, &route.name, uid, ());
+            removals.insert(&route.namespace, &route.name, uid, ());
         } else if !sync_plan.tasks.is_empty() {
-            self.removals.remove(&route.namespace, &route.name);
+            removals.remove(&route.namespace, &route.name);
         }
         had_removals.is_some()
     }
@@ -254,7 +266,7 @@ impl RouteEffects {
         result
     }
 
-    async fn publish_events(&self, route: &WatchedRoute, result: &SyncResult) {
+    async fn publish_events<M: RouteKind>(&self, route: &Watched<M>, result: &SyncResult) {
         let about = reference(route);
         for event in &result.events {
             self.events.publish(&about, event).await;
@@ -325,27 +337,27 @@ async fn record_ahead(
     Ok(())
 }
 
-impl Effects<RouteController> for RouteEffects {
+impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
     fn finalizer(&self) -> Option<&str> {
         Some(&self.finalizer)
     }
 
     // The finalizer comes with the annotation, in one patch.
-    fn wants_finalizer(_: &WatchedRoute) -> bool {
+    fn wants_finalizer(_: &Watched<M>) -> bool {
         false
     }
 
     fn on_gone(&self, namespace: &str, name: &str) {
-        let route = Key::new(namespace, name);
+        let route = M::KIND.name_object(namespace, name);
         self.sync.forget(&route);
-        self.removals.remove(namespace, name);
+        self.find_removals(&route).remove(namespace, name);
         self.index.report_failing(&route, BTreeSet::new());
         self.contexts.set_blockers(&route, &BTreeSet::new());
     }
 
     async fn perform(
         &self,
-        request: &Request<WatchedRoute>,
+        request: &Request<Watched<M>>,
         plan: &RoutePlan,
         owner: &OwnerPatch,
     ) -> Result<RouteDone, ReconcileError> {
@@ -400,7 +412,7 @@ impl Effects<RouteController> for RouteEffects {
     // The plan of a deleted route wants no API, so performing it removes them all.
     async fn undo(
         &self,
-        request: &Request<WatchedRoute>,
+        request: &Request<Watched<M>>,
         plan: &RoutePlan,
         owner: &OwnerPatch,
     ) -> Result<Undone<RouteDone>, ReconcileError> {

@@ -6,7 +6,11 @@ use kube::ResourceExt;
 use reconcile_kit::{OwnerPatch, ReconcileError, owner::OwnerWrite};
 
 use super::controller::RoutePlan;
-use crate::{annotation::RecordedIds, index::WatchedRoute, markers};
+use crate::{
+    annotation::RecordedIds,
+    index::{Watched, cached::Marker},
+    markers,
+};
 
 /// The metadata of a route, including the writes of this reconcile.
 pub(super) struct RouteMetadata<'a> {
@@ -20,7 +24,7 @@ pub(super) struct RouteMetadata<'a> {
 }
 
 impl<'a> RouteMetadata<'a> {
-    pub(super) fn new(route: &WatchedRoute, plan: &RoutePlan, owner: &'a OwnerPatch) -> Self {
+    pub(super) fn new<M: Marker>(route: &Watched<M>, plan: &RoutePlan, owner: &'a OwnerPatch) -> Self {
         let annotation = markers::annotation(&plan.owner.controller);
         let text = route.annotation(&annotation);
         Self {

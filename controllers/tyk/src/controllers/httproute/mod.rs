@@ -1,4 +1,4 @@
-//! `tyk-httproute`: keeps the APIs of each HTTPRoute in Tyk and reports the result in the route's status.
+//! `tyk-httproute` and `tyk-grpcroute`: keep the APIs of each route in Tyk and report the result in the route's status.
 //!
 //! `controller` plans and reports. `effects` patches the route and submits jobs, as the pure `sync_plan` and `outcome`
 //! decide. The meaning of a route belongs to `model`, and the calls to Tyk belong to `sync`.
@@ -13,6 +13,6 @@ mod metadata;
 pub mod outcome;
 mod sync_plan;
 
-pub use controller::{CONTRACT, RouteController, RouteDone, RoutePlan};
+pub use controller::{CONTRACT, RouteController, RouteDone, RouteKind, RoutePlan};
 pub use effects::RouteEffects;
 pub use entries::format_parent_ref;

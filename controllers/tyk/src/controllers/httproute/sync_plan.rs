@@ -126,7 +126,12 @@ fn translate_api(plan: &ApiPlan, settings: &Settings) -> WantedApi {
         label: format!("{host}, path {}", plan.path),
         connection: Arc::clone(&plan.connection),
         document,
-        certificates: plan.certificates.clone(),
+        certificates: plan
+            .certificates
+            .iter()
+            .chain(plan.find_client_certificate())
+            .cloned()
+            .collect(),
     }
 }
 

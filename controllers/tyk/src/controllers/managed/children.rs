@@ -65,7 +65,7 @@ impl Blueprint<'_> {
                     workloads::build_redis(&shared, settings, self.credentials),
                 ));
         }
-        let tyk = workloads::build_tyk(&shared, settings, self.credentials);
+        let tyk = workloads::build_tyk(&shared, self.plane, self.credentials);
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
             "maxUnavailable": 1,

@@ -30,6 +30,7 @@ fn plane(settings: Value) -> ManagedPlane {
         infrastructure: Infrastructure::default(),
         ports: [(80, (62080, false))].into(),
         address: None,
+        serves_grpc: false,
     }
 }
 

@@ -11,6 +11,7 @@ use crate::{
     managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
     objects::managed::{ContainerSettings, ManagedSettings},
     sync::{MARKER_HOST, MARKER_PATH},
+    verdict::ManagedPlane,
 };
 
 const TYK_IMAGE: &str = "docker.io/tykio/tyk-gateway:v5.14.0";
@@ -43,21 +44,44 @@ const TYK_SETTINGS: [(&str, &str); 14] = [
     ("STORAGE_TYPE", "redis"),
 ];
 
+/// What GRPCRoutes need. The timeouts limit the life of a stream; Tyk's default is two minutes.
+const GRPC_SETTINGS: [(&str, &str); 4] = [
+    ("HTTPSERVEROPTIONS_ENABLEHTTP2", "true"),
+    ("PROXYENABLEHTTP2", "true"),
+    ("HTTPSERVEROPTIONS_READTIMEOUT", "3600"),
+    ("HTTPSERVEROPTIONS_WRITETIMEOUT", "3600"),
+];
+
+/// Where the ConfigMap with further CAs is mounted.
+const AUTHORITIES_PATH: &str = "/etc/tyk-ca";
+
 /// Returns the Deployment of Tyk without its metadata.
-pub(super) fn build_tyk(
-    shared: &SharedMetadata,
-    settings: &ManagedSettings,
-    credentials: &Credentials,
-) -> Value {
+pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, credentials: &Credentials) -> Value {
+    let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
     let marker = json!({
         "path": MARKER_PATH, "port": MAIN_PORT,
         "httpHeaders": [{"name": "Host", "value": MARKER_HOST}],
     });
+    let mut mounts = vec![
+        json!({"name": "config", "mountPath": "/etc/tyk", "readOnly": true}),
+        json!({"name": "apps", "mountPath": "/var/lib/tyk/apps"}),
+        json!({"name": "tmp", "mountPath": "/tmp"}),
+    ];
+    let mut volumes = vec![
+        json!({"name": "config", "secret": {"secretName": name, "items": [{"key": CONFIG_KEY, "path": CONFIG_KEY}]}}),
+        json!({"name": "apps", "emptyDir": {}}),
+        json!({"name": "tmp", "emptyDir": {}}),
+    ];
+    if let Some(config_map) = &settings.authorities {
+        mounts.push(json!({"name": "authorities", "mountPath": AUTHORITIES_PATH, "readOnly": true}));
+        // Optional, because only the namespaces with private backends have one.
+        volumes.push(json!({"name": "authorities", "configMap": {"name": config_map, "optional": true}}));
+    }
     let container = json!({
         "name": "tyk",
         "args": ["--conf", format!("/etc/tyk/{CONFIG_KEY}")],
-        "env": list_variables(&shared.names, settings),
+        "env": list_variables(&shared.names, plane),
         "envFrom": settings.redis_secret.as_ref().map(|name| {
             json!([{"prefix": "TYK_GW_STORAGE_", "secretRef": {"name": name}}])
         }),
@@ -68,22 +92,14 @@ pub(super) fn build_tyk(
             "periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 6,
         },
         "lifecycle": {"preStop": {"sleep": {"seconds": DRAIN_SECONDS}}},
-        "volumeMounts": [
-            {"name": "config", "mountPath": "/etc/tyk", "readOnly": true},
-            {"name": "apps", "mountPath": "/var/lib/tyk/apps"},
-            {"name": "tmp", "mountPath": "/tmp"},
-        ],
+        "volumeMounts": mounts,
     });
     let defaults = (TYK_IMAGE, json!({"requests": {"cpu": "100m", "memory": "256Mi"}}));
     let pod = json!({
         // Tyk waits up to 30 s for open requests.
         "terminationGracePeriodSeconds": DRAIN_SECONDS + 35,
         "containers": [complete_container(container, &settings.tyk, defaults)],
-        "volumes": [
-            {"name": "config", "secret": {"secretName": name, "items": [{"key": CONFIG_KEY, "path": CONFIG_KEY}]}},
-            {"name": "apps", "emptyDir": {}},
-            {"name": "tmp", "emptyDir": {}},
-        ],
+        "volumes": volumes,
     });
     let spec = json!({
         "replicas": settings.replicas,
@@ -131,7 +147,8 @@ fn refer_to_secret(variable: &str, names: &Names, key: &str) -> Value {
 }
 
 /// Lists Tyk's variables. Those of the context come last, and replace a default of the same name.
-fn list_variables(names: &Names, settings: &ManagedSettings) -> Vec<Value> {
+fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> {
+    let settings = &*plane.settings;
     let set = |name: &str, value: &str| json!({"name": format!("TYK_GW_{name}"), "value": value});
     let mut variables = vec![
         set("LISTENPORT", &MAIN_PORT.to_string()),
@@ -140,6 +157,13 @@ fn list_variables(names: &Names, settings: &ManagedSettings) -> Vec<Value> {
         refer_to_secret("TYK_GW_SECRET", names, AUTH_KEY),
     ];
     variables.extend(TYK_SETTINGS.map(|(name, value)| set(name, value)));
+    if plane.serves_grpc {
+        variables.extend(GRPC_SETTINGS.map(|(name, value)| set(name, value)));
+    }
+    if settings.authorities.is_some() {
+        variables
+            .push(json!({"name": "SSL_CERT_DIR", "value": format!("{AUTHORITIES_PATH}:/etc/ssl/certs")}));
+    }
     if settings.redis_secret.is_none() {
         let address = format!("{}.{}.svc:{REDIS_PORT}", names.redis, names.tyk.namespace);
         variables.push(set("STORAGE_ADDRS", &address));

@@ -21,7 +21,7 @@ pub(super) fn read_match(at: Field<'_>, needs: &Needs) -> Option<Match> {
     if written.headers.is_some_and(|list| !list.is_empty()) {
         let why = "matching by header is not supported; match by path and method";
         needs.record(Extension::HeaderMatch, at.field("headers"), why);
-        refinement.headers = read_values(at, "headers", check_header_name);
+        refinement.headers = read_headers(at);
     }
     if written.query_params.is_some_and(|list| !list.is_empty()) {
         let why = "matching by query parameter is not supported; match by path and method";
@@ -71,13 +71,18 @@ fn read_path(
         PathType::RegularExpression => {
             let why = "RegularExpression is not supported; use PathPrefix";
             needs.record(Extension::RegexPath, type_, why);
-            let beginning = value_at.accept(check_pattern(value))?;
             refinement.regex = Some(value.to_owned());
-            let folder = beginning.rsplit_once('/').map_or("", |(folder, _)| folder);
-            let is_path = text::check_path(folder, PathUse::Match).is_ok();
-            Some(text::trim_path(if is_path { folder } else { "/" }))
+            value_at.accept(find_folder(value))
         }
     }
+}
+
+/// Checks a pattern for a path, and returns the literal folder that all its matches lie in.
+pub(super) fn find_folder(pattern: &str) -> Result<String, String> {
+    let beginning = check_pattern(pattern)?;
+    let folder = beginning.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let is_path = text::check_path(folder, PathUse::Match).is_ok();
+    Ok(text::trim_path(if is_path { folder } else { "/" }))
 }
 
 fn read_method(at: Field<'_>) -> Option<Method> {
@@ -85,6 +90,10 @@ fn read_method(at: Field<'_>) -> Option<Method> {
     let is_meant = |method: &Method| method.as_str().eq_ignore_ascii_case(written) && !at.is_refused();
     let method = Method::ALL.into_iter().find(is_meant);
     method.or_else(|| at.refuse_value("use one of DELETE, GET, HEAD, OPTIONS, PATCH, POST, PUT and TRACE"))
+}
+
+pub(super) fn read_headers(at: Field<'_>) -> Vec<ValueMatch> {
+    read_values(at, "headers", check_header_name)
 }
 
 /// Reads the list `name` of a match, sorted by name. The first of two equal names counts.

@@ -1,16 +1,16 @@
-//! Decodes one rule of an HTTPRoute with its matches and backends. A problem here drops this rule only.
+//! Decodes one rule of a route with its matches and backends. A problem here drops this rule only.
 
 use gateway_api::httproutes as api;
 
 use super::{
-    BackendRef, Filters, Match, PathRewrite, Rule, backend::check_namespace, filters::read_filters,
-    matches::read_match, needs::Needs,
+    BackendRef, Filters, Match, PathRewrite, Rule, backend::check_namespace, filters::read_filters, grpc,
+    matches::read_match, needs::Needs, session::read_session,
 };
 use crate::{
     extension::Extension,
     objects::{
         field::{Field, non_empty},
-        text,
+        text::{self, parse_duration},
     },
 };
 
@@ -22,9 +22,12 @@ const MAX_BACKENDS: usize = 16;
 /// Largest weight of a backend.
 const MAX_WEIGHT: i32 = 1_000_000;
 
-pub(super) fn read_rule(at: Field<'_>) -> Rule {
+pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
     let (mut rule, needs) = (Rule::default(), Needs::default());
     ((), rule.problems) = at.collect(|at| {
+        if is_grpc {
+            grpc::refuse_others(at);
+        }
         for (name, field) in at.entries() {
             match name {
                 "matches" | "filters" | "backendRefs" => {}
@@ -40,13 +43,18 @@ pub(super) fn read_rule(at: Field<'_>) -> Rule {
                 }
                 "retry" => field.refuse("retries are not supported; remove the field"),
                 "sessionPersistence" => {
-                    field.refuse("session persistence is not supported; remove the field")
+                    let why = "session persistence is not supported; remove the field";
+                    needs.record(Extension::SessionPersistence, field, why);
+                    rule.session = read_session(field).map(Box::new);
                 }
                 _ => field.refuse("is not supported; remove the field"),
             }
         }
         let (matches, backends) = (at.field("matches"), at.field("backendRefs"));
-        rule.matches = matches.read_each(|at| read_match(at, &needs));
+        rule.matches = matches.read_each(|at| match is_grpc {
+            true => grpc::read_call_match(at),
+            false => read_match(at, &needs),
+        });
         if matches.items().len() == 0 {
             let path = "/".to_owned();
             rule.matches = vec![Match {
@@ -62,6 +70,7 @@ pub(super) fn read_rule(at: Field<'_>) -> Rule {
         at.limit("filters", MAX_FILTERS);
         at.limit("backendRefs", MAX_BACKENDS);
         check_combination(&rule, matches, backends);
+        check_session(&rule, at.field("sessionPersistence"));
     });
     rule.needs = needs.into_list();
     rule
@@ -103,6 +112,14 @@ fn check_combination(rule: &Rule, matches: Field<'_>, backends: Field<'_>) {
     }
 }
 
+/// Refuses a session beside anything else that needs the rule's hop.
+fn check_session(rule: &Rule, at: Field<'_>) {
+    let has_backend_filters = rule.backends.iter().any(|backend| backend.filters.is_some());
+    if rule.session.is_some() && (has_backend_filters || !rule.filters.mirrors.is_empty()) {
+        at.refuse("is not supported together with a mirror or with filters on a backend; remove one of them");
+    }
+}
+
 /// Returns the shorter timeout in milliseconds. Tyk does not retry, so both limit the same single request.
 fn read_timeouts(at: Field<'_>) -> Option<u32> {
     let written: api::HttpRouteRulesTimeouts = at.decode_strict();
@@ -115,21 +132,6 @@ fn read_timeouts(at: Field<'_>) -> Option<u32> {
         at.field(name).accept(parse_duration(&text?).ok_or(why))
     });
     parsed.into_iter().flatten().filter(|timeout| *timeout > 0).min()
-}
-
-/// Parses a duration of Gateway API into milliseconds.
-fn parse_duration(text: &str) -> Option<u32> {
-    const UNITS: [(&str, u32); 4] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000)];
-    let (mut rest, mut total) = (text, 0_u32);
-    loop {
-        let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
-        let (unit, factor) = UNITS.into_iter().find(|(unit, _)| tail.starts_with(unit))?;
-        total = total.checked_add(number.parse::<u32>().ok()?.checked_mul(factor)?)?;
-        rest = tail.strip_prefix(unit)?;
-        if rest.is_empty() {
-            return (total <= 3_600_000_000).then_some(total);
-        }
-    }
 }
 
 fn read_backend_filters(at: Field<'_>, needs: &Needs) -> Box<Filters> {

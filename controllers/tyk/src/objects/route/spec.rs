@@ -1,4 +1,4 @@
-//! Decodes the parts of an HTTPRoute outside of its rules. A problem here refuses the whole route.
+//! Decodes the parts of a route outside of its rules. A problem here refuses the whole route.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{HttpRoute, ParentRef, Rule, rule::read_rule};
 use crate::markers::PAUSE;
 use crate::objects::{
-    DecodeError, GATEWAY_GROUP, Meta, Scope,
+    DecodeError, GATEWAY_GROUP, Key, Meta, Scope,
     field::{Field, non_empty},
     meta::{has_annotation, own_annotations},
     text::parse_hostname,
@@ -23,8 +23,19 @@ const MAX_MATCHES: usize = 128;
 impl HttpRoute {
     /// Reads an HTTPRoute, rule by rule.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
+        Ok(Self::decode_with(value, Meta::decode(value, Scope::Namespaced)?))
+    }
+
+    /// Reads a GRPCRoute.
+    pub fn decode_grpc(value: &Value) -> Result<Self, DecodeError> {
+        let mut meta = Meta::decode(value, Scope::Namespaced)?;
+        meta.key = Key::of_route(true, &meta.key.namespace, &meta.key.name);
+        Ok(Self::decode_with(value, meta))
+    }
+
+    fn decode_with(value: &Value, meta: Meta) -> Self {
         let mut route = Self {
-            meta: Meta::decode(value, Scope::Namespaced)?,
+            meta,
             ..Self::default()
         };
         route.is_paused = has_annotation(value, PAUSE);
@@ -36,7 +47,7 @@ impl HttpRoute {
             route.marks = own_annotations(value).into_iter().collect();
             route.marks.shrink_to_fit();
         }
-        Ok(route)
+        route
     }
 
     fn read(&mut self, spec: Field<'_>) {
@@ -48,10 +59,11 @@ impl HttpRoute {
             self.hostnames
                 .extend(name.filter(|name| !self.hostnames.contains(name)));
         }
-        self.rules = rules.items().map(read_rule).collect();
-        if !rules.is_set() {
+        let is_grpc = self.meta.key.is_grpc;
+        self.rules = rules.items().map(|at| read_rule(at, is_grpc)).collect();
+        if !rules.is_set() && !is_grpc {
             // The CRD's default is one empty rule: it matches every request and has no backend.
-            self.rules = vec![read_rule(rules)];
+            self.rules = vec![read_rule(rules, is_grpc)];
         }
         spec.limit("parentRefs", MAX_PARENTS);
         spec.limit("hostnames", MAX_HOSTNAMES);

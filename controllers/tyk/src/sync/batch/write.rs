@@ -49,7 +49,8 @@ impl Batch<'_> {
             state.notifications.wait_for_slot(place.slot, &write.owner.route);
             drop(state);
             let message = format!(
-                "host and path still belong to {holder} of HTTPRoute {theirs}, which has to go first; tried again then"
+                "host and path still belong to {holder} of {}, which has to go first; tried again then",
+                theirs.route_title()
             );
             self.report_trouble(
                 &write,

@@ -1,0 +1,95 @@
+//! Plans the APIs of a route that serve no request, and keep requests away from its other APIs. Used with extensions only.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::{
+    choice::name_on_port,
+    claims::Claimant,
+    decisions::Contribution,
+    doors::{Door, Guard},
+    draft::certificates,
+    fronts::Offer,
+    leaves::derive_plan,
+    parent::Parents,
+    place::Place,
+};
+use crate::{
+    objects::HttpRoute,
+    ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
+    verdict::ApiPlan,
+};
+
+/// Offers the guard that keeps a route away from the hostname of another listener.
+pub(super) fn offer_guard(
+    (host, Guard { parents, .. }): (&str, &Guard),
+    frame: &ApiPlan,
+    port: Option<TykPort>,
+    site: &Arc<str>,
+    claimant: &Arc<Claimant>,
+) -> Offer {
+    // Another spelling of the host must not get past the guard.
+    let entrance = Entrance::Public(PublicEntrance {
+        path: PathKind::Rest,
+        port,
+        is_any_case: true,
+    });
+    let mut guard = derive_plan(frame, &name_guard(port), entrance, Role::Guard);
+    (guard.host, guard.certificates) = (Some(host.to_owned()), Vec::new());
+    let contribution = Arc::new(Contribution {
+        place: Place::new(site, Some(host), "/", PathKind::Rest),
+        claimant: Arc::clone(claimant),
+        position: (0, 0),
+        specificity: Default::default(),
+        branches: Vec::new(),
+        is_conditional: false,
+        has_selector: false,
+        pattern: None,
+    });
+    Offer {
+        contribution,
+        parents: parents.iter().copied().collect(),
+        claim: None,
+        front: Some(guard),
+    }
+}
+
+pub(super) fn name_guard(port: Option<TykPort>) -> String {
+    name_on_port("guard", port)
+}
+
+/// Returns the key of the guard that demands client certificates and the parents that need it, if a door has one.
+pub(super) fn name_client_guard(port: Option<TykPort>, door: &Door<'_>) -> Option<(String, Parents)> {
+    let parents: BTreeSet<usize> = door.hosts.values().flatten().copied().collect();
+    let is_needed = port?.verifies_clients && !parents.is_empty();
+    is_needed.then(|| (name_on_port("clients", port), parents.into_iter().collect()))
+}
+
+/// Plans the guard that demands client certificates. Each route has its own, so that the demand lasts as long as the route.
+pub(super) fn plan_client_guard(
+    route: &HttpRoute,
+    (port, door): (Option<TykPort>, &Door<'_>),
+    frame: &ApiPlan,
+) -> Option<(ApiPlan, Parents)> {
+    let (key, parents) = name_client_guard(port, door)?;
+    let entrance = Entrance::Public(PublicEntrance {
+        path: PathKind::Rest,
+        port,
+        is_any_case: false,
+    });
+    let role = Role::ClientGuard(door.find_authorities().cloned().unwrap_or_default());
+    let of_hosts = certificates(route, door.listeners.iter().copied())
+        .into_values()
+        .flatten();
+    let open = door
+        .listeners
+        .iter()
+        .filter(|one| one.hostname.is_none() && door.hosts.contains_key(&None));
+    let all: BTreeSet<_> = of_hosts
+        .chain(open.flat_map(|one| one.certificates.clone()))
+        .collect();
+    let guard = ApiPlan {
+        certificates: all.into_iter().collect(),
+        ..derive_plan(frame, &key, entrance, role)
+    };
+    Some((guard, parents))
+}

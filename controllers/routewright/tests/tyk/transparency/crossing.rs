@@ -6,6 +6,7 @@ use super::{
     corpus,
     definitions::{CORPUS, Definition, KEY, OTHERS, Player, Step},
     judge::{Judge, Outcome},
+    protocols,
     request::Request,
     scenario::{NEIGHBOURS, SHAPES, Scenario, find_prefix, parse_rules},
     stage::{Mode, Stage},
@@ -53,6 +54,16 @@ impl Family {
             scenarios,
             requests,
         })
+    }
+
+    /// Makes the routes GRPCRoutes.
+    pub(super) fn into_grpc(mut self) -> Self {
+        let routes = self
+            .scenarios
+            .iter_mut()
+            .flat_map(|scenario| &mut scenario.routes);
+        routes.for_each(|route| route["kind"] = "GRPCRoute".into());
+        self
     }
 
     fn definition(&self) -> Option<&'static Definition> {
@@ -241,7 +252,8 @@ fn play_family(
             scenario,
         };
         let mut outcomes = Vec::new();
-        let requests = family.requests.iter().enumerate();
+        let requests = protocols::join_session(stage, scenario, &family.requests);
+        let requests = requests.iter().enumerate();
         for (index, request) in requests.filter(|(index, _)| is_in_turn(scenario, *index)) {
             let outcome = judge.find_plain_refusal(request).unwrap_or_else(|| {
                 let answer = stage.send(&scenario.host(), request);

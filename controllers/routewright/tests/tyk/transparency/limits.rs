@@ -46,6 +46,7 @@ pub(super) fn covers(
     };
     let is_lost = mode == Mode::Default && *kind == Kind::Status(404);
     let definition = scenario.definition.map_or("", |one| one.name);
+    let has_sessions = !selection.rule["sessionPersistence"].is_null();
     let redirects = !selection.find_filter("requestRedirect").is_null();
     match name {
         "TrailingSlash" => {
@@ -61,7 +62,8 @@ pub(super) fn covers(
             is_other_method
                 && (matches!(kind, Kind::Backend | Kind::Status(301 | 302 | 404))
                     || (*kind == Kind::Path && rewrites)
-                    || (*kind == Kind::Status(500) && scenario.name.starts_with("redirect")))
+                    || (*kind == Kind::Status(500)
+                        && (has_sessions || scenario.name.starts_with("redirect"))))
         }
         "RedirectUrl" => {
             (*kind == Kind::Location && is_degraded(wanted, got))
@@ -105,6 +107,12 @@ pub(super) fn covers(
                 && *kind == Kind::Status(403);
             let has_rules = items(&scenario.routes[selection.route]["spec"]["rules"]).count() > 1;
             (has_rules && lacks_id) || (*kind == Kind::Bypass && wanted == "429")
+        }
+        "UpgradeCookie" => {
+            has_sessions
+                && request.exchange == Exchange::Upgrade
+                && *kind == Kind::ResponseHeader
+                && wanted.starts_with(got)
         }
         "Streams" => {
             request.exchange == Exchange::Duplex

@@ -12,6 +12,7 @@ mod judge;
 mod limits;
 mod oracle;
 mod ports;
+mod protocols;
 mod request;
 mod scenario;
 // For its builders of objects.
@@ -29,7 +30,7 @@ macro_rules! tests {
     ($module:ident, $is_real:literal) => {
         mod $module {
             use super::{
-                crossing, edits, ports,
+                crossing, edits, ports, protocols,
                 stage::{Mode, run},
             };
 
@@ -61,7 +62,19 @@ macro_rules! tests {
 
             #[test]
             fn listeners_with_own_ports() {
-                run("ports", $is_real, &[Mode::OwnPorts], ports::play);
+                // The stand-in asks for no client certificate.
+                let modes = [Mode::OwnPorts, Mode::ClientCertificates];
+                run(
+                    "ports",
+                    $is_real,
+                    &modes[..if $is_real { 2 } else { 1 }],
+                    ports::play,
+                );
+            }
+
+            #[test]
+            fn grpc_tls_mirrors_and_sessions() {
+                run("protocols", $is_real, &[Mode::Protocols], protocols::play);
             }
         }
     };

@@ -330,6 +330,7 @@ impl Case<'_> {
             _ => (200, answer.header("x-report").unwrap()),
         };
         let cookies = answer.header("set-cookie");
+        let wanted_cookies = self.list_cookies(selection, cookies.unwrap_or_default());
         let found = [
             compare(Kind::Method, &self.request.method, text(&report["method"])),
             compare(Kind::Path, &path, got_path).filter(|_| got_path != escape_marks(&path)),
@@ -345,7 +346,7 @@ impl Case<'_> {
                 &answer.status.to_string(),
             ),
             compare(Kind::ResponseBody, body, &answer.body),
-            compare_header(Kind::ResponseHeader, "set-cookie", Some("a=1|b=2"), cookies),
+            compare_header(Kind::ResponseHeader, "set-cookie", Some(&wanted_cookies), cookies),
         ];
         let mut found: Vec<Difference> = found.into_iter().flatten().collect();
         // A cached answer reports an earlier request.
@@ -362,6 +363,21 @@ impl Case<'_> {
             }
         }
         found
+    }
+
+    /// Returns the backend's cookies, and the rule's if the request begins a session. Only that cookie's value comes from `got`.
+    fn list_cookies(&self, selection: &Selection<'_>, got: &str) -> String {
+        let start = format!("{}=", text(&selection.rule["sessionPersistence"]["sessionName"]));
+        let has_session = self
+            .request
+            .headers
+            .iter()
+            .any(|(_, value)| value.contains(&start));
+        if selection.rule["sessionPersistence"].is_null() || has_session {
+            return "a=1|b=2".to_owned();
+        }
+        let own = got.split('|').find(|one| one.starts_with(&start));
+        format!("a=1|b=2|{}", own.unwrap_or(&start))
     }
 
     fn compare_request_headers(

@@ -38,6 +38,10 @@ pub(super) enum Mode {
     Full,
     /// As `Full`, with an HTTP and an HTTPS listener on ports of their own.
     OwnPorts,
+    /// As `Full`, with the extensions that `all` leaves out.
+    Protocols,
+    /// As `OwnPorts`, and the HTTPS listeners demand a client certificate.
+    ClientCertificates,
 }
 
 /// Plays a part of the test in each mode, prints the reports, and fails on a silent difference.
@@ -57,7 +61,9 @@ pub(super) fn run(part: &str, is_real: bool, modes: &[Mode], play: fn(&Stage, &m
 }
 
 pub(super) struct Stage {
+    /// The mode whose limits apply: never `Protocols` or `ClientCertificates`.
     pub(super) mode: Mode,
+    extensions: &'static str,
     pub(super) gateway: Gateway,
     /// The authority of the Service `a`.
     pub(super) backend: String,
@@ -72,7 +78,13 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    fn start(given: Option<&tyk_gateway::Given>, mode: Mode) -> Self {
+    fn start(given: Option<&tyk_gateway::Given>, variant: Mode) -> Self {
+        let (mode, extensions) = match variant {
+            Mode::Default => (variant, ""),
+            Mode::Protocols => (Mode::Full, "all,grpc-routes,backend-tls,session-persistence"),
+            Mode::ClientCertificates => (Mode::OwnPorts, "all"),
+            _ => (variant, "all"),
+        };
         let has_settings = matches!(mode, Mode::Full | Mode::OwnPorts);
         // The stand-in has WebSockets only together with the other settings.
         let switches = if has_settings || given.is_none() {
@@ -99,6 +111,7 @@ impl Stage {
         let backends = BACKENDS.map(|name| (name, Echo::start_reporting(name).authority));
         let mut stage = Self {
             mode,
+            extensions,
             gateway: Gateway::start(&given, switches),
             backend: backends[0].1.clone(),
             rpc_port: duplex::start_backend(&runtime),
@@ -115,11 +128,11 @@ impl Stage {
                     .extend(service(&format!("{namespace}/{name}"), authority));
             }
         }
-        stage.add_platform(has_settings);
+        stage.add_platform(has_settings, variant);
         stage
     }
 
-    fn add_platform(&mut self, has_settings: bool) {
+    fn add_platform(&mut self, has_settings: bool, variant: Mode) {
         let class = yaml(
             "{controllerName: routewright.dev/tyk,
               parametersRef: {group: tyk.tyk.io, kind: OperatorContext, namespace: infra, name: tyk}}",
@@ -137,7 +150,8 @@ impl Stage {
             let mut with_scripts = spec.clone();
             with_scripts["gateway"]["javascript"] = json!(true);
             let probe = [&self.platform[..], &[context(with_scripts.clone())]].concat();
-            if self.is_real() && Translation::run(&probe, true).is_ok_and(|found| found.is_class_accepted()) {
+            if self.is_real() && Translation::run(&probe, "all").is_ok_and(|found| found.is_class_accepted())
+            {
                 spec = with_scripts;
             }
         }
@@ -152,13 +166,49 @@ impl Stage {
                 {name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: site}]}},
                 {name: pending, port: 443, protocol: HTTPS, hostname: solver--none--alone.site.test,
                  tls: {certificateRefs: [{name: not-issued}]}}]";
-            self.add_certificate();
+            self.add_certificate(variant == Mode::ClientCertificates);
         }
-        self.platform.extend([context(spec), edge(yaml(listeners))]);
+        let mut gateway = edge(yaml(listeners));
+        if variant == Mode::Protocols {
+            spec["gateway"]["http2"] = json!(true);
+            self.add_protocol_backends();
+        } else if variant == Mode::ClientCertificates {
+            spec["gateway"]["noDefaultCertificate"] = json!(true);
+            spec["dataPlanes"][0]["gateways"] = json!(["infra/edge"]);
+            gateway["spec"]["tls"] = yaml(
+                "frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: clients}]}}}",
+            );
+        }
+        self.platform.extend([context(spec), gateway]);
+    }
+
+    /// Adds the gRPC Service `calls`, and the Service `safe`, which speaks TLS.
+    fn add_protocol_backends(&mut self) {
+        let (acceptor, certificate) = crate::tls::self_signed();
+        self.tyk.iter().for_each(|tyk| tyk.trust(&certificate));
+        let listener = self
+            .runtime
+            .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
+            .unwrap();
+        let [mut safe, slice] = service("red/safe", &listener.local_addr().unwrap().to_string());
+        safe["spec"]["ports"][0]["appProtocol"] = json!("https");
+        self.platform.extend([safe, slice]);
+        self.platform
+            .extend(service("red/calls", &format!("127.0.0.1:{}", self.rpc_port)));
+        let plain: SocketAddr = Echo::start_reporting("safe").authority.parse().unwrap();
+        self.runtime.spawn(async move {
+            while let Ok((socket, _)) = listener.accept().await {
+                let handshake = acceptor.accept(socket);
+                tokio::spawn(async move {
+                    let mut backend = tokio::net::TcpStream::connect(plain).await?;
+                    tokio::io::copy_bidirectional(&mut handshake.await?, &mut backend).await
+                });
+            }
+        });
     }
 
     /// Puts a certificate for every scenario's host into the Secret `infra/site`, into Tyk and into the client.
-    fn add_certificate(&mut self) {
+    fn add_certificate(&mut self, is_mutual: bool) {
         let signed = rcgen::generate_simple_self_signed(["*.site.test".to_owned()]).unwrap();
         let (chain, key) = (signed.cert.pem(), signed.signing_key.serialize_pem());
         let answer = self
@@ -173,9 +223,18 @@ impl Stage {
         roots.add(signed.cert.der().clone()).unwrap();
         let config = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
         let config = config.with_safe_default_protocol_versions().unwrap();
-        self.tls = Some(Arc::new(
-            config.with_root_certificates(roots).with_no_client_auth(),
-        ));
+        let config = config.with_root_certificates(roots);
+        let own = rcgen::generate_simple_self_signed(["client.test".to_owned()]).unwrap();
+        self.tls = Some(Arc::new(if is_mutual {
+            let mut map = object("v1", "ConfigMap", "infra/clients", 0, Value::Null);
+            map["data"] = json!({"ca.crt": own.cert.pem()});
+            self.platform.push(map);
+            config
+                .with_client_auth_cert(vec![own.cert.der().clone()], own.signing_key.into())
+                .unwrap()
+        } else {
+            config.with_no_client_auth()
+        }));
     }
 
     pub(super) fn is_real(&self) -> bool {
@@ -185,7 +244,7 @@ impl Stage {
     pub(super) fn translate<'a>(&self, scenarios: impl IntoIterator<Item = &'a Scenario>) -> Translation {
         let mut objects = self.platform.clone();
         objects.extend(scenarios.into_iter().flat_map(Scenario::list_objects));
-        let translation = Translation::run(&objects, self.mode != Mode::Default).unwrap();
+        let translation = Translation::run(&objects, self.extensions).unwrap();
         assert!(translation.is_class_accepted());
         translation
     }

@@ -23,6 +23,10 @@ fn format_key(object: &Value) -> String {
     format!("{}/{}", text(&metadata["namespace"]), text(&metadata["name"]))
 }
 
+fn format_title(object: &Value) -> String {
+    format!("{} {}", text(&object["kind"]), format_key(object))
+}
+
 pub(super) struct Translation {
     /// By API id.
     pub(super) documents: BTreeMap<String, Value>,
@@ -34,11 +38,11 @@ pub(super) struct Translation {
 
 impl Translation {
     /// The error is the program's standard error, if it could not read the input.
-    pub(super) fn run(objects: &[Value], has_extensions: bool) -> Result<Self, String> {
+    pub(super) fn run(objects: &[Value], extensions: &str) -> Result<Self, String> {
         let program = std::env::var_os("ROUTEWRIGHT_BINARY").filter(|path| !path.is_empty());
         let mut child = Command::new(program.unwrap_or_else(|| env!("CARGO_BIN_EXE_routewright").into()))
             .args(["translate", "-o", "json", "-f", "-"])
-            .args(has_extensions.then_some("--extensions=all"))
+            .args((!extensions.is_empty()).then(|| format!("--extensions={extensions}")))
             .env_clear()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -51,10 +55,11 @@ impl Translation {
         if !matches!(output.status.code(), Some(0 | 1)) {
             return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }
-        // The test has no cluster DNS, and an h2c backend cannot be headless.
+        // The test has no cluster DNS, and these backends are reached by name.
         let printed = String::from_utf8(output.stdout).unwrap();
         let mut printed: Value = printed
             .replace("rpc.red.svc.cluster.local", "127.0.0.1")
+            .replace("safe.red.svc.cluster.local", "127.0.0.1")
             .parse()
             .unwrap();
         let (mut documents, mut ids) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
@@ -68,8 +73,7 @@ impl Translation {
         let read_conditions = |object: &Value| {
             let holders = items(&object["status"]["parents"]).chain([&object["status"]]);
             let conditions = holders.flat_map(|holder| items(&holder["conditions"]));
-            let key = format!("{} {}", text(&object["kind"]), format_key(object));
-            (key, conditions.cloned().collect())
+            (format_title(object), conditions.cloned().collect())
         };
         let conditions = items(&printed["statuses"]).map(read_conditions).collect();
         Ok(Self {
@@ -101,7 +105,7 @@ impl Translation {
         route: usize,
         rule: Option<usize>,
     ) -> Option<String> {
-        let own = self.list_conditions(&format!("HTTPRoute {}", format_key(&scenario.routes[route])));
+        let own = self.list_conditions(&format_title(&scenario.routes[route]));
         let attached = match scenario.definition {
             Some(_) if route == 0 => {
                 self.list_conditions(&format!("TykOasApiDefinition red/{}", scenario.label))
@@ -124,9 +128,7 @@ impl Translation {
 
     /// Lists the names in the condition `routewright.dev/Limited`, whose message is `Name: sentence; Name: sentence`.
     pub(super) fn list_limits(&self, route: &Value) -> Vec<&str> {
-        let conditions = self
-            .list_conditions(&format!("HTTPRoute {}", format_key(route)))
-            .iter();
+        let conditions = self.list_conditions(&format_title(route)).iter();
         let limited =
             conditions.filter(|one| one["type"] == "routewright.dev/Limited" && one["status"] == "True");
         let entries = limited.flat_map(|one| text(&one["message"]).split("; "));

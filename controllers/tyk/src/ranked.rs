@@ -85,6 +85,8 @@ pub struct TykPort {
     pub is_secure: bool,
     /// Only clients with a valid certificate may connect.
     pub verifies_clients: bool,
+    /// Clients are asked for a certificate, and may connect with any or none.
+    pub asks_clients: bool,
 }
 
 /// The way in which an API handles a request.
@@ -106,7 +108,7 @@ pub enum Role {
     Preflight(Arc<Cors>, Option<String>),
     /// Answers 404, so that no route of a less specific listener serves the host.
     Guard,
-    /// Takes no request. Makes its port demand a client certificate from one of these CAs, each as PEM.
+    /// Takes no request. Makes its port demand a client certificate from one of these CAs, each as PEM, or only ask for one.
     ClientGuard(Arc<[String]>),
 }
 

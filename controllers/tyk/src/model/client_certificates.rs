@@ -33,6 +33,8 @@ const MAX_BYTES: usize = 64 << 10;
 pub(super) struct ClientCheck {
     /// See [`super::facts::ListenerFacts::authorities`].
     pub(super) authorities: Option<Arc<[String]>>,
+    /// Clients are asked for a certificate, and pass without one.
+    pub(super) is_asked: bool,
     pub(super) unresolved: Option<Fault>,
     pub(super) refused: Option<Fault>,
 }
@@ -86,7 +88,11 @@ pub(super) fn judge_clients<'a>(
                 format!("{}: no reference is valid", validation.path),
             ));
         }
-        if !validation.is_optional {
+        if validation.is_optional {
+            // The clients of another Gateway on the port must not be asked.
+            let port = entry.zip(find_tyk_port(entry, listener).ok().flatten());
+            check.is_asked = port.is_some_and(|(entry, port)| !entry.exposed_ports.contains_key(&port));
+        } else {
             check.authorities = Some(authorities);
             check.refused = check
                 .refused

@@ -67,6 +67,7 @@ pub(super) fn find_port(listener: &ListenerFacts) -> Option<TykPort> {
         number,
         is_secure: listener.secure,
         verifies_clients: listener.authorities.is_some(),
+        asks_clients: listener.asks_clients,
     })
 }
 

@@ -175,6 +175,8 @@ pub(super) struct ListenerFacts {
     pub(super) certificates: Vec<CertificateUse>,
     /// The CAs of the clients that may connect, each as PEM; `None` if all may.
     pub(super) authorities: Option<Arc<[String]>>,
+    /// See [`crate::ranked::TykPort::asks_clients`].
+    pub(super) asks_clients: bool,
 }
 
 impl ListenerFacts {

@@ -57,10 +57,11 @@ pub(super) fn name_guard(port: Option<TykPort>) -> String {
     name_on_port("guard", port)
 }
 
-/// Returns the key of the guard that demands client certificates and the parents that need it, if a door has one.
+/// Returns the key of the guard that asks for client certificates and the parents that need it, if a door has one.
 pub(super) fn name_client_guard(port: Option<TykPort>, door: &Door<'_>) -> Option<(String, Parents)> {
     let parents: BTreeSet<usize> = door.hosts.values().flatten().copied().collect();
-    let is_needed = port?.verifies_clients && !parents.is_empty();
+    let is_needed =
+        port.is_some_and(|port| port.verifies_clients || port.asks_clients) && !parents.is_empty();
     is_needed.then(|| (name_on_port("clients", port), parents.into_iter().collect()))
 }
 
@@ -88,7 +89,10 @@ pub(super) fn plan_client_guard(
         .chain(open.flat_map(|one| one.certificates.clone()))
         .collect();
     let guard = ApiPlan {
-        certificates: all.into_iter().collect(),
+        certificates: all
+            .into_iter()
+            .filter(|_| door.find_authorities().is_some())
+            .collect(),
         ..derive_plan(frame, &key, entrance, role)
     };
     Some((guard, parents))

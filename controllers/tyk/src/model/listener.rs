@@ -424,6 +424,7 @@ fn judge(
             broken,
             certificates,
             authorities: clients.authorities,
+            asks_clients: clients.is_asked,
         },
         verdict: ListenerVerdict {
             name: listener.name.clone(),

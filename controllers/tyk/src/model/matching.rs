@@ -162,8 +162,9 @@ impl<'a> Matching<'a> {
     pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
         for (port, door) in &self.doors {
             let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
-            if let Some(authorities) = door.find_authorities() {
-                size.add_apis(1, authorities.iter().map(String::len).sum(), None);
+            if port.is_some_and(|port| port.verifies_clients || port.asks_clients) {
+                let authorities = door.find_authorities().into_iter().flat_map(|all| all.iter());
+                size.add_apis(1, authorities.map(String::len).sum(), None);
             }
             for choice in self.list_choices(*port) {
                 let checks = list_nameless_branches(&choice)

@@ -54,7 +54,8 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
                 &ranked.role,
                 public.port.is_some_and(|port| port.verifies_clients),
             ) {
-                (Role::ClientGuard(authorities), _) => demand_certificates(server, plan, authorities),
+                (Role::ClientGuard(authorities), true) => demand_certificates(server, plan, authorities),
+                (Role::ClientGuard(_), false) => ask_for_certificates(server),
                 (_, true) => hide_domain(server, plan, public),
                 (_, false) => set_any_case(server, plan, public),
             }
@@ -87,8 +88,10 @@ fn set_any_case(server: &mut Map<String, Value>, plan: &ApiPlan, public: PublicE
     let name = server
         .get_mut("customDomain")
         .and_then(|domain| domain.get_mut("name"));
-    if let (Some(name), Some(host), true) = (name, &plan.host, public.is_any_case) {
-        *name = format!("{{h:{}}}", match_host(host, true)).into();
+    // Tyk asks for no certificate if the server name equals the text of a domain.
+    let needs_template = public.is_any_case || public.port.is_some_and(|port| port.asks_clients);
+    if let (Some(name), Some(host), true) = (name, &plan.host, needs_template) {
+        *name = format!("{{h:{}}}", match_host(host, public.is_any_case)).into();
     }
 }
 
@@ -119,6 +122,14 @@ fn demand_certificates(server: &mut Map<String, Value>, plan: &ApiPlan, authorit
     server.insert(
         "clientCertificates".to_owned(),
         json!({"enabled": true, "allowlist": authorities}),
+    );
+}
+
+/// Tyk asks for a certificate, and accepts any or none, while an API without a domain authenticates by certificates.
+fn ask_for_certificates(server: &mut Map<String, Value>) {
+    server.insert(
+        "authentication".to_owned(),
+        json!({"enabled": true, "certificateAuth": {"enabled": true}}),
     );
 }
 

@@ -96,6 +96,14 @@ fn format_api(api: &Api) -> Vec<String> {
             {
                 "(guard: client certificates)".to_owned()
             }
+            Some("guard")
+                if api
+                    .document
+                    .pointer("/x-tyk-api-gateway/server/authentication")
+                    .is_some() =>
+            {
+                "(guard: optional client certificates)".to_owned()
+            }
             Some("guard") => "(guard: 404)".to_owned(),
             Some(role) => format!("({role})"),
         },

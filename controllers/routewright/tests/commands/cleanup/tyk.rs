@@ -758,3 +758,52 @@ async fn the_context_of_a_data_plane_is_followed_without_a_record() {
     run(&server, &tyk).await;
     assert_eq!(tyk.ids(), Vec::<String>::new());
 }
+
+#[tokio::test(start_paused = true)]
+async fn grpc_routes_and_policies_are_cleaned_also_after_their_extensions_were_disabled() {
+    let (server, group) = (server(), "gateway.networking.k8s.io");
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (B, "web/one")]);
+    class(&server, "tyk", CONTROLLER);
+    route(&server, "one", &[FINALIZER], &memory(&[A]), &[]);
+    let (own, foreign) = (
+        entry(CONTROLLER, "public"),
+        entry("example.org/other", "elsewhere"),
+    );
+    let kinds = [
+        ("GRPCRoute", "grpcroutes", "parents"),
+        ("BackendTLSPolicy", "backendtlspolicies", "ancestors"),
+    ];
+    for (kind, plural, list) in kinds {
+        server.serve(ResourceDef::custom(group, "v1", kind, plural));
+        server.create(json!({"apiVersion": format!("{group}/v1"), "kind": kind, "metadata": {"namespace": "web", "name": "one"}}));
+        server.set_status(kind, "web", "one", json!({list: [own, foreign]}));
+    }
+    let marks = json!({"finalizers": [FINALIZER], "annotations": {ANNOTATION: memory(&[B])}});
+    server.edit("GRPCRoute", "web", "one", json!({"metadata": marks}));
+    let report = run(&server, &tyk).await;
+    assert_eq!(
+        (report.deleted, report.routes, report.grpc_routes, report.entries),
+        (2, 1, 1, 2)
+    );
+    let jobs = tyk.jobs.lock().unwrap();
+    let owners: BTreeSet<_> = jobs
+        .iter()
+        .map(|job| (job.owner.route.route_kind(), job.remove[0].clone()))
+        .collect();
+    assert_eq!(
+        owners,
+        [
+            ("HTTPRoute", format!("gwapi-{A}")),
+            ("GRPCRoute", format!("gwapi-{B}"))
+        ]
+        .into()
+    );
+    for (kind, _, list) in kinds {
+        let object = server.get(kind, "web", "one").unwrap();
+        assert_eq!(object["status"][list], json!([foreign]));
+        assert!(
+            object["metadata"]["finalizers"][0].is_null()
+                && object["metadata"]["annotations"][ANNOTATION].is_null()
+        );
+    }
+}

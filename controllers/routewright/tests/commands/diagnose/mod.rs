@@ -5,6 +5,7 @@ mod bad_input;
 mod commands;
 mod findings;
 mod probes;
+mod protocols;
 mod reasons;
 mod targets;
 mod terminal;

@@ -46,7 +46,7 @@ pub(super) fn covers(
     };
     let is_lost = mode == Mode::Default && *kind == Kind::Status(404);
     let definition = scenario.definition.map_or("", |one| one.name);
-    let has_sessions = !selection.rule["sessionPersistence"].is_null();
+    let has_sessions = scenario.name.starts_with("session");
     let redirects = !selection.find_filter("requestRedirect").is_null();
     match name {
         "TrailingSlash" => {

@@ -140,6 +140,27 @@ fn only_clients_of_the_ca_pass_and_the_other_port_stays_open() {
     });
 }
 
+#[test]
+fn with_an_insecure_fallback_every_client_is_asked_and_passes() {
+    on_a_real_gateway("client-certificates,data-planes", |site| {
+        let (parties, mut gateway) = (Parties::set_up(site), build_gateway());
+        gateway["spec"]["tls"]["frontend"]["default"]["validation"]["mode"] = json!("AllowInsecureFallback");
+        site.apply([
+            gateway,
+            route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")])),
+        ]);
+        for client in parties.strangers.iter().chain([&parties.member]) {
+            assert_eq!(client.ask(parties.ports[0], "shop.test", "shop.test/"), "a");
+        }
+        assert_eq!(
+            parties
+                .ports
+                .map(|port| parties.member.is_asked(port, "shop.test")),
+            [true, false]
+        );
+    });
+}
+
 /// A crash, a new Pod's first fill, and a reload between two writes all leave some subset of the documents.
 #[test]
 fn no_subset_of_the_documents_opens_the_port() {

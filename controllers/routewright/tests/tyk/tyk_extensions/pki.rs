@@ -3,7 +3,10 @@
 use std::{
     io::{BufRead, BufReader, Write},
     net::{SocketAddr, TcpListener, TcpStream},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -11,10 +14,13 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
 };
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, StreamOwned,
+    ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, SignatureScheme,
+    StreamOwned,
+    client::{ResolvesClientCert, Resumption},
     crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::WebPkiClientVerifier,
+    sign::CertifiedKey,
 };
 use serde_json::{Value, json};
 
@@ -96,6 +102,21 @@ impl Identity {
     }
 }
 
+/// Has no certificate, and records that it was asked for one.
+#[derive(Debug, Default)]
+struct Witness(AtomicBool);
+
+impl ResolvesClientCert for Witness {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.0.store(true, Ordering::Relaxed);
+        None
+    }
+
+    fn has_certs(&self) -> bool {
+        false
+    }
+}
+
 /// A client that opens a connection for each request.
 pub(crate) struct TlsClient(Arc<ClientConfig>);
 
@@ -107,6 +128,14 @@ impl TlsClient {
             Some((chain, key)) => builder.with_client_auth_cert(chain, key).unwrap(),
             None => builder.with_no_client_auth(),
         }))
+    }
+
+    /// Whether a server asks for a certificate in the handshake.
+    pub(crate) fn is_asked(&self, port: u16, server: &str) -> bool {
+        let (witness, mut config) = (Arc::new(Witness::default()), (*self.0).clone());
+        (config.client_auth_cert_resolver, config.resumption) = (witness.clone(), Resumption::disabled());
+        Self(Arc::new(config)).ask(port, server, &format!("{server}/"));
+        witness.0.load(Ordering::Relaxed)
     }
 
     /// Returns the backend's name, the status code, or `refused`. An IP address as `server` sends no server name.

@@ -11,5 +11,6 @@ mod gateways;
 mod listener_sets;
 mod managed;
 mod presence;
+mod protocols;
 mod statuses;
 mod world;

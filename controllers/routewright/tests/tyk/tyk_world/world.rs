@@ -18,6 +18,13 @@ pub(crate) const BUNDLE: [(&str, &str, &str, &str); 4] = [
     ("ReferenceGrant", "referencegrants", "v1beta1", "Namespaced"),
 ];
 
+/// The optional kinds, each with its plural.
+pub(crate) const OPTIONAL: [(&str, &str); 3] = [
+    ("ListenerSet", "listenersets"),
+    ("GRPCRoute", "grpcroutes"),
+    ("BackendTLSPolicy", "backendtlspolicies"),
+];
+
 /// Gateway API on Tyk is on.
 pub(crate) fn on() -> Options {
     Options {
@@ -41,7 +48,7 @@ pub(crate) fn with_extensions(names: &str) -> Options {
 pub(crate) fn bundle_crd(kind: &str, version: &str) -> Value {
     let mut known = BUNDLE
         .into_iter()
-        .chain([("ListenerSet", "listenersets", "v1", "Namespaced")]);
+        .chain(OPTIONAL.map(|(kind, plural)| (kind, plural, "v1", "Namespaced")));
     let (kind, plural, served, scope) = known.find(|(name, ..)| *name == kind).unwrap();
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",

@@ -86,6 +86,24 @@ fn the_removal_names_every_planned_object() {
 }
 
 #[test]
+fn grpc_and_further_cas_change_only_the_pods_of_tyk() {
+    let old = plan(&plane(json!({})));
+    let mut plane = plane(json!({"caConfigMapName": "private-cas"}));
+    plane.serves_grpc = true;
+    let new = plan(&plane);
+    assert_eq!(list_changed(&old, &new), ["Deployment public-tyk"]);
+    let [old, new] = [old, new].map(|plan| find(&plan, "Deployment public-tyk").body["spec"].to_string());
+    for part in [
+        "TYK_GW_PROXYENABLEHTTP2",
+        "_WRITETIMEOUT",
+        "/etc/tyk-ca:/etc/ssl/certs",
+        "private-cas",
+    ] {
+        assert!(new.contains(part) && !old.contains(part), "{part}");
+    }
+}
+
+#[test]
 fn a_new_listener_changes_the_service_and_the_policy_and_no_pod() {
     let mut plane = plane(json!({}));
     let old = plan(&plane);

@@ -25,13 +25,21 @@ use crate::workbench::Workbench;
 pub const CLASS: &str = "routewright";
 /// Its controller.
 pub const CONTROLLER: &str = "routewright.dev/tyk";
-/// The only profile that there is something for.
+/// The profile of every run.
 pub const PROFILE: &str = "GATEWAY-HTTP";
+/// The further profile of a run with extensions, and its core tests.
+const GRPC_PROFILE: &str = "GATEWAY-GRPC";
+const GRPC_CORE: [&str; 4] = [
+    "GRPCExactMethodMatching",
+    "GRPCRouteHeaderMatching",
+    "GRPCRouteListenerHostnameMatching",
+    "GRPCRouteWeight",
+];
 
 /// The least number of extended features that a run with extensions must report.
 pub const MIN_EXTENDED_FEATURES: usize = 24;
 /// The same for a run on managed data planes.
-const MIN_MANAGED_FEATURES: usize = 26;
+const MIN_MANAGED_FEATURES: usize = 31;
 /// An address of a documentation range, which no Service of the cluster has.
 const UNUSABLE_ADDRESS: &str = "192.0.2.1";
 
@@ -187,9 +195,11 @@ impl Outcome {
         self.passed(|_| true)
     }
 
-    /// Returns the extended features that the report lists as supported.
+    /// Returns the extended features that the report lists as supported in [`PROFILE`].
     pub fn extended_features(&self) -> Vec<&str> {
-        let lines = self.report.lines().map(str::trim);
+        let mut profiles = self.report.split("\n- core:");
+        let own = profiles.find(|profile| profile.contains(&format!("name: {PROFILE}")));
+        let lines = own.unwrap_or_default().lines().map(str::trim);
         let listed = lines.skip_while(|line| *line != "supportedFeatures:").skip(1);
         listed.map_while(|line| line.strip_prefix("- ")).collect()
     }
@@ -224,6 +234,11 @@ impl Outcome {
                 lines.push(format!("{name} did not run"));
             }
         }
+        let has_run = |name: &&str| self.tests.get(*name).is_some_and(|t| t.0 != Verdict::Skipped);
+        let absent = GRPC_CORE
+            .into_iter()
+            .filter(|name| self.extensions && !has_run(name));
+        lines.extend(absent.map(|name| format!("{name} did not run")));
         let features = self.extended_features().len();
         let least = if self.managed {
             MIN_MANAGED_FEATURES
@@ -261,7 +276,12 @@ impl Outcome {
         let core: Vec<&str> = CORE.iter().map(|(name, _)| *name).collect();
         for (name, (verdict, seconds)) in &self.tests {
             if *verdict != Verdict::Skipped && !core.contains(&name.as_str()) {
-                let _ = writeln!(text, "| {name} | extended | {verdict}, {seconds:.1} s |");
+                let kind = if GRPC_CORE.contains(&name.as_str()) {
+                    "gRPC core"
+                } else {
+                    "extended"
+                };
+                let _ = writeln!(text, "| {name} | {kind} | {verdict}, {seconds:.1} s |");
             }
         }
         text
@@ -307,7 +327,10 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     } else if options.extensions {
         let tyk = Tyk::start(cluster, namespace.name(), which, setup).await?;
         let usable = planes::apply(cluster, &tyk, CLASS, CONTROLLER).await?;
-        (usable, json!({"tyk": {"enabled": true, "extensions": ["all"]}}))
+        (
+            usable,
+            json!({"tyk": {"enabled": true, "extensions": planes::EXTENSIONS}}),
+        )
     } else {
         let tyk = Tyk::start(cluster, namespace.name(), which, setup).await?;
         tyk.class(CLASS, CONTROLLER)?;
@@ -409,7 +432,10 @@ fn suite(
     );
     args.extend([
         // No features are passed: the suite uses those that the GatewayClass lists, and the core of the profile.
-        format!("-conformance-profiles={PROFILE}"),
+        match options.extensions {
+            true => format!("-conformance-profiles={PROFILE},{GRPC_PROFILE}"),
+            false => format!("-conformance-profiles={PROFILE}"),
+        },
         format!("-report-output={}", report.display()),
         "-organization=routewright".to_owned(),
         "-project=routewright".to_owned(),
@@ -618,11 +644,12 @@ mod tests {
     fn with_extensions_every_core_test_must_run_and_features_are_counted() {
         let mut outcome = Outcome {
             extensions: true,
-            report: "    supportedFeatures:\n    - A\n    - B\n    unsupportedFeatures:\n    - C\n"
+            report: "\n- core:\n    supportedFeatures:\n    - G\n  name: GATEWAY-GRPC\
+                     \n- core:\n    supportedFeatures:\n    - A\n    - B\n    unsupportedFeatures:\n    - C\n  name: GATEWAY-HTTP"
                 .to_owned(),
             ..Outcome::default()
         };
-        for name in CORE.iter().map(|(name, _)| *name).chain(BESIDES) {
+        for name in CORE.iter().map(|(name, _)| *name).chain(BESIDES).chain(GRPC_CORE) {
             outcome.tests.insert(name.to_owned(), (Verdict::Passed, 1.0));
         }
         outcome

@@ -13,8 +13,11 @@ use crate::tyk_managed::load_images;
 
 const NAMESPACE: &str = "gateway-conformance-infra";
 
+/// The extensions that add a feature to the report.
+pub(super) const EXTENSIONS: [&str; 2] = ["all", "grpc-routes"];
+
 /// The Gateways that get requests, with the ports of their listeners.
-const SEPARATE: [(&str, &[u16]); 15] = [
+const SEPARATE: [(&str, &[u16]); 16] = [
     ("same-namespace", &[80]),
     ("same-namespace-with-https-listener", &[443]),
     ("same-namespace-with-http-listener-on-8080", &[8080]),
@@ -26,6 +29,7 @@ const SEPARATE: [(&str, &[u16]); 15] = [
     ("httproute-hostname-intersection-all", &[80]),
     ("httproute-listener-hostname-matching", &[80]),
     ("httproute-listener-port-matching", &[80, 8080, 8090]),
+    ("grpcroute-listener-hostname-matching", &[80]),
     ("gateway-dual-parentref", &[80]),
     ("gateway-section-name", &[80]),
     ("gateway-with-listener-sets-http-routing", &[80]),
@@ -53,7 +57,7 @@ fn build_objects(namespace: &str) -> (Vec<Value>, Value) {
             false => json!({"gateways": [format!("{NAMESPACE}/{name}")], "serviceRef": {"name": name}, "ports": mapped}),
         });
     }
-    let gateway = json!({"rawHeaderNames": true, "websockets": true, "hopPort": hop_port, "reservedPorts": [8000, 8080, 8443]});
+    let gateway = json!({"rawHeaderNames": true, "websockets": true, "http2": true, "hopPort": hop_port, "reservedPorts": [8000, 8080, 8443]});
     (services, json!({"gateway": gateway, "dataPlanes": entries}))
 }
 
@@ -82,6 +86,6 @@ pub(super) async fn prepare_managed(
     let managed = json!({"enabled": true, "className": class, "replicas": 1, "settings": settings});
     Ok((
         usable.map_err(|e| Error::other(format!("the usable address: {e}")))?,
-        json!({"tyk": {"managed": managed}}),
+        json!({"tyk": {"managed": managed, "extensions": EXTENSIONS}}),
     ))
 }

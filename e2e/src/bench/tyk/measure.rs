@@ -218,7 +218,7 @@ pub(super) async fn measure_served(
 }
 
 /// Returns the seconds from `begun` to the backend's first answer through route `n`.
-async fn await_served(site: &Installation, n: usize, begun: Instant) -> Result<f64> {
+pub(super) async fn await_served(site: &Installation, n: usize, begun: Instant) -> Result<f64> {
     loop {
         let answer = site.tyk.get(&host(n), "/readyz").await;
         if answer.as_ref().is_ok_and(|answer| answer.status == 200) {

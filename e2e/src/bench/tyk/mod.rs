@@ -1,5 +1,6 @@
 //! `cargo bench-local tyk`: chooses and runs the benchmarks of Gateway API on Tyk. Figures are written down and never asserted.
 
+mod changes;
 mod fleet;
 mod installation;
 mod measure;
@@ -32,6 +33,8 @@ enum Benchmark {
     Growth,
     /// 1, 100 and 1 000 routes until a real gateway serves them.
     Served,
+    /// A new route and an edited one in a real gateway with 1 and 3 000 routes.
+    Changes,
     /// The cost of a request in a real gateway, with 10 and 1 000 routes.
     Requests,
     /// The memory for 5 000 routes on one and on five Pods.
@@ -66,13 +69,14 @@ impl Selection {
                 ("edits", _) => benchmarks.push(Benchmark::Edits),
                 ("growth", _) => benchmarks.push(Benchmark::Growth),
                 ("served", _) => benchmarks.push(Benchmark::Served),
+                ("changes", _) => benchmarks.push(Benchmark::Changes),
                 ("requests", _) => benchmarks.push(Benchmark::Requests),
                 ("replicas", _) => benchmarks.push(Benchmark::Replicas),
                 ("fill", _) => benchmarks.push(Benchmark::Fill),
                 (_, Ok(count @ 1..)) => counts.push(count),
                 _ => {
                     let message = format!(
-                        "{word:?}: write race, edits, growth, served, requests, replicas, fill or a number of routes"
+                        "{word:?}: write race, edits, growth, served, changes, requests, replicas, fill or a number of routes"
                     );
                     return Err(Error::other(message));
                 }
@@ -120,9 +124,12 @@ pub fn run_without_cluster(selection: &Selection) -> Result<Option<PathBuf>> {
 /// When something does not run; never for a figure.
 pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<PathBuf> {
     let (folder, wants) = (folder()?, |benchmark| selection.benchmarks.contains(&benchmark));
-    let missing =
-        || Error::Missing("TYK_GATEWAY_BIN and TYK_GATEWAY_TEMPLATES, for the part `served`".to_owned());
-    let real = match wants(Benchmark::Served) {
+    let missing = || {
+        Error::Missing(
+            "TYK_GATEWAY_BIN and TYK_GATEWAY_TEMPLATES, for the parts `served` and `changes`".to_owned(),
+        )
+    };
+    let real = match wants(Benchmark::Served) || wants(Benchmark::Changes) {
         true => Some(Which::given()?.ok_or_else(missing)?),
         false => None,
     };
@@ -163,7 +170,7 @@ pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<Pat
         let fill = fleet::measure_fill(cluster, Which::given()?.unwrap_or(Which::Double), count).await?;
         write_results(&folder, "fill", json!(fill), &tables::format_fill(&fill))?;
     }
-    if let Some(which) = real {
+    if let Some(which) = real.clone().filter(|_| wants(Benchmark::Served)) {
         let all = measure::measure_served(cluster, which, selection.counts_or(&[1, 100, 1_000])).await?;
         write_results(&folder, "served", json!(all), &tables::format_served(&all))?;
     }
@@ -180,6 +187,11 @@ pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<Pat
             figures,
             &tables::format_race(&ours, theirs.as_ref()),
         )?;
+    }
+    // Last of all, because its routes stay.
+    if let Some(which) = real.filter(|_| wants(Benchmark::Changes)) {
+        let all = changes::measure_changes(cluster, which, selection.counts_or(&[1, 3_000])).await?;
+        write_results(&folder, "changes", json!(all), &tables::format_changes(&all))?;
     }
     Ok(folder)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use super::changes::ChangeCosts;
 use super::fleet::{Fill, Peaks};
 use super::installation::Reloads;
 use super::measure::{Burst, Edits, Growth, Served};
@@ -167,6 +168,25 @@ pub(super) fn format_served(all: &[Served]) -> String {
             one.last_seconds,
             format_reloads(one.reloads),
             100.0 * one.reloads.seconds / one.last_seconds
+        );
+    }
+    text
+}
+
+pub(super) fn format_changes(all: &[ChangeCosts]) -> String {
+    let mut text = "| routes on Tyk Gateway | POST to the first answer, median | Tyk's reload in it | slowest | Tyk's reload in it | \
+                    edits | requests meanwhile | failed |\n|---|---|---|---|---|---|---|---|\n"
+        .to_owned();
+    for one in all {
+        let times = &one.first_answers;
+        let [median, slowest] = [times.get(times.len() / 2), times.last()].map(|found| {
+            let (total, reload) = found.copied().unwrap_or_default();
+            format!("{total:.2} s | {reload:.2} s")
+        });
+        let _ = writeln!(
+            text,
+            "| {} | {median} | {slowest} | {} | {} | {} |",
+            one.routes, one.edits, one.requests, one.failures
         );
     }
     text

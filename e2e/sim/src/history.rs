@@ -572,6 +572,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         keys: false,
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
         extensions: false,
+        grpc_routes: false,
         hostname_labels: false,
         namespaces,
     };
@@ -586,6 +587,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             keys: false,
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
             extensions: false,
+            grpc_routes: false,
             hostname_labels: false,
             namespaces: None,
         };

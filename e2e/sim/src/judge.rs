@@ -555,7 +555,7 @@ fn foreign(who: &Who, write: &Write<'_>) -> Vec<String> {
     if foreign_finalizers(before) != foreign_finalizers(after) {
         wrong.push("metadata.finalizers".to_owned());
     }
-    if asked.resource == "httproutes" {
+    if matches!(asked.resource.as_str(), "httproutes" | "grpcroutes") {
         let parents = |object: &Value| -> Vec<Value> {
             let all = object["status"]["parents"]
                 .as_array()

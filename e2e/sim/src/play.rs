@@ -99,8 +99,8 @@ fn run(history: &History) -> Verdict {
             world.abandon_creations();
         }
         world.has_lost_records |= bucket_steps::may_lose_record(&step.action);
-        if matches!(&step.action, Action::Create { object, .. } if object["kind"] == "ListenerSet") {
-            universe::install_listener_sets(&world.server);
+        if let Action::Create { object, .. } = &step.action {
+            universe::install_optional(&world.server, object["kind"].as_str().unwrap_or_default());
         }
         act(&mut world, &step.action, &mut later, &mut old);
         // An accident takes its time.

@@ -23,6 +23,8 @@ enum Switch {
     Definitions,
     Election,
     ListenerSets,
+    GrpcRoutes,
+    BackendTls,
     Managed,
 }
 
@@ -47,6 +49,8 @@ impl Switch {
             "tyk.definitions" => Self::Definitions,
             "leaderElection.enabled" => Self::Election,
             "tyk.extensions={listener-sets}" => Self::ListenerSets,
+            "tyk.extensions={grpc-routes}" => Self::GrpcRoutes,
+            "tyk.extensions={backend-tls}" => Self::BackendTls,
             "tyk.managed.enabled" => Self::Managed,
             other => panic!("the page of rights names an unknown switch {other}"),
         }
@@ -61,7 +65,8 @@ impl Switch {
             Self::Tyk | Self::Definitions => flags.tyk.is_some(),
             Self::Election => true,
             Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
-            Self::Managed => false,
+            Self::GrpcRoutes => flags.grpc_routes,
+            Self::BackendTls | Self::Managed => false,
         }
     }
 }
@@ -273,6 +278,7 @@ mod tests {
             keys: false,
             tyk: None,
             extensions: false,
+            grpc_routes: false,
             hostname_labels: false,
             namespaces: None,
         }

@@ -87,7 +87,7 @@ const fn kind(kind: &'static str, api_version: &'static str, plural: &'static st
 }
 
 /// Every kind of the world.
-pub const KINDS: [Kind; 20] = [
+pub const KINDS: [Kind; 21] = [
     kind(
         "GarageBucket",
         "garage.rajsingh.info/v1beta1",
@@ -110,6 +110,7 @@ pub const KINDS: [Kind; 20] = [
     kind("Ingress", "networking.k8s.io/v1", "ingresses", true),
     kind("IngressClass", "networking.k8s.io/v1", "ingressclasses", false),
     kind("HTTPRoute", "gateway.networking.k8s.io/v1", "httproutes", true),
+    kind("GRPCRoute", "gateway.networking.k8s.io/v1", "grpcroutes", true),
     kind("Gateway", "gateway.networking.k8s.io/v1", "gateways", true),
     kind(
         "ListenerSet",
@@ -230,11 +231,19 @@ pub fn install_gateway_api(server: &ApiServer) {
     }
 }
 
-/// Serves the optional kind ListenerSet, unless it is served already.
-pub fn install_listener_sets(server: &ApiServer) {
-    if !server.serves("ListenerSet") {
-        server.create(gateway_crd("ListenerSet", "listenersets", "v1", "Namespaced"));
-        server.serve(ResourceDef::listener_set());
+/// Serves a kind if it is an optional one that is not served yet.
+pub fn install_optional(server: &ApiServer, kind: &str) {
+    let (plural, definition) = match kind {
+        "ListenerSet" => ("listenersets", ResourceDef::listener_set()),
+        "GRPCRoute" => (
+            "grpcroutes",
+            ResourceDef::custom(GATEWAY_GROUP, "v1", "GRPCRoute", "grpcroutes"),
+        ),
+        _ => return,
+    };
+    if !server.serves(kind) {
+        server.create(gateway_crd(kind, plural, "v1", "Namespaced"));
+        server.serve(definition);
     }
 }
 

@@ -20,7 +20,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     contexts::record_name,
     controllers,
-    extension::Extensions,
+    extension::{Extension, Extensions},
     metrics::TykMeter,
     objects::Key,
 };
@@ -57,6 +57,8 @@ pub struct Flags {
     pub tyk: Option<String>,
     /// `--tyk-extensions all`
     pub extensions: bool,
+    /// `--tyk-extensions all,grpc-routes`
+    pub grpc_routes: bool,
     /// `--require-hostname-labels`
     pub hostname_labels: bool,
     /// `--watch-namespaces`
@@ -909,6 +911,9 @@ fn options(flags: &Flags) -> Options {
                 Some(name) => tyk::Settings {
                     controller_name: name.clone(),
                     extensions: match flags.extensions {
+                        true if flags.grpc_routes => {
+                            Extensions::all().iter().chain([Extension::GrpcRoutes]).collect()
+                        }
                         true => Extensions::all(),
                         false => Extensions::default(),
                     },

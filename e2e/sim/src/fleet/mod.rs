@@ -1,6 +1,8 @@
 //! The histories with several Pods of an open-source gateway: the Pods, their kubelet and their EndpointSlice. `steps` draws
 //! the histories and `rules` judges them. They have seeds of their own, so they change no other history.
 
+mod protocol_rules;
+mod protocol_steps;
 mod rules;
 mod steps;
 
@@ -16,6 +18,9 @@ use crate::{
 
 /// The seeds from this one on give histories with fleets.
 pub const FIRST_FLEET_SEED: u64 = 3_000_000_000;
+
+/// From this one on, the Pods also serve GRPCRoutes and demand client certificates.
+pub const FIRST_PROTOCOL_SEED: u64 = 4_000_000_000;
 
 const URL: &str = "http://fleet.tyk.svc:8080";
 const MARKER: &str = "routewright-ready";
@@ -258,6 +263,7 @@ impl SimulatedFleet {
                 pod.site.handle.thaw();
             }
             let loaded = pod.site.handle.loaded();
+            protocol_rules::judge_strict_port(world, pod, &loaded);
             if pod.passes_probe(&loaded, self.has_marker, now) {
                 if self.has_marker && !std::mem::replace(&mut pod.has_passed, true) {
                     self.routes.judge_first_probe(world, pod, &loaded);

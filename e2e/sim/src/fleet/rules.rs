@@ -7,7 +7,7 @@ use std::{
 
 use serde_json::Value;
 
-use super::{MARKER, Pod};
+use super::{MARKER, Pod, protocol_rules, protocol_steps::STRICT_PORT};
 use crate::{oracle::Judgement, world::World};
 
 /// The operator knows of a change of the slice after this time.
@@ -23,9 +23,28 @@ struct SeenRoute {
     promised_at: Duration,
 }
 
-/// The routes by name.
 #[derive(Default)]
-pub(super) struct RouteLog(BTreeMap<String, SeenRoute>);
+pub(super) struct RouteLog {
+    /// By kind and name.
+    routes: BTreeMap<String, SeenRoute>,
+    /// The CA has been missing. A route's status then vouches only for the other port.
+    has_lost_authority: bool,
+}
+
+fn list_routes(world: &World) -> Vec<Value> {
+    ["HTTPRoute", "GRPCRoute"]
+        .map(|kind| world.server.list(kind, ""))
+        .concat()
+}
+
+/// Names a route, or the owner of an API.
+fn name_route(kind: &Value, name: &Value) -> String {
+    format!(
+        "{} {}",
+        kind.as_str().unwrap_or("HTTPRoute"),
+        name.as_str().unwrap_or_default()
+    )
+}
 
 fn find_condition<'a>(conditions: &'a Value, type_: &str) -> &'a Value {
     let mut all = conditions.as_array().into_iter().flatten();
@@ -37,29 +56,35 @@ fn is_accepted(route: &Value) -> bool {
     accepted["status"] == "True" && accepted["observedGeneration"] == route["metadata"]["generation"]
 }
 
-fn list_wanted(route: &Value) -> BTreeSet<String> {
+fn list_wanted(world: &World, route: &Value) -> BTreeSet<String> {
+    if protocol_rules::has_protocols(world) {
+        return protocol_rules::list_wanted(route, protocol_rules::find_authority(world).is_some());
+    }
     let path = route["spec"]["rules"][0]["matches"][0]["path"]["value"].as_str();
     path.map(str::to_owned).into_iter().collect()
 }
 
 /// Returns the listen paths of each route in a Pod.
-fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<&str, BTreeSet<String>> {
+fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<String, BTreeSet<String>> {
     let mut served = BTreeMap::<_, BTreeSet<_>>::new();
     for (_, api) in loaded.iter().filter(|(id, _)| id.starts_with("gwapi-")) {
-        let name = api["x-routewright-owner"]["route"]["name"].as_str();
+        let owner = &api["x-routewright-owner"]["route"];
         let path = api["x-tyk-api-gateway"]["server"]["listenPath"]["value"].as_str();
-        let paths = served.entry(name.unwrap_or_default()).or_default();
-        paths.extend(path.map(str::to_owned));
+        let paths = served
+            .entry(name_route(&owner["kind"], &owner["name"]))
+            .or_default();
+        paths.extend(protocol_rules::describe_api(api).or(path.map(str::to_owned)));
     }
     served
 }
 
 impl RouteLog {
     pub(super) fn observe(&mut self, world: &World) {
-        let (now, routes) = (world.now(), world.server.list("HTTPRoute", ""));
-        let name_of = |route: &Value| route["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+        let (now, routes) = (world.now(), list_routes(world));
+        self.has_lost_authority |= !routes.is_empty() && protocol_rules::find_authority(world).is_none();
+        let name_of = |route: &Value| name_route(&route["kind"], &route["metadata"]["name"]);
         let live: BTreeMap<String, &Value> = routes.iter().map(|route| (name_of(route), route)).collect();
-        let names: BTreeSet<String> = self.0.keys().chain(live.keys()).cloned().collect();
+        let names: BTreeSet<String> = self.routes.keys().chain(live.keys()).cloned().collect();
         for name in names {
             let route = live.get(&name);
             // No operator has written anything for a route without its finalizer, so the last promise of that name holds.
@@ -72,10 +97,15 @@ impl RouteLog {
             let promise = match route {
                 None => Some(BTreeSet::new()),
                 Some(_) => staying
-                    .filter(|route| is_accepted(route))
-                    .map(|route| list_wanted(route)),
+                    // A rival of the same second may come first although it came later.
+                    .filter(|route| {
+                        is_accepted(route)
+                            && protocol_rules::find_rival(route, &routes)
+                                .is_none_or(|[own, other]| own != other)
+                    })
+                    .map(|route| list_wanted(world, route)),
             };
-            let old = self.0.get(&name).filter(|old| old.revision == revision);
+            let old = self.routes.get(&name).filter(|old| old.revision == revision);
             let seen = SeenRoute {
                 changed_at: old.map_or(now, |old| old.changed_at),
                 promised_at: old
@@ -84,7 +114,7 @@ impl RouteLog {
                 revision,
                 promise,
             };
-            self.0.insert(name, seen);
+            self.routes.insert(name, seen);
         }
     }
 
@@ -97,13 +127,13 @@ impl RouteLog {
         binds: impl Fn(&SeenRoute) -> bool,
     ) {
         let served = list_served(loaded);
-        for (name, route) in self.0.iter().filter(|(_, route)| binds(route)) {
+        for (name, route) in self.routes.iter().filter(|(_, route)| binds(route)) {
             let found = served.get(name.as_str()).cloned().unwrap_or_default();
-            if let Some(promise) = route.promise.as_ref().filter(|promise| **promise != found) {
-                let detail = format!(
-                    "{} serves {found:?} of HTTPRoute {name}, and not {promise:?}",
-                    pod.name
-                );
+            let counts =
+                |api: &String| !(self.has_lost_authority && api.starts_with(&STRICT_PORT.to_string()));
+            let is_broken = |promise: &&BTreeSet<String>| promise.symmetric_difference(&found).any(counts);
+            if let Some(promise) = route.promise.as_ref().filter(is_broken) {
+                let detail = format!("{} serves {found:?} of {name}, and not {promise:?}", pod.name);
                 world.judge.violated(rule, detail);
             }
         }
@@ -127,25 +157,44 @@ impl RouteLog {
     }
 }
 
+/// Judges the statuses of the routes. Returns the APIs that each accepted route needs.
+fn judge_routes(world: &World, judgement: &mut Judgement) -> BTreeMap<String, BTreeSet<String>> {
+    let (routes, mut wanted) = (list_routes(world), BTreeMap::new());
+    for route in &routes {
+        let name = name_route(&route["kind"], &route["metadata"]["name"]);
+        let rival = protocol_rules::find_rival(route, &routes);
+        if rival.is_some_and(|[own, other]| {
+            (own, route["kind"] == "GRPCRoute") > (other, route["kind"] != "GRPCRoute")
+        }) {
+            let accepted = find_condition(&route["status"]["parents"][0]["conditions"], "Accepted");
+            judgement.check(
+                "fleet.rivals",
+                &name,
+                accepted["reason"] == "HostnameConflict",
+                "HostnameConflict",
+                accepted,
+            );
+        } else {
+            judgement.check(
+                "fleet.accepted",
+                &name,
+                is_accepted(route),
+                "Accepted=True",
+                &route["status"],
+            );
+            wanted.insert(name, list_wanted(world, route));
+        }
+    }
+    wanted
+}
+
 /// Judges a quiet world: every Pod is ready and has exactly the routes, and the statuses say so.
 pub fn judge_end(world: &World) -> Judgement {
     let mut judgement = Judgement::default();
     let (Some(fleet), Some(gateway)) = (&world.fleet, world.server.get("Gateway", "tyk", "edge")) else {
         return judgement;
     };
-    let routes = world.server.list("HTTPRoute", "");
-    let mut wanted = BTreeMap::new();
-    for route in &routes {
-        let name = route["metadata"]["name"].as_str().unwrap_or_default();
-        judgement.check(
-            "fleet.accepted",
-            name,
-            is_accepted(route),
-            "Accepted=True",
-            &route["status"],
-        );
-        wanted.insert(name, list_wanted(route));
-    }
+    let wanted = judge_routes(world, &mut judgement);
     let in_sync = find_condition(&gateway["status"]["conditions"], "routewright.dev/ReplicasInSync");
     let is_shown = fleet.has_marker || fleet.pods.len() > 1;
     for pod in &fleet.pods {
@@ -158,6 +207,7 @@ pub fn judge_end(world: &World) -> Judgement {
             format!("{wanted:?}"),
             format!("{served:?}"),
         );
+        protocol_rules::judge_end(world, pod, &loaded, &mut judgement);
         let has_marker = loaded.contains_key(MARKER);
         judgement.check(
             "fleet.marked",

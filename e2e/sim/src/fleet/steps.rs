@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{FleetEvent, URL};
+use super::{FIRST_PROTOCOL_SEED, FleetEvent, URL, protocol_steps};
 use crate::{
     history::{Action, History, Step, Target},
     net::Kill,
@@ -14,9 +14,9 @@ use crate::{
 };
 
 const ROUTES: u64 = 5;
-const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
+pub(super) const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 
-fn create(object: Value) -> Action {
+pub(super) fn create(object: Value) -> Action {
     Action::Create { user: "user", object }
 }
 
@@ -136,6 +136,10 @@ pub fn write(seed: u64) -> History {
             *action = Action::Fleet(FleetEvent::Partition { nth, seconds });
         }
     }
+    let has_protocols = seed >= FIRST_PROTOCOL_SEED;
+    if has_protocols {
+        actions = protocol_steps::add_protocols(&mut random, actions);
+    }
     let flags = Flags {
         instance: "rw".into(),
         ingress: false,
@@ -143,7 +147,8 @@ pub fn write(seed: u64) -> History {
         buckets: false,
         keys: false,
         tyk: Some(universe::CONTROLLERS[0].to_owned()),
-        extensions: false,
+        extensions: has_protocols,
+        grpc_routes: has_protocols,
         hostname_labels: false,
         namespaces: None,
     };

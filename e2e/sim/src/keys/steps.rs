@@ -43,6 +43,7 @@ pub fn write(seed: u64) -> History {
         keys: true,
         tyk: None,
         extensions: false,
+        grpc_routes: false,
         namespaces: None,
     };
     let replicas = *author.random.pick(&[1, 2, 2]);

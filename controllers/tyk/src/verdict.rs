@@ -200,6 +200,8 @@ pub(super) fn share_data_plane<T: PartialEq>(one: &[T], other: &[T]) -> bool {
 /// The verdict for a Gateway of one of our classes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayVerdict {
+    /// `spec.tls.frontend` demands client certificates on some port.
+    pub demands_certificates: bool,
     /// Accepted and Programmed; ResolvedRefs and InsecureFrontendValidationMode only for `spec.tls`.
     pub conditions: Vec<Condition>,
     /// status.addresses as (type, value), at most 16.

@@ -4,8 +4,12 @@
 
 use std::sync::Arc;
 
+use std::time::Duration;
+
+use kube::Resource as _;
 use reconcile_kit::{
-    Controller, End, Entries, Entry, Limits, Outcome, Plan, ReconcileError, Report, Request, StatusField,
+    Condition, Controller, End, Entries, Entry, Limits, Object as _, Outcome, Plan, ReconcileError, Report,
+    Request, StatusField,
     status::{StatusContract, StatusMode},
 };
 use serde_json::{Map, Value, json};
@@ -78,9 +82,39 @@ impl Controller for GatewayController {
             .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(to_note).collect();
+        if gateway.demands_certificates {
+            await_closed_ports(&mut report, object, &self.0);
+        }
         let connection = self.0.gateway_connection(&object.key());
         report_replicas(&mut report, object, &*self.1, connection.as_slice());
         report
+    }
+}
+
+/// Withholds Programmed from a new generation while an API from before may let clients pass without a certificate. Later
+/// edits of routes cannot open a port, so they do not take Programmed back.
+fn await_closed_ports(report: &mut Report, gateway: &WatchedGateway, index: &Index) {
+    let generation = gateway.meta().generation;
+    let mut written = gateway.conditions().iter();
+    if written
+        .any(|one| one.type_ == "Programmed" && one.status == "True" && one.observed_generation == generation)
+    {
+        return;
+    }
+    let mut conditions = report.conditions.iter_mut();
+    let programmed = conditions.find(|one| one.type_ == "Programmed" && one.status == true.into());
+    if let Some(programmed) = programmed
+        && let Some(route) = index.find_unsettled_route(&gateway.key())
+    {
+        let message = format!(
+            "spec.tls.frontend: clients may still pass without a certificate, until {} has lost its old APIs; if this lasts, see its status",
+            route.route_title()
+        );
+        *programmed = Condition::new("Programmed", false, "Pending", message);
+        report.outcome = Outcome::Waiting {
+            reason: "routes",
+            retry: Duration::from_secs(1),
+        };
     }
 }
 

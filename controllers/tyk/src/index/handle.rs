@@ -18,8 +18,11 @@ use super::{
 };
 use crate::{
     Settings,
+    annotation::RecordedIds,
+    markers,
     model::Model,
     objects::{Event, Key, Kind},
+    translate::identity,
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
         ListenerSetVerdict, PolicyVerdict, RouteVerdict,
@@ -146,6 +149,29 @@ impl Index {
     /// Returns the cluster id for owner keys: the flag's value, or the uid of kube-system once that is known.
     pub fn cluster(&self) -> Option<String> {
         self.0.cluster.get().cloned()
+    }
+
+    /// Finds a route of a Gateway whose annotation still records an API in the Gateway's Tyk that the route no longer wants.
+    pub(crate) fn find_unsettled_route(&self, gateway: &Key) -> Option<Key> {
+        let (caches, state) = (self.0.caches.as_ref()?, self.0.state.lock());
+        let name = markers::annotation(state.model().controller_name());
+        let tyk = state.model().gateway_connection(gateway)?.digest();
+        let mut routes = state.model().routes();
+        let (found, _) = routes.find(|(key, verdict)| {
+            if verdict.parents.iter().all(|parent| parent.gateway != *gateway) {
+                return false;
+            }
+            let recorded = match key.is_grpc {
+                true => read_record(&caches.grpc_routes, key, &name),
+                false => read_record(&caches.routes, key, &name),
+            };
+            let kept = verdict.keep.values().flatten().cloned();
+            let wanted: BTreeSet<String> = verdict.apis.iter().map(identity).chain(kept).collect();
+            recorded
+                .places()
+                .any(|(place, ids)| place.tyk == tyk && !ids.is_subset(&wanted))
+        })?;
+        Some(found.clone())
     }
 
     /// Whether the cache or the model has this route, of any controller; `None` until the routes are known.
@@ -278,6 +304,13 @@ impl Index {
         }
         answer(model).cloned().map_or(Answer::None, Answer::Known)
     }
+}
+
+fn read_record<M: cached::Marker>(routes: &Handle<Watched<M>>, key: &Key, annotation: &str) -> RecordedIds {
+    let route = routes.store().get(&key.namespace, &key.name);
+    route
+        .and_then(|route| route.annotation(annotation).map(RecordedIds::parse))
+        .unwrap_or_default()
 }
 
 fn cached_route(caches: &Caches, key: &Key) -> Option<(String, i64)> {

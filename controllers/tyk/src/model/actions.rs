@@ -232,7 +232,7 @@ impl ActionPlanner<'_> {
             .find(|one| one.transport.is_some_and(Transport::is_tls));
         if rule.session.is_some() && (secure.is_some() || differ(backends.iter())) {
             return Err(
-                "sessionPersistence: needs backends that all speak one protocol, without TLS".to_owned(),
+                "sessionPersistence: needs backends that all speak one protocol, without appProtocol https or a BackendTLSPolicy".to_owned(),
             );
         }
         match secure.filter(|_| self.route.meta.key.is_grpc && !self.gateway.abilities.has_http2) {

@@ -52,8 +52,15 @@ pub(super) fn check_gateway(view: &View<'_>, gateway: &Gateway) -> Option<String
 /// Returns the condition [`INSECURE_MODE`], which exists only while it is True.
 pub(super) fn report_mode(gateway: &Gateway) -> Option<Condition> {
     let message = "spec.tls.frontend: with AllowInsecureFallback, every client may connect";
-    let is_insecure = gateway.frontend.as_ref()?.has_optional();
+    let is_insecure = gateway.frontend.as_ref()?.has_mode(true);
     is_insecure.then(|| Condition::new(INSECURE_MODE, true, "ConfigurationChanged", message))
+}
+
+pub(super) fn has_strict_port(gateway: &Gateway) -> bool {
+    gateway
+        .frontend
+        .as_ref()
+        .is_some_and(|frontend| frontend.has_mode(false))
 }
 
 fn find_validation<'a>(gateway: &'a Gateway, listener: &Listener) -> Option<&'a ClientValidation> {

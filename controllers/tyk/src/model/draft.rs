@@ -21,7 +21,7 @@ use crate::{
     annotation::RecordedIds,
     objects::{HttpRoute, Key},
     translate,
-    verdict::{ApiPlan, BaseDocument, CertificateUse, Mode, Notice},
+    verdict::{ApiPlan, BaseDocument, CertificateUse, Disposition, Mode, Notice},
 };
 
 /// The combined draft for all parents that name one Gateway.
@@ -107,6 +107,18 @@ pub(super) fn certificates<'a>(
 }
 
 impl DraftGateway {
+    /// Removes the APIs that a refusal would keep, if a backend has a policy: they may be older, and send plain text.
+    pub(super) fn forbid_keeping(&mut self, policy: Option<&Key>) {
+        if let (Some(refusal), Some(policy)) = (&mut self.refusal, policy)
+            && refusal.disposition == Disposition::Keep
+        {
+            refusal.disposition = Disposition::Remove;
+            refusal.message += &format!(
+                "; meanwhile the route is not served, because a backend has BackendTLSPolicy {policy}"
+            );
+        }
+    }
+
     /// Records under `key` why a plan has no document. Needs no host, so it also works while no listener serves. Decoding
     /// refuses the same values with a field path; this check makes sure that every accepted route has its documents.
     pub(super) fn check_translation(&mut self, plan: &ApiPlan, key: &str, settings: &Settings) {

@@ -73,6 +73,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
     GatewayAnswer {
         accepted: accepted.message.clone(),
         verdict: GatewayVerdict {
+            demands_certificates: client_certificates::has_strict_port(gateway),
             conditions: [vec![accepted, programmed], of_tls].concat(),
             addresses,
             listeners: verdicts,

@@ -31,6 +31,10 @@ impl Model {
         self.answers.gateways.get(key)?.facts.connection.as_ref().ok()
     }
 
+    pub(crate) fn controller_name(&self) -> &str {
+        &self.settings.controller_name
+    }
+
     /// Returns the verdict for a ListenerSet; `None` if the set is not found or names none of our Gateways.
     pub fn listener_set(&self, key: &Key) -> Option<&ListenerSetVerdict> {
         let gateway = self.gateway(self.store.listener_sets.get(key)?.gateway.as_ref()?)?;

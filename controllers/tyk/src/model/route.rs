@@ -58,8 +58,8 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             continue;
         };
         let mut attached = parent::attach(view, route, parent, gateway);
-        let position = parents.len();
-        bids.extend(parent::contest(view, route, (position, &mut attached), gateway));
+        let entry = (parents.len(), &mut attached);
+        bids.extend(parent::contest(view, route, entry, gateway));
         parents.push(attached);
         facts.insert(key, gateway);
     }
@@ -89,10 +89,10 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             wanted.push((key, facts, planner.arrange_rules(facts, &base, attached), base));
         }
     }
-    let mut gateways = BTreeMap::new();
+    let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
     let mut notices = std::mem::take(&mut planner.notices);
     for (key, facts, rules, base) in wanted {
-        let draft = match (planner.unsupported(&rules), rules) {
+        let mut draft = match (planner.unsupported(&rules), rules) {
             (Some(why), _) => DraftGateway {
                 refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
                 ..DraftGateway::default()
@@ -100,19 +100,18 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             (None, Arranged::ByPath(rules)) => planner.plan_gateway(facts, rules, base),
             (None, Arranged::ByMatch(matching)) => matching.plan_gateway(base),
         };
+        draft.forbid_keeping(policies.first());
         add_warnings(facts, &draft, &mut notices);
         gateways.insert(key, draft);
     }
+    let warn = |(reason, message)| Notice::warning(reason, message);
     Some(Draft {
         parents,
         gateways,
         resolved: backend::condition(route, &resolved),
         bids,
-        policies: backend::list_policies(view, route),
-        notices: notices
-            .into_iter()
-            .map(|(reason, message)| Notice::warning(reason, message))
-            .collect(),
+        policies,
+        notices: notices.into_iter().map(warn).collect(),
         deleting: route.meta.deleting,
         remembers: route.meta.deleting.then(|| remembered(view, route)).flatten(),
     })

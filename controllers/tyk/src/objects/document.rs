@@ -51,7 +51,8 @@ impl fmt::Debug for Document {
 /// JSON without white space and with sorted keys, whatever order the map type keeps.
 pub fn canonical(value: &Value) -> String {
     if has_sorted_keys(value) {
-        return value.to_string();
+        // `Display` would pass each piece through a formatter. A `Value` always serializes.
+        return serde_json::to_string(value).unwrap_or_default();
     }
     // Another crate has enabled serde_json's `preserve_order`.
     let mut sorted = value.clone();
@@ -151,32 +152,23 @@ fn explain_yaml(error: &serde_saphyr::Error) -> String {
 
 /// The first substitution token in a document, keys included, and its field path.
 pub fn find_token(value: &Value) -> Option<(String, &'static str)> {
-    fn below(value: &Value, path: &mut Vec<String>) -> Option<&'static str> {
+    // The path is built on the way back, because most documents have no token.
+    fn below(value: &Value) -> Option<(String, &'static str)> {
+        let bare = |text: &str| token(text).map(|found| (String::new(), found));
         match value {
-            Value::String(text) => token(text),
-            Value::Array(items) => items
-                .iter()
-                .enumerate()
-                .find_map(|(index, item)| step(format!("[{index}]"), item, path)),
+            Value::String(text) => bare(text),
+            Value::Array(items) => items.iter().enumerate().find_map(|(index, item)| {
+                below(item).map(|(rest, found)| (format!("[{index}]{rest}"), found))
+            }),
             // A key with a token is not repeated.
-            Value::Object(map) => map
-                .iter()
-                .find_map(|(key, item)| token(key).or_else(|| step(format!(".{}", Quoted(key)), item, path))),
+            Value::Object(map) => map.iter().find_map(|(key, item)| {
+                bare(key)
+                    .or_else(|| below(item).map(|(rest, found)| (format!(".{}{rest}", Quoted(key)), found)))
+            }),
             Value::Null | Value::Bool(_) | Value::Number(_) => None,
         }
     }
-    fn step(name: String, item: &Value, path: &mut Vec<String>) -> Option<&'static str> {
-        path.push(name);
-        let found = below(item, path);
-        // The path stays as it is where something was found.
-        if found.is_none() {
-            path.pop();
-        }
-        found
-    }
-    let mut path = Vec::new();
-    let token = below(value, &mut path)?;
-    let path = path.concat();
+    let (path, token) = below(value)?;
     let path = path.strip_prefix('.').unwrap_or(&path);
     Some((if path.is_empty() { "the root" } else { path }.to_owned(), token))
 }

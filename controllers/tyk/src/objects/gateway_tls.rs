@@ -84,10 +84,10 @@ impl FrontendTls {
         own.map_or(&self.default, |(_, validation)| validation).as_ref()
     }
 
-    /// Whether some port lets every client pass although it names CAs.
-    pub(crate) fn has_optional(&self) -> bool {
+    /// Whether some port names CAs, and lets every client pass or does not.
+    pub(crate) fn has_mode(&self, is_optional: bool) -> bool {
         let all = self.per_port.iter().map(|(_, one)| one).chain([&self.default]);
-        all.flatten().any(|one| one.is_optional)
+        all.flatten().any(|one| one.is_optional == is_optional)
     }
 }
 

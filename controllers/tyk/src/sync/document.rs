@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    objects::document::Document,
+    objects::document::{Document, canonical},
     translate::{
         EXTENSION, OasApi, Owner,
         stamp::{HASH, digest, stamp},
@@ -95,7 +95,7 @@ impl From<OasApi> for PackedApi {
             id,
             digest: digest(&document),
             place: Placement::of(&document),
-            text: document.to_string().into(),
+            text: canonical(&document).into(),
             attached: None,
         }
     }

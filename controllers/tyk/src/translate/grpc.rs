@@ -12,6 +12,8 @@ use crate::{objects::route::Method, ranked::CallType, verdict::ApiPlan};
 const CONTENT_TYPE: &str = "Content-Type";
 const STATUS: &str = "grpc-status";
 const UNAVAILABLE: &str = "14";
+/// A template without output: Tyk replaces an empty body by its own.
+const NO_BODY: &str = "{{if false}}{{.Message}}{{end}}";
 /// The answers of a definition's middleware, each with the status that gRPC assigns to it.
 const REFUSALS: [(u16, &str); 3] = [(401, "16"), (403, "7"), (429, UNAVAILABLE)];
 
@@ -21,10 +23,11 @@ pub(super) fn apply_calls(
     type_: CallType,
     is_hop: bool,
 ) -> Result<(), Refusal> {
-    // A client reads 500 as `Unknown`, and 503 as `Unavailable`, which it may retry. Some clients read only the header.
+    // A client reads 500 as `Unknown`, and 503 as `Unavailable`, which it may retry. Some clients read only the header,
+    // and only in an answer without a body.
     let unavailable = json!({
         "match": {"messagePattern": "^(?:There was a problem proxying|Upstream host lookup failed)"},
-        "response": {"statusCode": 503, "headers": {STATUS: UNAVAILABLE, "grpc-message": "no backend answers"}},
+        "response": {"statusCode": 503, "body": NO_BODY, "headers": {STATUS: UNAVAILABLE, "grpc-message": "no backend answers"}},
     });
     override_error(extension, "500", unavailable)?;
     for (code, status) in REFUSALS {
@@ -33,7 +36,7 @@ pub(super) fn apply_calls(
             .get("errorOverrides")
             .is_some_and(|all| all.pointer(&path).is_some());
         if plan.base.is_some() && !has_own {
-            let response = json!({"statusCode": code, "headers": {STATUS: status}});
+            let response = json!({"statusCode": code, "body": NO_BODY, "headers": {STATUS: status}});
             override_error(extension, &code.to_string(), json!({ "response": response }))?;
         }
     }

@@ -160,6 +160,7 @@ const GATEWAY_STEPS: &[StepRow] = &[
     ("UnsupportedAddress", "", Plain, "Set spec.dataPlane.serviceRef of the OperatorContext to the Service of the Tyk gateways."),
     ("InvalidClientCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls, or correct spec.tls.backend.clientCertificateRef."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to."),
+    ("Pending", "spec.tls.frontend", Plain, "Wait a few seconds. If the condition stays, ask `why` about the route that the message names."),
     ("Pending", "", Symptom, CLASS),
     ("AddressNotAssigned", "", Plain, "Give the Gateway's Service an address: install a load balancer provider, or use the type ClusterIP."),
     ("AddressNotUsable", "", Edit, "Remove the address from spec.addresses, or give it to the Service of the data plane."),

@@ -150,6 +150,29 @@ fn the_backend_of_a_refused_policy_gets_no_plain_text() {
 }
 
 #[test]
+fn a_broken_definition_keeps_no_plain_text_alive_under_a_policy() {
+    on_each_gateway(EXTENSIONS, |site| {
+        let [mut map, definition] = with_key();
+        map["data"]["oas.yaml"] = json!("{{{ broken");
+        site.apply([route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")]))]);
+        site.apply([map, definition]);
+        site.expect(&[], &[("GET shop.test/", "a")]);
+        site.apply([build_policy(
+            "red/p",
+            1,
+            "a",
+            "{hostname: a.red.svc, wellKnownCACertificates: System}",
+        )]);
+        site.expect(&[], &[("GET shop.test/", "404")]);
+        assert!(
+            site.cluster
+                .conditions("red/shop")
+                .contains("not served, because a backend has BackendTLSPolicy red/p")
+        );
+    });
+}
+
+#[test]
 fn the_oldest_policy_wins_and_every_kind_of_reference_uses_tls() {
     let mut cluster = Cluster::new(EXTENSIONS);
     cluster.set([super::site::context(

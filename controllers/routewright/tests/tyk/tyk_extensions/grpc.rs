@@ -224,6 +224,9 @@ fn a_backend_that_is_dead_empty_or_missing_is_unavailable() {
         for name in ["Dead", "Empty", "Missing", "Nothing", "Behind"] {
             assert_eq!(caller.call(&format!("/{name}/Get")), "Unavailable", "{name}");
         }
+        // The clients built on gRPC's C core ignore a status in the headers if a body follows.
+        let answer = site.ask("POST rpc.test/Dead/Get", &[("content-type", "application/grpc")]);
+        assert!(!site.is_real || answer.body.is_empty(), "{answer:?}");
         let wanted = [("Unavailable".to_owned(), 5), ("one".to_owned(), 5)];
         assert_eq!(count_answers(caller, "/Half/Get", 10), wanted);
     });

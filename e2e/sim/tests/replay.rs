@@ -106,7 +106,8 @@ fn histories_with_grpc_routes_and_client_certificates_break_no_rule() {
 /// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
 /// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose
 /// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
-/// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen.
+/// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen. The last two have
+/// a CA that is gone for less than a second, and rivals of one second.
 #[test]
 fn histories_that_once_broke_a_rule_pass() {
     let early = [676_u64, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
@@ -131,6 +132,8 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_001_314,
         3_000_001_321,
         3_000_001_674,
+        4_000_000_748,
+        4_000_001_146,
     ];
     for seed in early.into_iter().chain(later) {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))

@@ -137,7 +137,7 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 35] = [
+    const OTHER: [&str; 36] = [
         "API",
         "AllowInsecureFallback",
         "AllowValidOnly",
@@ -168,6 +168,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "Service",
         "TCP",
         "Terminate",
+        "True",
         "Bucket",
         "PartiallyInvalid",
         // Names of headers.

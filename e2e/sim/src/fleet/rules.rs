@@ -29,6 +29,8 @@ pub(super) struct RouteLog {
     routes: BTreeMap<String, SeenRoute>,
     /// The CA has been missing. A route's status then vouches only for the other port.
     has_lost_authority: bool,
+    /// The uid of the CA's ConfigMap, which shows a loss between two looks.
+    authority: Option<Value>,
 }
 
 fn list_routes(world: &World) -> Vec<Value> {
@@ -81,14 +83,24 @@ fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<String, BTreeSet<St
 impl RouteLog {
     pub(super) fn observe(&mut self, world: &World) {
         let (now, routes) = (world.now(), list_routes(world));
-        self.has_lost_authority |= !routes.is_empty() && protocol_rules::find_authority(world).is_none();
+        let authority = world
+            .server
+            .get("ConfigMap", "tyk", "clients")
+            .map(|map| map["metadata"]["uid"].clone());
+        self.authority = self.authority.take().or(authority.clone());
+        self.has_lost_authority |= !routes.is_empty() && (authority.is_none() || authority != self.authority);
         let name_of = |route: &Value| name_route(&route["kind"], &route["metadata"]["name"]);
         let live: BTreeMap<String, &Value> = routes.iter().map(|route| (name_of(route), route)).collect();
         let names: BTreeSet<String> = self.routes.keys().chain(live.keys()).cloned().collect();
         for name in names {
             let route = live.get(&name);
             // No operator has written anything for a route without its finalizer, so the last promise of that name holds.
-            if route.is_some_and(|route| route["metadata"]["finalizers"][0].is_null()) {
+            // A route that has lost to its rival has given its finalizer back.
+            let is_untouched = |route: &&Value| {
+                route["metadata"]["finalizers"][0].is_null()
+                    && protocol_rules::find_rival(route, &routes).is_none()
+            };
+            if route.is_some_and(is_untouched) {
                 continue;
             }
             let staying = route.filter(|route| route["metadata"]["deletionTimestamp"].is_null());

@@ -9,7 +9,7 @@ use super::world::*;
 
 const EXTENSIONS: &str = "all,grpc-routes,backend-tls";
 
-fn install_kinds(server: &ApiServer) {
+pub(super) fn install_kinds(server: &ApiServer) {
     for (kind, plural) in &OPTIONAL[1..] {
         server.create(bundle_crd(kind, "v1.6.1"));
         server.serve(ResourceDef::custom(GROUP, "v1", kind, plural));

@@ -27,6 +27,7 @@ mod extended;
 mod objects;
 mod page;
 mod platform;
+mod protocols;
 mod routes;
 
 /// Where a status is read: the kind and name of an object, and the part of its status.
@@ -237,6 +238,18 @@ async fn given_extensions_then_this_status() {
     let server = ready();
     install_listener_sets(&server);
     hold(server, &with_extensions("all"), &extended::rows()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn given_tls_settings_or_a_grpc_route_then_this_status() {
+    let server = ready();
+    super::protocols::install_kinds(&server);
+    hold(
+        server,
+        &with_extensions("all,grpc-routes,backend-tls"),
+        &protocols::rows(),
+    )
+    .await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{extended, served_rows, switched_off_rows, unknown_bundle_rows};
+use super::{extended, protocols, served_rows, switched_off_rows, unknown_bundle_rows};
 
 pub(super) type Reason = (String, String, String, String);
 
@@ -62,6 +62,7 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
     let rows = [
         served_rows(),
         extended::rows(),
+        protocols::rows(),
         unknown_bundle_rows(),
         switched_off_rows(),
     ];

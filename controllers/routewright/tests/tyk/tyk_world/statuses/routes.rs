@@ -348,7 +348,11 @@ pub(super) fn definitions() -> Vec<Row> {
             ),
             At::Definition("d-kind"),
             &["Accepted False/UnsupportedTarget"],
-            &["spec.targetRefs[0]", "kind Service", "use HTTPRoute or Gateway"],
+            &[
+                "spec.targetRefs[0]",
+                "kind Service",
+                "use HTTPRoute, GRPCRoute or Gateway",
+            ],
         ),
     ]
 }

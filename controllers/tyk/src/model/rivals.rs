@@ -25,7 +25,7 @@ pub(super) struct Bid {
 #[derive(Debug, Default)]
 struct Contest {
     bids: BTreeSet<Arc<Bid>>,
-    /// The number of bids of GRPCRoutes. Without any, nobody loses.
+    /// The number of bids of GRPCRoutes. Without any, no route loses.
     grpc_bids: usize,
     /// The winner, by the route and the position of a parent that lost.
     losses: BTreeMap<(Key, usize), Key>,

@@ -89,6 +89,13 @@ pub struct TykPort {
     pub asks_clients: bool,
 }
 
+impl TykPort {
+    /// Whether the handshake demands a client certificate, or asks for one.
+    pub(crate) fn has_client_guard(self) -> bool {
+        self.verifies_clients || self.asks_clients
+    }
+}
+
 /// The way in which an API handles a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role {

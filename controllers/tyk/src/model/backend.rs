@@ -47,11 +47,16 @@ fn list_mirrors<'a>(view: &View<'_>, rule: &'a Rule) -> &'a [Mirror] {
     }
 }
 
-/// Resolves the backends of every rule, and behind them its mirrors.
+/// Returns the backends of a rule, and behind them those of its mirrors.
+fn list_references<'a>(view: &View<'_>, rule: &'a Rule) -> impl Iterator<Item = &'a BackendRef> + use<'a> {
+    let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
+    rule.backends.iter().chain(mirrors)
+}
+
+/// Resolves the references of every rule.
 pub(super) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<Vec<Resolved>> {
     let resolve_rule = |rule: &Rule| {
-        let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
-        let all = rule.backends.iter().chain(mirrors);
+        let all = list_references(view, rule);
         // One HTTP/2 connection to a cluster IP reaches one Pod only.
         let is_by_pod = route.meta.key.is_grpc || rule.session.is_some();
         all.map(|backend| resolve(view, &route.meta.key, backend, is_by_pod))
@@ -65,10 +70,7 @@ pub(super) fn list_policies(view: &View<'_>, route: &HttpRoute) -> BTreeSet<Key>
     if !view.settings.extensions.has(Extension::BackendTls) {
         return BTreeSet::new();
     }
-    let references = route.rules.iter().flat_map(|rule| {
-        let mirrors = list_mirrors(view, rule).iter().map(|mirror| &mirror.backend);
-        rule.backends.iter().chain(mirrors)
-    });
+    let references = route.rules.iter().flat_map(|rule| list_references(view, rule));
     let services = references.filter_map(|backend| find_service(view, &route.meta.key, backend).ok());
     let policies = services.flat_map(|(service, _)| view.policies(&service.key));
     policies.map(|policy| policy.meta.key.clone()).collect()

@@ -2,7 +2,7 @@
 
 use reconcile_kit::Condition;
 
-use super::{text, view::View};
+use super::{facts::Fault, listener::report_fault, text, view::View};
 use crate::{
     objects::{BackendTlsPolicy, Key},
     verdict::PolicyVerdict,
@@ -40,11 +40,7 @@ pub(super) fn check_policy(view: &View<'_>, policy: &BackendTlsPolicy) -> Result
     Ok(())
 }
 
-fn judge_target(
-    view: &View<'_>,
-    own: &Key,
-    (service, section): &(Key, Option<String>),
-) -> Option<(&'static str, String)> {
+fn judge_target(view: &View<'_>, own: &Key, (service, section): &(Key, Option<String>)) -> Option<Fault> {
     let found = view.service(service);
     let has_port =
         |name: &String| found.is_some_and(|found| found.ports.iter().any(|port| port.name == *name));
@@ -77,15 +73,11 @@ pub(super) fn evaluate(view: &View<'_>, policy: &BackendTlsPolicy, mut gateways:
         Err(why) => Some(("Invalid", why)),
         Ok(()) => of_target.map(|(reason, why)| (reason, format!("spec.targetRefs: {why}"))),
     };
-    let accepted = match fault {
-        Some((reason, why)) => Condition::new("Accepted", false, reason, why),
-        None => Condition::new(
-            "Accepted",
-            true,
-            "Accepted",
-            "verified with the gateways' system CAs",
-        ),
-    };
+    let accepted = report_fault(
+        "Accepted",
+        fault,
+        "verified with the gateways' system CAs".to_owned(),
+    );
     PolicyVerdict {
         gateways,
         conditions: vec![accepted, Condition::new("ResolvedRefs", true, "ResolvedRefs", "")],

@@ -60,8 +60,7 @@ pub(super) fn name_guard(port: Option<TykPort>) -> String {
 /// Returns the key of the guard that asks for client certificates and the parents that need it, if a door has one.
 pub(super) fn name_client_guard(port: Option<TykPort>, door: &Door<'_>) -> Option<(String, Parents)> {
     let parents: BTreeSet<usize> = door.hosts.values().flatten().copied().collect();
-    let is_needed =
-        port.is_some_and(|port| port.verifies_clients || port.asks_clients) && !parents.is_empty();
+    let is_needed = port.is_some_and(TykPort::has_client_guard) && !parents.is_empty();
     is_needed.then(|| (name_on_port("clients", port), parents.into_iter().collect()))
 }
 

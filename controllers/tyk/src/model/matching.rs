@@ -162,7 +162,7 @@ impl<'a> Matching<'a> {
     pub(super) fn add_size(&self, size: &mut RouteSize, base: &Base) {
         for (port, door) in &self.doors {
             let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
-            if port.is_some_and(|port| port.verifies_clients || port.asks_clients) {
+            if port.is_some_and(TykPort::has_client_guard) {
                 let authorities = door.find_authorities().into_iter().flat_map(|all| all.iter());
                 size.add_apis(1, authorities.map(String::len).sum(), None);
             }

@@ -5,17 +5,19 @@ use std::process::{ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
-use routewright_e2e::cluster::{self, Cluster};
-use routewright_e2e::demo::Chapter;
-use routewright_e2e::local::{self, prebuilt};
-use routewright_e2e::node::{self, Node, Options, Service, clean_stale};
-use routewright_e2e::sh::{self, say};
-use routewright_e2e::tiers::{self, Tier, Wanted};
-use routewright_e2e::tools::{PATIENCE, Part, Tools};
-use routewright_e2e::tyk::Which;
-use routewright_e2e::{
-    Error, Result, bench, catalog, conformance, demo, demo_tyk, external, proof, reader, reset, transparency,
-};
+use routewright_e2e::backend::addresses::hand_out_addresses;
+use routewright_e2e::backend::external;
+use routewright_e2e::backend::node::{self, Node, Options, Service, clean_stale};
+use routewright_e2e::base::sh::{self, say};
+use routewright_e2e::base::wait::PATIENCE;
+use routewright_e2e::cluster::{Cluster, reset};
+use routewright_e2e::demo::{self, Chapter, local};
+use routewright_e2e::install::tyk::Which;
+use routewright_e2e::run::tiers::{self, Tier, Wanted};
+use routewright_e2e::run::{proof, transparency};
+use routewright_e2e::scenario::catalog;
+use routewright_e2e::tools::{Part, Tools, prebuilt};
+use routewright_e2e::{Error, Result, bench, conformance, pages};
 
 /// Scenarios on a real cluster, and that cluster by hand: a single-node Kubernetes in Linux namespaces of its own,
 /// without Docker. Without a command: `test cluster`.
@@ -191,7 +193,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
             // A closed pipe is the reader's decision.
             let _ = writeln!(std::io::stdout(), "{lines}");
         }
-        What::Demo { stop: true, .. } => local::demo::stop(&cli.name)?,
+        What::Demo { stop: true, .. } => local::stop(&cli.name)?,
         What::Demo { chapter, keep, .. } if external::is_selected() => {
             return show_on_external(chapter, keep);
         }
@@ -206,7 +208,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
                 return show(chapter, keep);
             }
             let kubernetes = prebuilt::find_kubernetes(&kubernetes)?;
-            runtime()?.block_on(local::demo::show(&cli.name, chapter, kubernetes, keep))?;
+            runtime()?.block_on(local::show(&cli.name, chapter, kubernetes, keep))?;
         }
         What::Echo { address } => local::tyk::serve_echo(address)?,
         What::Sim { words } => {
@@ -293,7 +295,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
             let node = Node::attach(&cli.name)?;
             let (_forward, kubeconfig) = node.forward_api(node::OUTSIDE)?;
             let alive = Node::attach(&cli.name)?;
-            cluster::hand_out_addresses(kubeconfig, move || alive.alive());
+            hand_out_addresses(kubeconfig, move || alive.alive());
             while node.alive() {
                 std::thread::sleep(Duration::from_millis(500));
             }
@@ -353,7 +355,7 @@ fn up(name: &str, hours: u64) -> Result<Node> {
 fn furnish(name: &str) -> Result<()> {
     let cluster: &'static Cluster = Box::leak(Box::new(Cluster::attach(name)?));
     let runtime = runtime()?;
-    let address = runtime.block_on(reader::furnish(cluster))?;
+    let address = runtime.block_on(pages::furnish(cluster))?;
     say(format!(
         "Contour's Envoy answers on {address}, inside of the node"
     ));
@@ -414,12 +416,12 @@ fn measure(what: &[String]) -> Result<ExitCode> {
     } else if let Some(size) = keys {
         runtime.block_on(bench::keys::run(cluster, size))
     } else {
-        runtime.block_on(bench::run(cluster, &sizes))
+        runtime.block_on(bench::exposure::run(cluster, &sizes))
     };
     cluster.down()?;
     let folder = done?;
     if tyk.is_none() && keys.is_none() {
-        bench::stack(&folder)?;
+        bench::exposure::stack(&folder)?;
     }
     say(format!("results in {}", folder.display()));
     Ok(ExitCode::SUCCESS)
@@ -487,15 +489,15 @@ fn show_on_external(chapter: Chapter, keep: bool) -> Result<ExitCode> {
         ));
     }
     let (namespaces, class): (&[&str], _) = match chapter {
-        Chapter::Website => (&[demo::NAMESPACE], None),
+        Chapter::Website => (&[demo::website::NAMESPACE], None),
         Chapter::Tyk => (
-            &[demo_tyk::PLATFORM, demo_tyk::NAMESPACE],
+            &[demo::tyk::PLATFORM, demo::tyk::NAMESPACE],
             Some("gatewayclass/tyk"),
         ),
     };
     match chapter {
-        Chapter::Website => demo::prepare()?,
-        Chapter::Tyk => demo_tyk::prepare()?,
+        Chapter::Website => demo::website::prepare()?,
+        Chapter::Tyk => demo::tyk::prepare()?,
     }
     demo::announce_cluster();
     let (started, runtime) = (Instant::now(), runtime()?);
@@ -509,8 +511,10 @@ fn show_on_external(chapter: Chapter, keep: bool) -> Result<ExitCode> {
         }
     }
     let shown = match chapter {
-        Chapter::Website => runtime.block_on(demo::run(cluster, started, keep)).map(drop),
-        Chapter::Tyk => runtime.block_on(demo_tyk::run(cluster, started, keep)).map(drop),
+        Chapter::Website => runtime
+            .block_on(demo::website::run(cluster, started, keep))
+            .map(drop),
+        Chapter::Tyk => runtime.block_on(demo::tyk::run(cluster, started, keep)).map(drop),
     };
     let mut removed = Ok(());
     if !keep {
@@ -546,8 +550,8 @@ fn show(chapter: Chapter, keep: bool) -> Result<ExitCode> {
     }
     node::possible()?;
     match chapter {
-        Chapter::Website => demo::prepare()?,
-        Chapter::Tyk => demo_tyk::prepare()?,
+        Chapter::Website => demo::website::prepare()?,
+        Chapter::Tyk => demo::tyk::prepare()?,
     }
     demo::announce_cluster();
     let started = Instant::now();
@@ -566,18 +570,18 @@ fn show(chapter: Chapter, keep: bool) -> Result<ExitCode> {
     let runtime = runtime()?;
     let (shown, ns, get, edit) = match chapter {
         Chapter::Website => {
-            let address = runtime.block_on(demo::run(cluster, started, keep));
-            let curl = address.map(|ip| format!("curl -s -H 'Host: {}' http://{ip}/", demo::HOST));
+            let address = runtime.block_on(demo::website::run(cluster, started, keep));
+            let curl = address.map(|ip| format!("curl -s -H 'Host: {}' http://{ip}/", demo::website::HOST));
             (
                 curl,
-                demo::NAMESPACE,
+                demo::website::NAMESPACE,
                 "garagebuckets -o wide",
                 "garagebucket hello",
             )
         }
         Chapter::Tyk => (
-            runtime.block_on(demo_tyk::run(cluster, started, keep)),
-            demo_tyk::NAMESPACE,
+            runtime.block_on(demo::tyk::run(cluster, started, keep)),
+            demo::tyk::NAMESPACE,
             "httproute shop -o yaml",
             "httproute shop",
         ),

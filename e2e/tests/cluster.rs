@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
-use routewright_e2e::admission_cases::{CelCase, Expected, cel_cases};
-use routewright_e2e::cluster::switched_on;
-use routewright_e2e::garage::{Garage, GarageOptions, PAGE};
-use routewright_e2e::{Scenario, audit, contour, scenario, wait};
+use routewright_e2e::base::{audit, wait};
+use routewright_e2e::install::contour;
+use routewright_e2e::install::garage::{Garage, GarageOptions, PAGE};
+use routewright_e2e::scenario::admission_cases::{CelCase, Expected, cel_cases};
+use routewright_e2e::scenario::context::switched_on;
+use routewright_e2e::{Scenario, scenario};
 use serde_json::{Value, json};
 
 #[tokio::test]

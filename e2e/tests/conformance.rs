@@ -6,7 +6,7 @@
     clippy::indexing_slicing
 )]
 
-use routewright_e2e::tyk::Which;
+use routewright_e2e::install::tyk::Which;
 use routewright_e2e::{conformance, scenario};
 
 #[tokio::test]

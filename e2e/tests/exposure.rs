@@ -7,9 +7,11 @@
     clippy::indexing_slicing
 )]
 
-use routewright_e2e::garage::{Garage, GarageOptions, PAGE};
-use routewright_e2e::operator::{Operator, RELEASE};
-use routewright_e2e::{Error, Result, Scenario, contour, scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::contour;
+use routewright_e2e::install::garage::{Garage, GarageOptions, PAGE};
+use routewright_e2e::install::operator::{Operator, RELEASE};
+use routewright_e2e::{Error, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 /// A GarageCluster with both tiers that says it runs, as another operator would leave it.

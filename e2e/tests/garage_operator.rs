@@ -7,16 +7,13 @@
     clippy::indexing_slicing
 )]
 
-use routewright_e2e::{
-    Result, Scenario,
-    audit::Mark,
-    garage::{ADMIN, Garage, GarageOptions},
-    operator::Operator,
-    scenario,
-    sh::Process,
-    stage::{GARAGE, Kind, SOON, Stage},
-    wait,
-};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::sh::Process;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{GARAGE, Kind, SOON, Stage};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 const BUCKET: &str = "GarageBucket";

@@ -9,9 +9,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use routewright_e2e::cluster::may_start_node;
-use routewright_e2e::node::{Node, Options, Service, state_root};
-use routewright_e2e::sh::{self, Process, wait_for};
+use routewright_e2e::backend::node::{Node, Options, Service, state_root};
+use routewright_e2e::base::sh::{self, Process, wait_for};
+use routewright_e2e::scenario::context::may_start_node;
 use routewright_e2e::tools::Tools;
 use rustix::process::Signal;
 

@@ -8,8 +8,9 @@
 
 use std::time::Duration;
 
-use routewright_e2e::operator::{Operator, RELEASE};
-use routewright_e2e::{scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::{Operator, RELEASE};
+use routewright_e2e::scenario;
 use serde_json::json;
 
 #[tokio::test]
@@ -36,7 +37,7 @@ async fn it_runs_as_a_pod_from_its_chart_and_can_be_upgraded() {
         assert!(may("default").is_err());
         // And nothing that it asks for is refused
         if let Ok(log) = s.cluster.audit() {
-            let asked = log.of_account(routewright_e2e::audit::Mark::START, operator.ns(), RELEASE)?;
+            let asked = log.of_account(routewright_e2e::base::audit::Mark::START, operator.ns(), RELEASE)?;
             assert!(!asked.is_empty());
             let refused: Vec<_> = asked.into_iter().filter(|r| r.is_denied()).collect();
             assert!(refused.is_empty(), "{refused:#?}");

@@ -12,11 +12,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use routewright_e2e::cluster::switched_on;
-use routewright_e2e::local::prebuilt::{HELM_3, KUBECTL, Prebuilt};
-use routewright_e2e::operator::{binary, chart};
-use routewright_e2e::sh::{self, Process};
-use routewright_e2e::tools::{PATIENCE, Part, Tools};
+use routewright_e2e::base::sh::{self, Process};
+use routewright_e2e::base::wait::PATIENCE;
+use routewright_e2e::install::operator::{binary, chart};
+use routewright_e2e::scenario::context::switched_on;
+use routewright_e2e::tools::prebuilt::{HELM_3, KUBECTL, Prebuilt};
+use routewright_e2e::tools::{Part, Tools};
 use rustix::process::Signal;
 use serde_json::Value;
 

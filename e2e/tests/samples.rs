@@ -11,15 +11,16 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use routewright_e2e::cluster::{repository, switched_on};
-use routewright_e2e::node::random_token;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::reader::bare;
-use routewright_e2e::reader::steps::{self, FinishedStep, Step};
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh::{self, say};
+use routewright_e2e::base::token::random_token;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::pages::steps::{self, FinishedStep, Step};
+use routewright_e2e::pages::{self, bare};
+use routewright_e2e::scenario::context::switched_on;
+use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::tools::{Part, Tools};
-use routewright_e2e::{Result, Scenario, reader, scenario, sh};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -129,7 +130,7 @@ async fn every_sample_becomes_what_its_table_says() {
         s.cluster.require_disposable()?;
         let check = health_check("GarageBucket");
         // Given a gateway, the images, the operator with everything on, and the namespace with its Secret
-        reader::furnish(s.cluster).await?;
+        pages::furnish(s.cluster).await?;
         let everything =
             json!({"ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}, "garageBuckets": {"enabled": true}, "garageKeys": {"enabled": true}});
         let mut operator = Operator::process(s.cluster, everything).await?;
@@ -223,7 +224,7 @@ async fn every_sample_becomes_what_its_table_says() {
 
 /// The buckets are saved, lost and restored by the commands of the page on backups, and are the same ones in Garage.
 async fn comes_back(s: &Scenario, stage: &Stage, operator: &mut Operator) -> Result<()> {
-    let steps = reader::blocks(&page("how-to/backup-restore.md"))?;
+    let steps = pages::blocks(&page("how-to/backup-restore.md"))?;
     let (save, restore) = steps.split_at(2);
     let folder = s.cluster.scratch();
     let mut ids = Vec::new();
@@ -233,7 +234,7 @@ async fn comes_back(s: &Scenario, stage: &Stage, operator: &mut Operator) -> Res
             stage.there("GarageBucket", name).await?["status"]["bucketId"].clone(),
         ));
     }
-    reader::follow(s.cluster, folder, save).await?;
+    pages::follow(s.cluster, folder, save).await?;
     // Stop the operator, so that it cannot call Garage while the objects are lost
     operator.terminate()?;
     let ns = ["-n", NAMESPACE];
@@ -251,7 +252,7 @@ async fn comes_back(s: &Scenario, stage: &Stage, operator: &mut Operator) -> Res
     stage.gone("HTTPRoute", "blog-website").await?;
     operator.restart()?;
     operator.ready().await?;
-    let said = reader::follow(s.cluster, folder, restore).await?;
+    let said = pages::follow(s.cluster, folder, restore).await?;
     say(&said);
     for (name, id) in ids {
         stage.reason(name, "Exposed").await?;

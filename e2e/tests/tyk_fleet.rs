@@ -10,11 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Instant;
 
-use routewright_e2e::sh::{Process, say};
-use routewright_e2e::stage::SOON;
-use routewright_e2e::tyk::{HTTP, Setup, Which};
-use routewright_e2e::tyk_fleet::{self, choose_pod_port};
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::base::sh::{Process, say};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::tyk::{HTTP, Setup, Which};
+use routewright_e2e::install::tyk_fleet::{self, choose_pod_port};
+use routewright_e2e::scenario::stage::SOON;
+use routewright_e2e::{Result, Scenario, scenario};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -386,9 +387,9 @@ async fn without_the_marker_every_pod_gets_and_loses_each_route() {
             // When the operator is gone and `cleanup` runs, then no Pod keeps an API
             world.operator.terminate()?;
             let name = format!("--tyk-controller-name={}", controller(&world.class));
-            let binary = routewright_e2e::operator::binary()?;
+            let binary = routewright_e2e::install::operator::binary()?;
             let script = format!("{} cleanup --tyk --yes {name}", binary.display());
-            routewright_e2e::sh::run(world.cluster.shell_command(&script)?)?;
+            routewright_e2e::base::sh::run(world.cluster.shell_command(&script)?)?;
             for (address, _) in pods.values() {
                 assert_eq!(
                     world

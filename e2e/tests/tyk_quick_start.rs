@@ -9,11 +9,12 @@
 
 use std::fs;
 
-use routewright_e2e::cluster::{repository, switched_on};
-use routewright_e2e::operator::chart;
-use routewright_e2e::reader::bare;
-use routewright_e2e::reader::steps::{self, Step};
-use routewright_e2e::sh;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::pages::bare;
+use routewright_e2e::pages::steps::{self, Step};
+use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Part, Tools};
 
 fn read(page: &str) -> String {

@@ -14,12 +14,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{CONCURRENCY, LIMIT, cpu, folder, kind, machine, memory, send_each};
-use crate::cluster::{Cluster, Scenario};
-use crate::error::{Error, IoContext, Result};
-use crate::garage::{ADMIN, Garage, GarageOptions};
-use crate::operator::Operator;
-use crate::sh::say;
-use crate::stage::{GARAGE, Stage, tally};
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::sh::say;
+use crate::cluster::Cluster;
+use crate::install::garage::{ADMIN, Garage, GarageOptions};
+use crate::install::operator::Operator;
+use crate::scenario::context::Scenario;
+use crate::scenario::stage::{GARAGE, Stage, tally};
 
 const GROUP: &str = "garage.rajsingh.info";
 
@@ -129,12 +130,16 @@ impl KeyTrial {
             let is_due = |key: &DynamicObject| key.data.pointer("/status/sweepAfter").is_some();
             Ok::<_, Error>(before == count_reads()? && !keys.iter().any(is_due))
         };
-        self.measure(crate::wait::eventually("the keys at rest", LIMIT, || async {
-            let is_over = is_over().await.map_err(|e| e.to_string())?;
-            is_over
-                .then_some(())
-                .ok_or_else(|| "the operator still reads keys".to_owned())
-        }))
+        self.measure(crate::base::wait::eventually(
+            "the keys at rest",
+            LIMIT,
+            || async {
+                let is_over = is_over().await.map_err(|e| e.to_string())?;
+                is_over
+                    .then_some(())
+                    .ok_or_else(|| "the operator still reads keys".to_owned())
+            },
+        ))
         .await
     }
 
@@ -199,7 +204,7 @@ impl KeyTrial {
             Ok(())
         };
         // A few objects must not take as long to fail as thousands.
-        let limit = crate::stage::SOON
+        let limit = crate::scenario::stage::SOON
             .saturating_mul(u32::try_from(size / 100 + 1).unwrap_or(1))
             .min(LIMIT);
         let done = tokio::time::timeout(limit, futures::future::try_join(create, watch)).await;

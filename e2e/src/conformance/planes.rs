@@ -5,11 +5,11 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
+use crate::backend::node::addr;
+use crate::base::error::{Error, Result};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::node::addr;
-use crate::tyk::{OWN_PORTS, Tyk, Which, build_service};
-use crate::tyk_managed::load_images;
+use crate::install::tyk::{OWN_PORTS, Tyk, Which, build_service};
+use crate::install::tyk_managed::load_images;
 
 const NAMESPACE: &str = "gateway-conformance-infra";
 

@@ -17,8 +17,8 @@ const PRODUCT: [&str; 5] = [
     "controllers/routewright",
 ];
 
-/// Published crates that only tests use. They must have no circles; their lines do not count.
-const TEST_TOOLS: [&str; 1] = ["framework/fake-apiserver"];
+/// Crates that only tests use. They must have no circles; their lines do not count.
+const TEST_TOOLS: [&str; 2] = ["framework/fake-apiserver", "e2e"];
 
 fn read_folder(folder: &str) -> Result<source::Modules, String> {
     source::read_crate(&Path::new(folder).join("src"), &|file| {

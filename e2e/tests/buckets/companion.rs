@@ -3,8 +3,8 @@
 use kube::api::{Api, DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Client, ResourceExt as _};
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{Kind, Stage, both, exposed};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, Stage, both, exposed};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! With a real Garage: a handle that refers to another, a grant by label, a bucket's whole life, and two objects about one bucket.
 
-use routewright_e2e::garage::{ADMIN, Garage, GarageOptions};
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 

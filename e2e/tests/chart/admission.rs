@@ -3,9 +3,10 @@
 
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use kube::core::{ApiResource, GroupVersionKind};
-use routewright_e2e::admission_cases::{CelCase, Expected, cel_cases};
-use routewright_e2e::stage::Stage;
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario::admission_cases::{CelCase, Expected, cel_cases};
+use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

@@ -6,9 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use routewright_e2e::cluster::{repository, switched_on};
-use routewright_e2e::operator::chart;
-use routewright_e2e::sh;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Need, Part, Tools, require};
 use serde_json::{Value, json};
 

@@ -2,12 +2,13 @@
 //! refused, and in a life of buckets that needs every right, the rights that it uses are those that it has.
 
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
 use routewright_e2e::cluster::Namespace;
-use routewright_e2e::garage::{ADMIN, Garage, GarageOptions};
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{DOMAIN, GARAGE, Kind, Stage, squatter};
-use routewright_e2e::tyk::{NAME, Tyk, Which};
-use routewright_e2e::{Error, Result, Scenario, scenario, wait};
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
+use routewright_e2e::install::tyk::{NAME, Tyk, Which};
+use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage, squatter};
+use routewright_e2e::{Error, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use routewright_e2e::cluster::{repository, switched_on};
-use routewright_e2e::operator::chart;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::scenario::context::switched_on;
 use serde_json::Value;
 
 use crate::release::rights;

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read as _;
 
-use routewright_e2e::cluster::repository;
-use routewright_e2e::{image, sh};
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::tools::image;
 use serde_json::{Value, json};
 
 fn read(path: &str) -> String {

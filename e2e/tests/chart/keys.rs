@@ -1,9 +1,10 @@
 //! A release with keys alone, against a real Garage: the life of a key needs every right of the release, and no other.
 
-use routewright_e2e::garage::{ADMIN, Garage, GarageOptions};
-use routewright_e2e::s3::Key;
-use routewright_e2e::stage::{GARAGE, Kind, Stage};
-use routewright_e2e::{Result, scenario, wait};
+use routewright_e2e::base::s3::Key;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
+use routewright_e2e::scenario::stage::{GARAGE, Kind, Stage};
+use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

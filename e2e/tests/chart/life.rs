@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::cluster::repository;
-use routewright_e2e::garage::{ADMIN, Garage, GarageOptions};
-use routewright_e2e::operator::chart;
-use routewright_e2e::stage::{DOMAIN, GARAGE, Kind, Stage};
-use routewright_e2e::{Cluster, Error, Result, scenario, sh, wait};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::{sh, wait};
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage};
+use routewright_e2e::{Cluster, Error, Result, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

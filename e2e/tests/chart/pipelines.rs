@@ -4,9 +4,11 @@
 use std::fs;
 use std::path::PathBuf;
 
-use routewright_e2e::operator::chart;
-use routewright_e2e::stage::Stage;
-use routewright_e2e::{Cluster, Result, Scenario, image, scenario, sh, wait};
+use routewright_e2e::base::{sh, wait};
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::tools::image;
+use routewright_e2e::{Cluster, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

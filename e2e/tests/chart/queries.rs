@@ -1,9 +1,8 @@
 //! Gives the PromQL of the alerts and dashboards to promtool, which parses and evaluates it. No cluster.
 
-use routewright_e2e::{
-    cluster::{repository, switched_on},
-    sh,
-};
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::scenario::context::switched_on;
 use serde_json::{Value, json};
 
 use crate::signals::{read_panels, render_rules};

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::cluster::repository;
-use routewright_e2e::operator::{binary, chart};
-use routewright_e2e::sh;
-use routewright_e2e::{Cluster, Error, Result, Scenario, image, wait};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::{sh, wait};
+use routewright_e2e::install::operator::{binary, chart};
+use routewright_e2e::tools::image;
+use routewright_e2e::{Cluster, Error, Result, Scenario};
 use serde_json::{Value, json};
 
 /// Repository of the operator's images on the test cluster.

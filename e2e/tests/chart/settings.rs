@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use routewright_e2e::cluster::{repository, switched_on};
+use routewright_e2e::base::env::repository;
+use routewright_e2e::scenario::context::switched_on;
 use serde_json::{Value, json};
 
 use crate::documents::value_paths;

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use routewright_e2e::cluster::{repository, switched_on};
-use routewright_e2e::operator::chart;
-use routewright_e2e::sh;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Part, Tools};
 use serde_json::{Value, json};
 

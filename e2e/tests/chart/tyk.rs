@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::stage::Stage;
-use routewright_e2e::tyk::{NAME, Tyk, Which};
-use routewright_e2e::{Cluster, Result, scenario, wait};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::tyk::{NAME, Tyk, Which};
+use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
 use crate::TURN;

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both, squatter};
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, Stage, both, squatter};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::json;
 
 #[tokio::test]

@@ -2,11 +2,13 @@
 
 use std::net::IpAddr;
 
-use routewright_e2e::garage::{ADMIN, Garage, GarageOptions, PAGE};
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both};
-use routewright_e2e::{Result, Scenario, contour, scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::contour;
+use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions, PAGE};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, Stage, both};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 async fn page(s: &Scenario, address: IpAddr, host: &str, wanted: &str) -> Result<()> {

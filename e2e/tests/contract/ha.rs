@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use routewright_e2e::audit::{Mark, Request};
-use routewright_e2e::operator::{Operator, RELEASE};
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both};
-use routewright_e2e::{Error, Result, Scenario, scenario, wait};
+use routewright_e2e::base::audit::{Mark, Request};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::{Operator, RELEASE};
+use routewright_e2e::scenario::stage::{Kind, Stage, both};
+use routewright_e2e::{Error, Result, Scenario, scenario};
 use rustix::process::Signal;
 use serde_json::json;
 

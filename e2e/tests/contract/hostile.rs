@@ -1,8 +1,8 @@
 //! Objects that the real API server accepts and a plain JSON decoder does not survive.
 
-use routewright_e2e::operator::Operator;
+use routewright_e2e::install::operator::Operator;
 use routewright_e2e::scenario;
-use routewright_e2e::stage::{Kind, Stage, both, restart};
+use routewright_e2e::scenario::stage::{Kind, Stage, both, restart};
 use serde_json::json;
 
 #[tokio::test]

@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use routewright_e2e::operator::{Operator, RELEASE};
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both, looked, tally};
-use routewright_e2e::{scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::{Operator, RELEASE};
+use routewright_e2e::scenario;
+use routewright_e2e::scenario::stage::{Kind, Stage, both, looked, tally};
 use rustix::process::Signal;
 use serde_json::json;
 

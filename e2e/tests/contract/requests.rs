@@ -1,7 +1,7 @@
 //! The requests that each situation costs, by the API server's own audit log.
 
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{Kind, Stage, both, restart, squatter};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, Stage, both, restart, squatter};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 

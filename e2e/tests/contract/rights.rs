@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::operator::{Operator, RELEASE};
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::sh::say;
+use routewright_e2e::install::operator::{Operator, RELEASE};
+use routewright_e2e::scenario::stage::{Kind, Stage};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 

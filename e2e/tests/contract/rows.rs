@@ -1,10 +1,10 @@
 //! Rows of the table of conditions that only a real API server, or a real gateway, can show.
 
-use routewright_e2e::local::traefik;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both};
-use routewright_e2e::{contour, scenario};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::{contour, traefik};
+use routewright_e2e::scenario;
+use routewright_e2e::scenario::stage::{Kind, Stage, both};
 use serde_json::{Value, json};
 
 #[tokio::test]

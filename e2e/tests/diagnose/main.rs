@@ -16,18 +16,15 @@ use std::{
     time::Duration,
 };
 
-use routewright_e2e::{
-    Cluster, Result,
-    audit::Mark,
-    garage::{Garage, GarageOptions},
-    operator::{self, Operator},
-    scenario, sh,
-    stage::{SOON, Stage},
-    tools::Part,
-    tyk::{Tyk, Which},
-    wait,
-    workbench::Workbench,
-};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::{sh, wait};
+use routewright_e2e::cluster::workbench::Workbench;
+use routewright_e2e::install::garage::{Garage, GarageOptions};
+use routewright_e2e::install::operator::{self, Operator};
+use routewright_e2e::install::tyk::{Tyk, Which};
+use routewright_e2e::scenario::stage::{SOON, Stage};
+use routewright_e2e::tools::Part;
+use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
 use crate::causes::{Cause, DOMAIN, Site, Step};

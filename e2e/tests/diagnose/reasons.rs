@@ -4,7 +4,9 @@
 use std::time::Instant;
 
 use futures::{TryStreamExt as _, stream};
-use routewright_e2e::{Result, cluster::repository, stage::Stage};
+use routewright_e2e::Result;
+use routewright_e2e::base::env::repository;
+use routewright_e2e::scenario::stage::Stage;
 use serde_json::{Value, json};
 
 use crate::{User, apply, causes::Site};

@@ -1,9 +1,9 @@
 //! The suite that the in-process API server passes, against the real one.
 
 use fake_apiserver::conformity;
-use routewright_e2e::node::Service;
+use routewright_e2e::backend::node::Service;
+use routewright_e2e::base::sh::say;
 use routewright_e2e::scenario;
-use routewright_e2e::sh::say;
 
 use crate::ALONE;
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use routewright_e2e::{scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 

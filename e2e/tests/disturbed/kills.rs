@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use routewright_e2e::audit::AuditLog;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, SOON, Stage, both, exposed, looked, tally};
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::base::audit::AuditLog;
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, SOON, Stage, both, exposed, looked, tally};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::ALONE;
@@ -123,7 +124,7 @@ impl Life<'_> {
 /// log is written before the answer is sent.
 fn writes(
     log: &AuditLog,
-    mark: routewright_e2e::audit::Mark,
+    mark: routewright_e2e::base::audit::Mark,
     user: &str,
     n: usize,
     limit: Duration,

@@ -3,10 +3,11 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, SOON, Stage, both, exposed, tally};
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, SOON, Stage, both, exposed, tally};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::ALONE;
@@ -30,7 +31,7 @@ fn route_crd(s: &Scenario) -> Result<Value> {
         .cluster
         .kubectl_command(["create", "--dry-run=client", "-o", "json", "-f"])?;
     c.arg(path);
-    Ok(serde_json::from_str(&routewright_e2e::sh::run(c)?).unwrap())
+    Ok(serde_json::from_str(&routewright_e2e::base::sh::run(c)?).unwrap())
 }
 
 async fn served(s: &Scenario, stage: &Stage) -> Result<()> {
@@ -259,7 +260,7 @@ async fn a_route_that_nobody_can_read_hurts_nobody() {
             .bucket("second", &Kind::Route.exposure(&[], json!({})))
             .await?;
         stage.there("HTTPRoute", "second-website").await?;
-        routewright_e2e::stage::restart(&mut operator).await?;
+        routewright_e2e::scenario::stage::restart(&mut operator).await?;
         stage
             .bucket("third", &Kind::Route.exposure(&[], json!({})))
             .await?;
@@ -348,7 +349,7 @@ fn replace(s: &Scenario, crd: &Value) -> Result<()> {
     }
     crd.as_object_mut().unwrap().remove("status");
     let c = s.cluster.kubectl_command(["replace", "-f", "-"])?;
-    routewright_e2e::sh::run_with_input(c, &crd.to_string()).map(|_| ())
+    routewright_e2e::base::sh::run_with_input(c, &crd.to_string()).map(|_| ())
 }
 
 #[tokio::test]
@@ -384,7 +385,7 @@ async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes
             stage.calm(&operator).await?;
             // And nothing that it asked for was refused
             let refused: Vec<_> = stage
-                .everything(&operator, routewright_e2e::audit::Mark::START)?
+                .everything(&operator, routewright_e2e::base::audit::Mark::START)?
                 .into_iter()
                 .filter(|r| r.is_denied())
                 .collect();

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::node::Service;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{Kind, Stage, both, exposed, tally};
-use routewright_e2e::{Result, Scenario, scenario, wait};
+use routewright_e2e::backend::node::Service;
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Kind, Stage, both, exposed, tally};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::ALONE;

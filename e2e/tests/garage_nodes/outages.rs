@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use routewright_e2e::s3::Key;
+use routewright_e2e::base::s3::Key;
 use routewright_e2e::{Result, scenario};
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! Two tenants ask for one alias at the same moment.
 
 use futures::future::try_join_all;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 

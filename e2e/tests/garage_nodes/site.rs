@@ -1,10 +1,10 @@
 //! Three Garage nodes, their handle and the operator.
 
 use routewright_e2e::Result;
-use routewright_e2e::cluster::Scenario;
-use routewright_e2e::garage::nodes::GarageNodes;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{Stage, looked_by};
+use routewright_e2e::install::garage::nodes::GarageNodes;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::context::Scenario;
+use routewright_e2e::scenario::stage::{Stage, looked_by};
 use serde_json::{Value, json};
 
 pub(crate) struct Site {

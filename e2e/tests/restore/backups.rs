@@ -1,9 +1,9 @@
 //! Each kind of restore, for a tenant's key with a grant and for a key with `allBuckets` that created a bucket.
 
-use routewright_e2e::garage::{Garage, GarageOptions};
-use routewright_e2e::operator::Operator;
-use routewright_e2e::s3::Key;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::base::s3::Key;
+use routewright_e2e::install::garage::{Garage, GarageOptions};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 

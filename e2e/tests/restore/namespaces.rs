@@ -1,9 +1,9 @@
 //! Namespaces that hold a GarageCluster, its token, a bucket and a key, and that the namespace controller empties.
 
-use routewright_e2e::garage::{Garage, GarageOptions};
-use routewright_e2e::operator::Operator;
+use routewright_e2e::install::garage::{Garage, GarageOptions};
+use routewright_e2e::install::operator::Operator;
 use routewright_e2e::scenario;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::scenario::stage::Stage;
 use serde_json::json;
 
 use crate::objects::*;

@@ -1,10 +1,11 @@
 //! The objects of these scenarios, and the waits for them and for Garage's answers.
 
 use k8s_openapi::ByteString;
-use routewright_e2e::garage::{ADMIN, Garage};
-use routewright_e2e::s3::Key;
-use routewright_e2e::stage::{SOON, Stage};
-use routewright_e2e::{Result, wait};
+use routewright_e2e::Result;
+use routewright_e2e::base::s3::Key;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::garage::{ADMIN, Garage};
+use routewright_e2e::scenario::stage::{SOON, Stage};
 use serde_json::{Value, json};
 
 /// One scenario runs an operator for all namespaces, which would manage the objects of the other too.

@@ -1,8 +1,9 @@
 //! cert-manager proves a name by HTTP-01 through our Ingress, which it edits in place.
 
-use routewright_e2e::stage::{Stage, restart};
-use routewright_e2e::tools::Part;
-use routewright_e2e::{Result, Scenario, contour, image, scenario};
+use routewright_e2e::install::contour;
+use routewright_e2e::scenario::stage::{Stage, restart};
+use routewright_e2e::tools::{Part, image};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::json;
 
 use crate::gateway::{gateway_as, gateway_with};

@@ -1,9 +1,10 @@
 //! The bucket's status reflects the Gateway's verdict on its route.
 
-use routewright_e2e::audit::Mark;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::Stage;
-use routewright_e2e::{Result, contour, scenario};
+use routewright_e2e::base::audit::Mark;
+use routewright_e2e::base::sh::say;
+use routewright_e2e::install::contour;
+use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
 use crate::world::{GATEWAY, World};

@@ -1,7 +1,8 @@
 //! The operator adopts a hand-written Ingress while visitors request the page.
 
-use routewright_e2e::net::Answer;
-use routewright_e2e::{contour, scenario};
+use routewright_e2e::base::net::Answer;
+use routewright_e2e::install::contour;
+use routewright_e2e::scenario;
 use serde_json::{Value, json};
 
 use crate::world::{GATEWAY, Visitor, World, by_ingress};

@@ -1,7 +1,8 @@
 //! Two buckets and one name.
 
-use routewright_e2e::sh::say;
-use routewright_e2e::{scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario;
 use serde_json::Value;
 
 use crate::world::{GATEWAY, STABLE, Visitor, World, by_ingress, by_route};

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use routewright_e2e::garage::{Garage, GarageOptions, PAGE};
-use routewright_e2e::net::Answer;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::s3::Key;
-use routewright_e2e::stage::{Stage, both};
-use routewright_e2e::{Cluster, Result, Scenario, contour, wait};
+use routewright_e2e::base::net::Answer;
+use routewright_e2e::base::s3::Key;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::contour;
+use routewright_e2e::install::garage::{Garage, GarageOptions, PAGE};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::scenario::stage::{Stage, both};
+use routewright_e2e::{Cluster, Result, Scenario};
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
 

@@ -1,9 +1,9 @@
 //! From a bucket to its page: GarageBucket, HTTPRoute, Gateway on Tyk, Tyk, Garage.
 
-use routewright_e2e::garage::{Garage, GarageOptions};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::install::garage::{Garage, GarageOptions};
 use routewright_e2e::scenario;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::Stage;
+use routewright_e2e::scenario::stage::Stage;
 use serde_json::{Value, json};
 
 use crate::world::{GATEWAY, World};

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use routewright_e2e::audit::{Mark, Request};
-use routewright_e2e::stage::CALM;
-use routewright_e2e::{Result, scenario, wait};
+use routewright_e2e::base::audit::{Mark, Request};
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario::stage::CALM;
+use routewright_e2e::{Result, scenario};
 
 use crate::world::{World, controller, entry, route};
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use routewright_e2e::stage::SOON;
-use routewright_e2e::{Error, Result, scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario::stage::SOON;
+use routewright_e2e::{Error, Result, scenario};
 
 use crate::world::{World, route};
 

@@ -1,7 +1,8 @@
 //! In any order of deletion, the operator removes its APIs from Tyk, and nothing stays Terminating.
 
-use routewright_e2e::stage::SOON;
-use routewright_e2e::{scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario;
+use routewright_e2e::scenario::stage::SOON;
 use serde_json::json;
 
 use crate::world::{GATEWAY, World, route};

@@ -1,8 +1,8 @@
 //! Checks the basis of the other scenarios: the Tyk in its Pod serves a document that the test posts directly.
 
-use routewright_e2e::tools::Part;
-use routewright_e2e::tyk::{ORG, Tyk};
-use routewright_e2e::{image, scenario};
+use routewright_e2e::install::tyk::{ORG, Tyk};
+use routewright_e2e::scenario;
+use routewright_e2e::tools::{Part, image};
 use serde_json::json;
 
 use crate::world::which;

@@ -1,7 +1,9 @@
 //! Another controller writes status on the same routes: no entry is lost, and neither controller loops.
 
-use routewright_e2e::stage::{SOON, Stage};
-use routewright_e2e::{Result, contour, scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::contour;
+use routewright_e2e::scenario::stage::{SOON, Stage};
+use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
 use crate::world::{GATEWAY, WATCHED, World, condition, controller, entry, route};

@@ -3,11 +3,12 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{SOON, Stage, looked_by};
-use routewright_e2e::tools::Part;
-use routewright_e2e::tyk::{HTTP, Setup, Tyk, Which};
-use routewright_e2e::{Cluster, Result, Scenario, image, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::tyk::{HTTP, Setup, Tyk, Which};
+use routewright_e2e::scenario::stage::{SOON, Stage, looked_by};
+use routewright_e2e::tools::{Part, image};
+use routewright_e2e::{Cluster, Result, Scenario};
 use serde_json::{Value, json};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 

@@ -15,13 +15,14 @@ mod traffic;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use routewright_e2e::operator::chart;
-use routewright_e2e::sh::say;
-use routewright_e2e::stage::{SOON, Stage};
-use routewright_e2e::tools::Part;
-use routewright_e2e::tyk::Which;
-use routewright_e2e::tyk_managed::{IMAGES, load_images};
-use routewright_e2e::{Cluster, Result, image, scenario, wait};
+use routewright_e2e::base::sh::say;
+use routewright_e2e::base::wait;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::install::tyk::Which;
+use routewright_e2e::install::tyk_managed::{IMAGES, load_images};
+use routewright_e2e::scenario::stage::{SOON, Stage};
+use routewright_e2e::tools::{Part, image};
+use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
 use release::{Release, rights};

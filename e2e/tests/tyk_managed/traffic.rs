@@ -4,9 +4,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use routewright_e2e::net::Forward;
-use routewright_e2e::stage::SOON;
-use routewright_e2e::{Cluster, Result, wait};
+use routewright_e2e::base::net::Forward;
+use routewright_e2e::base::wait;
+use routewright_e2e::scenario::stage::SOON;
+use routewright_e2e::{Cluster, Result};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use routewright_e2e::cluster::repository;
+use routewright_e2e::base::env::repository;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -1,9 +1,10 @@
 //! Leads an operator through the life of the folder `life`, and records what it stored. The operator and its CRDs are those of
 //! the checkout, unless `ROUTEWRIGHT_BINARY` names another binary and `RECORD_CRDS` a folder with its CRDs.
 
-use routewright_e2e::cluster::repository;
-use routewright_e2e::operator::{self, Operator};
-use routewright_e2e::{Result, sh, tools};
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::install::operator::{self, Operator};
+use routewright_e2e::{Result, tools};
 use serde_json::{Value, json};
 
 use crate::record::Record;

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use routewright_e2e::audit::Request;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{SOON, looked_by};
-use routewright_e2e::tyk::Which;
-use routewright_e2e::{Result, sh, wait};
+use routewright_e2e::Result;
+use routewright_e2e::base::audit::Request;
+use routewright_e2e::base::{sh, wait};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::tyk::Which;
+use routewright_e2e::scenario::stage::{SOON, looked_by};
 use serde_json::{Value, json};
 
 use crate::record::{Record, read_announced};

@@ -7,8 +7,8 @@ use std::net::Ipv4Addr;
 
 use k8s_openapi::ByteString;
 use routewright_e2e::Result;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::tyk::ORG;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::tyk::ORG;
 use serde_json::{Value, json};
 
 use crate::site::Site;

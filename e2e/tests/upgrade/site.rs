@@ -3,11 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use routewright_e2e::garage::{Garage, GarageOptions};
-use routewright_e2e::operator::Operator;
-use routewright_e2e::stage::{SOON, Stage};
-use routewright_e2e::tyk::{ORG, Setup, Tyk, Which};
-use routewright_e2e::{Cluster, Result, Scenario, wait};
+use routewright_e2e::base::wait;
+use routewright_e2e::install::garage::{Garage, GarageOptions};
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::tyk::{ORG, Setup, Tyk, Which};
+use routewright_e2e::scenario::stage::{SOON, Stage};
+use routewright_e2e::{Cluster, Result, Scenario};
 use serde_json::{Value, json};
 
 use crate::state::{self, KINDS, State, text};

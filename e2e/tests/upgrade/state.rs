@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use routewright_e2e::Result;
-use routewright_e2e::operator::Operator;
-use routewright_e2e::tyk::ORG;
+use routewright_e2e::install::operator::Operator;
+use routewright_e2e::install::tyk::ORG;
 use serde_json::{Value, json};
 
 use crate::site::{NAMESPACES, Site};

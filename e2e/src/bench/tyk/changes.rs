@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use super::installation::Installation;
 use super::measure::await_served;
 use super::objects::{create, host, name, routes, start_backend};
+use crate::base::error::{Error, Result};
+use crate::base::wait;
 use crate::bench::{LIMIT, Tail};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::tyk::{Setup, Which};
-use crate::wait;
+use crate::install::tyk::{Setup, Which};
 
 /// New routes at each size, and edits.
 const ROUNDS: u32 = 9;

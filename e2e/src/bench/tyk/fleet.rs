@@ -10,13 +10,13 @@ use serde_json::Value;
 use super::installation::Installation;
 use super::measure::burst;
 use super::objects::remove;
+use crate::base::error::{Error, Result};
+use crate::base::net::Forward;
+use crate::base::wait;
 use crate::bench::{LIMIT, Tail, memory, send_each};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::net::Forward;
-use crate::tyk::{CONTROL, NAME, Setup, Which};
-use crate::tyk_fleet::{POD_PORT, list_pods, use_marker};
-use crate::wait;
+use crate::install::tyk::{CONTROL, NAME, Setup, Which};
+use crate::install::tyk_fleet::{POD_PORT, list_pods, use_marker};
 
 /// The writes in flight, as many as the operator has.
 const PARALLEL: usize = 8;

@@ -3,12 +3,12 @@
 use serde_json::json;
 
 use super::objects::{front, namespace};
+use crate::base::error::{Error, Result};
+use crate::base::wait;
 use crate::bench::LIMIT;
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::operator::Operator;
-use crate::tyk::{Setup, Tyk, Which};
-use crate::wait;
+use crate::install::operator::Operator;
+use crate::install::tyk::{Setup, Tyk, Which};
 
 /// The blocking reloads that the operator has waited for since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, serde::Serialize)]

@@ -11,11 +11,11 @@ use serde_json::json;
 use super::installation::{Installation, Reloads, running};
 use super::objects::{Deletion, counted, create, host, name, remove, route, routes, start_backend};
 use super::raw::{RawWrites, measure_raw_writes};
+use crate::base::error::{Error, Result};
+use crate::base::sh::Process;
 use crate::bench::{LIMIT, Seen, Tail, cpu, memory};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::sh::Process;
-use crate::tyk::{Setup, Which};
+use crate::install::tyk::{Setup, Which};
 
 /// How long routes are edited.
 const EDITING: Duration = Duration::from_secs(60);

@@ -10,17 +10,15 @@ mod raw;
 mod requests;
 mod tables;
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use k8s_openapi::jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{folder, machine};
+use super::{folder, write_results};
+use crate::base::error::{Error, Result};
+use crate::base::sh::say;
 use crate::cluster::Cluster;
-use crate::error::{Error, IoContext, Result};
-use crate::sh::say;
-use crate::tyk::Which;
+use crate::install::tyk::Which;
 
 /// One benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -194,22 +192,6 @@ pub async fn run(cluster: &'static Cluster, selection: &Selection) -> Result<Pat
         write_results(&folder, "changes", json!(all), &tables::format_changes(&all))?;
     }
     Ok(folder)
-}
-
-/// Writes `tyk-NAME.json` and `tyk-NAME.md`, and prints the table.
-fn write_results(folder: &Path, name: &str, figures: Value, table: &str) -> Result<()> {
-    let date = Timestamp::now().to_string().chars().take(10).collect::<String>();
-    let machine = machine();
-    let whole = json!({"date": date, "machine": machine, "figures": figures});
-    for (ending, text) in [
-        ("json", format!("{whole:#}")),
-        ("md", format!("{date}, {machine}\n\n{table}")),
-    ] {
-        let path = folder.join(format!("tyk-{name}.{ending}"));
-        fs::write(&path, text).at("write", &path)?;
-    }
-    table.lines().for_each(say);
-    Ok(())
 }
 
 #[cfg(test)]

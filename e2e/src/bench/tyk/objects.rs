@@ -6,12 +6,12 @@ use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::base::error::{Error, Result};
+use crate::base::wait;
 use crate::bench::{LIMIT, PREPARING, kind, object, send_each};
 use crate::cluster::Cluster;
-use crate::error::{Error, Result};
-use crate::tools::Part;
-use crate::tyk::HTTP;
-use crate::{image, wait};
+use crate::install::tyk::HTTP;
+use crate::tools::{Part, image};
 
 const GATEWAY: &str = "front";
 

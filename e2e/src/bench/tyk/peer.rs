@@ -7,12 +7,12 @@ use serde_json::json;
 
 use super::measure::{Burst, burst};
 use super::objects::{front, namespace, remove};
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::sh::{self, Process, say};
+use crate::base::wait::{self, blocking};
 use crate::bench::{LIMIT, Tail};
-use crate::cluster::{Cluster, blocking};
-use crate::error::{Error, IoContext, Result};
-use crate::sh::{self, Process, say};
-use crate::tools::Part;
-use crate::{image, wait};
+use crate::cluster::Cluster;
+use crate::tools::{Part, image};
 
 const PEER_CLASS: &str = "bench-envoy";
 const PEER_CONTROLLER: &str = "gateway.envoyproxy.io/gatewayclass-controller";

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::objects::{create, name, routes};
+use crate::base::error::Result;
 use crate::bench::{PREPARING, send_each};
-use crate::error::Result;
 
 /// The time that the API server needs for the user's and the operator's writes.
 #[derive(Debug, Clone, Copy, Default, Serialize)]

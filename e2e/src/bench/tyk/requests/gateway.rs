@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::error::{Error, IoContext, Result};
-use crate::tools::PATIENCE;
-use crate::{net, sh, times};
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::wait::PATIENCE;
+use crate::base::{net, sh, times};
 
 const SECRET: &str = "secret-of-the-benchmark";
 

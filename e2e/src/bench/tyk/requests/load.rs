@@ -11,9 +11,9 @@ use serde::Serialize;
 
 use super::gateway::Gateway;
 use super::rows::{Row, name_host};
-use crate::error::{Error, IoContext, Result};
-use crate::tools::PATIENCE;
-use crate::{net, sh};
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::wait::PATIENCE;
+use crate::base::{net, sh};
 
 /// Sends to each host in turn, and prints the totals in one line. Its arguments are the path, a header line and the hosts' number.
 const SCRIPT: &str = r#"

@@ -12,11 +12,11 @@ use serde_json::json;
 use self::gateway::Gateway;
 use self::load::{Backend, Sample};
 use self::rows::{Row, Setup};
+use crate::base::error::{Error, Result};
+use crate::base::sh::{self, say};
 use crate::bench::folder;
-use crate::error::{Error, Result};
-use crate::operator;
-use crate::sh::{self, say};
-use crate::tyk::Which;
+use crate::install::operator;
+use crate::install::tyk::Which;
 
 /// Seconds of load for each row, and again for its baseline.
 const SECONDS: &str = "BENCH_SECONDS";
@@ -69,7 +69,7 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
                 });
             }
         }
-        super::write_results(&folder, "requests", json!(all), &format_table(&all))?;
+        crate::bench::write_results(&folder, "requests", json!(all), &format_table(&all))?;
     }
     Ok(folder)
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::error::{Error, Result};
-use crate::sh;
+use crate::base::error::{Error, Result};
+use crate::base::sh;
 
 /// The number of the backend of every rule without conditions.
 const STABLE: usize = 0;

@@ -1,0 +1,747 @@
+//! The cluster that scenarios run on, whichever kind it is: clients, namespaces, images, requests, evidence.
+//! The software installed on it belongs to `operator`, `garage` and `contour`.
+
+use std::fs;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use futures::FutureExt as _;
+use futures::TryStreamExt as _;
+use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
+use k8s_openapi::api::core::v1::{Namespace as NamespaceObject, Service, ServiceAccount};
+use kube::Client;
+use kube::api::{Api, ObjectMeta, PostParams};
+use kube::runtime::WatchStreamExt as _;
+
+use crate::backend::addresses::{config, hand_out_addresses};
+use crate::backend::control_plane::ControlPlane;
+use crate::backend::external::{self, Relay};
+use crate::backend::kind::Kind;
+use crate::backend::node::{Node, Options, addr, kubeconfig};
+use crate::base::audit::AuditLog;
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::net::{Answer, Forward, build_head, request, request_here};
+use crate::base::sh::{self};
+use crate::base::wait::{self, PATIENCE, blocking};
+use crate::cluster::outage::{ApiProxy, ApiServer};
+use crate::tools::prebuilt::{self, Prebuilt};
+use crate::tools::{Part, Tools, image};
+
+/// The label of the namespace `kube-system` by which the owner of an external cluster permits the deletion of CRDs.
+pub const DISPOSABLE: &str = "routewright.test/disposable";
+/// The label of every namespace that [`Cluster::namespace`] creates.
+pub(crate) const RUN_LABEL: &str = "routewright.test/run";
+
+/// A cluster.
+#[derive(Debug)]
+pub struct Cluster {
+    pub(super) backend: Backend,
+    tools: Tools,
+    kubeconfig: PathBuf,
+    kubectl: OnceLock<PathBuf>,
+    helm: OnceLock<PathBuf>,
+    courier: tokio::sync::OnceCell<String>,
+    idle_relays: Mutex<Vec<Relay>>,
+    loaded: Mutex<Vec<PathBuf>>,
+    once: tokio::sync::Mutex<Vec<String>>,
+    scratch: PathBuf,
+    api_proxy: OnceLock<ApiProxy>,
+}
+
+#[derive(Debug)]
+pub(super) enum Backend {
+    /// The order matters: the port closes before the node goes.
+    Node {
+        _forward: Forward,
+        node: Arc<Node>,
+    },
+    /// The process deletes the cluster when its input closes, however this one ends.
+    Kind {
+        kind: Kind,
+        audit: AuditLog,
+        reaper: Mutex<Option<(ChildStdin, Child)>>,
+    },
+    Existing {
+        audit: Option<AuditLog>,
+    },
+    Prebuilt {
+        plane: ControlPlane,
+        audit: AuditLog,
+    },
+}
+
+static SHARED: tokio::sync::OnceCell<Cluster> = tokio::sync::OnceCell::const_new();
+
+impl Cluster {
+    /// The one cluster of this process; started by the first who asks. `E2E_KUBECONFIG` names an existing one;
+    /// `E2E_CLUSTER` is `node` (the default) or `kind`.
+    ///
+    /// # Errors
+    /// [`Error::Missing`] when this machine cannot; else what failed.
+    pub async fn shared() -> Result<&'static Cluster> {
+        SHARED
+            .get_or_try_init(|| async {
+                let started = tokio::task::spawn_blocking(Self::start);
+                started
+                    .await
+                    .map_err(|e| Error::other(format!("starting the cluster: {e}")))?
+            })
+            .await
+    }
+
+    fn start() -> Result<Self> {
+        let var = |name| std::env::var(name).ok().filter(|v: &String| !v.is_empty());
+        if let Some(version) = var(prebuilt::VERSION_VARIABLE) {
+            return Self::prebuilt(&version);
+        }
+        match (var("E2E_KUBECONFIG"), var("E2E_CLUSTER").as_deref()) {
+            (Some(file), _) => Self::existing(Path::new(&file)),
+            (None, None | Some("node")) => Self::node(&Options::default()),
+            (None, Some("kind")) => Self::kind(),
+            (None, Some(other)) => Err(Error::Missing(format!(
+                "E2E_CLUSTER={other} is unknown; it is node or kind"
+            ))),
+        }
+    }
+
+    /// A node of one's own, for tests that disturb or count everything. It ends with the value or the process.
+    ///
+    /// # Errors
+    /// As [`Node::up`].
+    pub fn node(options: &Options) -> Result<Self> {
+        let tools = Tools::open()?;
+        let node = Arc::new(Node::up(&tools, options)?);
+        Self::on(tools, node)
+    }
+
+    /// Starts a node whose Services of type `LoadBalancer` never get an address, as on `kind`.
+    ///
+    /// # Errors
+    /// As [`Node::up`].
+    pub fn node_without_load_balancer(options: &Options) -> Result<Self> {
+        let tools = Tools::open()?;
+        let node = Arc::new(Node::up(&tools, options)?);
+        Self::connect(tools, node)
+    }
+
+    /// A node that runs already, e.g. by `e2e up`.
+    ///
+    /// # Errors
+    /// When no node has that name.
+    pub fn attach(name: &str) -> Result<Self> {
+        Self::on(Tools::open()?, Arc::new(Node::attach(name)?))
+    }
+
+    fn on(tools: Tools, node: Arc<Node>) -> Result<Self> {
+        let cluster = Self::connect(tools, Arc::clone(&node))?;
+        if !node.kept() {
+            hand_out_addresses(cluster.kubeconfig.clone(), move || node.alive());
+        }
+        Ok(cluster)
+    }
+
+    fn connect(tools: Tools, node: Arc<Node>) -> Result<Self> {
+        let (forward, kubeconfig) = node.forward_api(&format!("{}.kubeconfig", std::process::id()))?;
+        let scratch = node.state().join("scratch");
+        let backend = Backend::Node {
+            _forward: forward,
+            node,
+        };
+        Self::new(backend, tools, kubeconfig, scratch)
+    }
+
+    fn kind() -> Result<Self> {
+        let name = format!("rw-{}", std::process::id());
+        let scratch = std::env::temp_dir().join(format!("routewright-{name}"));
+        fs::create_dir_all(&scratch).at("create", &scratch)?;
+        let kind = Kind::new(&name, &scratch);
+        let delete = kind.delete_command();
+        let mut c = sh::command("sh", ["-c", r#"read -r _; "$@" >/dev/null 2>&1; rm -rf "$0""#]);
+        c.arg(&scratch).arg(delete.get_program()).args(delete.get_args());
+        let mut child = c
+            .stdin(Stdio::piped())
+            .spawn()
+            .at("start", "the keeper of the kind cluster")?;
+        let reaper = child.stdin.take().map(|pipe| (pipe, child));
+        let backend = Backend::Kind {
+            kind: kind.clone(),
+            audit: AuditLog::new(kind.audit_log()),
+            reaper: Mutex::new(reaper),
+        };
+        kind.create()?;
+        let cluster = Self::new(backend, Tools::open()?, kind.kubeconfig(), scratch)?;
+        hand_out_addresses(cluster.kubeconfig.clone(), || true);
+        Ok(cluster)
+    }
+
+    fn prebuilt(version: &str) -> Result<Self> {
+        let kubernetes = prebuilt::find_kubernetes(version)?;
+        let plane = ControlPlane::start(&Prebuilt::open()?, kubernetes, &crate::tools::programs::binary()?)?;
+        let (kubeconfig, scratch) = (plane.kubeconfig.clone(), plane.processes.folder().to_owned());
+        let audit = plane.open_audit_log();
+        Self::new(
+            Backend::Prebuilt { plane, audit },
+            Tools::open()?,
+            kubeconfig,
+            scratch,
+        )
+    }
+
+    fn existing(kubeconfig: &Path) -> Result<Self> {
+        let kubeconfig = kubeconfig.canonicalize().at("find", kubeconfig)?;
+        let scratch = std::env::temp_dir().join(format!("routewright-e2e-{}", std::process::id()));
+        let audit = external::open_audit_log()?;
+        Self::new(Backend::Existing { audit }, Tools::open()?, kubeconfig, scratch)
+    }
+
+    fn new(backend: Backend, tools: Tools, kubeconfig: PathBuf, scratch: PathBuf) -> Result<Self> {
+        fs::create_dir_all(&scratch).at("create", &scratch)?;
+        Ok(Self {
+            backend,
+            tools,
+            kubeconfig,
+            kubectl: OnceLock::new(),
+            helm: OnceLock::new(),
+            courier: tokio::sync::OnceCell::new(),
+            idle_relays: Mutex::default(),
+            loaded: Mutex::default(),
+            once: tokio::sync::Mutex::default(),
+            scratch,
+            api_proxy: OnceLock::new(),
+        })
+    }
+
+    /// The cache of built programs.
+    pub fn tools(&self) -> &Tools {
+        &self.tools
+    }
+
+    /// A kubeconfig with all rights, for use outside.
+    pub fn kubeconfig(&self) -> &Path {
+        &self.kubeconfig
+    }
+
+    /// A folder for files of this run; removed with the cluster.
+    pub fn scratch(&self) -> &Path {
+        &self.scratch
+    }
+
+    /// Returns the node, if the harness runs the cluster itself.
+    ///
+    /// # Errors
+    /// [`Error::Missing`] on other clusters.
+    pub fn own_node(&self) -> Result<&Arc<Node>> {
+        match &self.backend {
+            Backend::Node { node, .. } => Ok(node),
+            _ => Err(Error::Missing(
+                "the harness's own node; a scenario that needs it belongs in LEFT_OUT of e2e/src/catalog.rs"
+                    .to_owned(),
+            )),
+        }
+    }
+
+    /// Returns the control plane of a cluster that has nothing else.
+    pub fn control_plane(&self) -> Option<&ControlPlane> {
+        match &self.backend {
+            Backend::Prebuilt { plane, .. } => Some(plane),
+            _ => None,
+        }
+    }
+
+    /// Whether the cluster was there before this process, and outlives it.
+    pub(crate) fn is_existing(&self) -> bool {
+        matches!(self.backend, Backend::Existing { .. })
+    }
+
+    pub(crate) fn is_disposable(&self) -> Result<bool> {
+        if !self.is_existing() {
+            return Ok(true);
+        }
+        let selector = format!("{DISPOSABLE}=true,kubernetes.io/metadata.name=kube-system");
+        let found = self.kubectl(["get", "namespace", "-l", &selector, "-o", "name"])?;
+        Ok(!found.trim().is_empty())
+    }
+
+    /// Guards a scenario that deletes or changes CRDs, or uses namespaces with fixed names.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] on an existing cluster without the label [`DISPOSABLE`].
+    pub fn require_disposable(&self) -> Result<()> {
+        let need = "permission to delete CRDs (the label routewright.test/disposable=true on the namespace kube-system)";
+        self.is_disposable()?
+            .then_some(())
+            .ok_or(Error::Unavailable(need))
+    }
+
+    /// Returns the controls for an outage of the API server. They affect operator processes that start after this call.
+    ///
+    /// # Errors
+    /// When the kubeconfig names no server.
+    pub fn control_api_server(&self) -> Result<ApiServer<'_>> {
+        if let Backend::Node { node, .. } = &self.backend {
+            return Ok(ApiServer::Process(node));
+        }
+        if let Some(proxy) = self.api_proxy.get() {
+            return Ok(ApiServer::Proxied(proxy));
+        }
+        let server = self.kubectl([
+            "config",
+            "view",
+            "--minify",
+            "-o",
+            "jsonpath={.clusters[0].cluster.server}",
+        ])?;
+        let proxy = ApiProxy::open(&server)?;
+        Ok(ApiServer::Proxied(self.api_proxy.get_or_init(|| proxy)))
+    }
+
+    /// Prepares a Bash script that has `kubectl` with all rights. It runs inside the harness's node, else on this machine.
+    ///
+    /// # Errors
+    /// When kubectl cannot be built.
+    pub fn shell_command(&self, script: &str) -> Result<Command> {
+        let options = ["-euo", "pipefail", "-c", script];
+        if let Backend::Node { node, .. } = &self.backend {
+            return Ok(node.command(["bash"].into_iter().chain(options)));
+        }
+        let kubectl = self.kubectl_command([""; 0])?;
+        let folder = Path::new(kubectl.get_program())
+            .parent()
+            .unwrap_or(Path::new("/"));
+        let path = format!(
+            "{}:{}",
+            folder.display(),
+            std::env::var("PATH").unwrap_or_default()
+        );
+        let mut shell = sh::command("bash", options);
+        shell
+            .envs(
+                kubectl
+                    .get_envs()
+                    .filter_map(|(name, value)| Some((name, value?))),
+            )
+            .env("PATH", path);
+        Ok(shell)
+    }
+
+    /// The audit log.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] on an external cluster without `E2E_AUDIT_LOG`.
+    pub fn audit(&self) -> Result<AuditLog> {
+        match &self.backend {
+            Backend::Node { node, .. } => Ok(node.audit()),
+            Backend::Kind { audit, .. } | Backend::Prebuilt { audit, .. } => Ok(audit.clone()),
+            Backend::Existing { audit } => audit
+                .clone()
+                .ok_or(Error::Unavailable("the audit log (E2E_AUDIT_LOG)")),
+        }
+    }
+
+    /// A client with all rights. A new one each time: a client belongs to the runtime that made it.
+    ///
+    /// # Errors
+    /// When the kubeconfig cannot be used.
+    pub async fn client(&self) -> Result<Client> {
+        Ok(Client::try_from(config(&self.kubeconfig).await?)?)
+    }
+
+    /// A token of a service account, for an hour.
+    ///
+    /// # Errors
+    /// When the API server refuses.
+    pub async fn token(&self, namespace: &str, account: &str) -> Result<String> {
+        let api: Api<ServiceAccount> = Api::namespaced(self.client().await?, namespace);
+        let spec = TokenRequestSpec {
+            expiration_seconds: Some(3600),
+            ..TokenRequestSpec::default()
+        };
+        let ask = TokenRequest {
+            spec: Some(spec),
+            ..TokenRequest::default()
+        };
+        let answer = api
+            .create_token_request(account, &PostParams::default(), &ask)
+            .await?;
+        answer
+            .status
+            .and_then(|s| s.token)
+            .ok_or_else(|| Error::other("token request without a token"))
+    }
+
+    /// A client with the rights of a service account.
+    ///
+    /// # Errors
+    /// When there is no such account.
+    pub async fn client_as(&self, namespace: &str, account: &str) -> Result<Client> {
+        let token = self.token(namespace, account).await?;
+        let mut config = config(&self.kubeconfig).await?;
+        config.auth_info = kube::config::AuthInfo {
+            token: Some(token.into()),
+            ..Default::default()
+        };
+        Ok(Client::try_from(config)?)
+    }
+
+    /// A kubeconfig file with the rights of a service account, for use inside the node. On an external cluster, the file
+    /// is for use on this machine.
+    ///
+    /// # Errors
+    /// When the account does not exist.
+    pub async fn kubeconfig_as(&self, namespace: &str, account: &str) -> Result<PathBuf> {
+        use std::os::unix::fs::OpenOptionsExt as _;
+        let token = self.token(namespace, account).await?;
+        let text = match &self.backend {
+            Backend::Node { node, .. } => kubeconfig(&addr::api(), &node.state().join("pki/ca.crt"), &token),
+            _ => {
+                let admin = self.kubectl(["config", "view", "--minify", "--flatten", "-o", "json"])?;
+                let text = external::replace_credentials(&admin, &token)?;
+                match self.api_proxy.get() {
+                    Some(proxy) => proxy.redirect(&text)?,
+                    None => text,
+                }
+            }
+        };
+        let file = self.scratch.join(format!("{namespace}-{account}.kubeconfig"));
+        let mut options = fs::File::options();
+        let opened = options
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&file);
+        std::io::Write::write_all(&mut opened.at("create", &file)?, text.as_bytes()).at("write", &file)?;
+        Ok(file)
+    }
+
+    /// A new namespace whose name begins with `prefix`; deleted when dropped.
+    ///
+    /// # Errors
+    /// When the API server refuses.
+    pub async fn namespace(&self, prefix: &str) -> Result<Namespace<'_>> {
+        let api: Api<NamespaceObject> = Api::all(self.client().await?);
+        let labels = [(RUN_LABEL.to_owned(), std::process::id().to_string())];
+        let metadata = ObjectMeta {
+            generate_name: Some(format!("{prefix}-")),
+            labels: Some(labels.into()),
+            ..ObjectMeta::default()
+        };
+        let made = api
+            .create(
+                &PostParams::default(),
+                &NamespaceObject {
+                    metadata,
+                    ..NamespaceObject::default()
+                },
+            )
+            .await?;
+        Ok(Namespace {
+            cluster: self,
+            name: made.metadata.name.unwrap_or_default(),
+        })
+    }
+
+    /// `kubectl` with all rights, prepared.
+    ///
+    /// # Errors
+    /// When it cannot be built.
+    pub fn kubectl_command<S: AsRef<std::ffi::OsStr>>(
+        &self,
+        args: impl IntoIterator<Item = S>,
+    ) -> Result<Command> {
+        let program = cached(&self.kubectl, || self.tools.program(Part::Kubernetes, "kubectl"))?;
+        let mut c = sh::command(program, args);
+        c.env("KUBECONFIG", &self.kubeconfig)
+            .env("KUBECACHEDIR", self.scratch.join("kubecache"));
+        Ok(c)
+    }
+
+    /// Runs `kubectl` with all rights.
+    ///
+    /// # Errors
+    /// When it fails.
+    pub fn kubectl<S: AsRef<std::ffi::OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Result<String> {
+        sh::run(self.kubectl_command(args)?)
+    }
+
+    /// `kubectl apply --server-side` of YAML text.
+    ///
+    /// # Errors
+    /// When it fails.
+    pub fn apply(&self, yaml: &str) -> Result<String> {
+        let args = ["apply", "--server-side", "--force-conflicts", "-f", "-"];
+        sh::run_with_input(self.kubectl_command(args)?, yaml)
+    }
+
+    /// `helm` with all rights, prepared.
+    ///
+    /// # Errors
+    /// When it cannot be built.
+    pub fn helm_command<S: AsRef<std::ffi::OsStr>>(
+        &self,
+        args: impl IntoIterator<Item = S>,
+    ) -> Result<Command> {
+        let program = cached(&self.helm, || self.tools.program(Part::Helm, "helm"))?;
+        let mut c = sh::command(program, args);
+        let home = |name| self.scratch.join("helm").join(name);
+        c.env("KUBECONFIG", &self.kubeconfig)
+            .env("HELM_CACHE_HOME", home("cache"))
+            .env("HELM_CONFIG_HOME", home("config"))
+            .env("HELM_DATA_HOME", home("data"));
+        Ok(c)
+    }
+
+    /// Runs `helm` with all rights.
+    ///
+    /// # Errors
+    /// When it fails.
+    pub fn helm<S: AsRef<std::ffi::OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Result<String> {
+        sh::run(self.helm_command(args)?)
+    }
+
+    /// Loads an image archive, once per file name and size.
+    ///
+    /// # Errors
+    /// When the cluster refuses it.
+    pub fn load(&self, archive: &Path) -> Result<()> {
+        let archive = archive.canonicalize().at("find", archive)?;
+        let mut loaded = self
+            .loaded
+            .lock()
+            .map_err(|_| Error::other("an earlier load panicked"))?;
+        if loaded.contains(&archive) {
+            return Ok(());
+        }
+        match &self.backend {
+            Backend::Node { node, .. } => node.import(std::slice::from_ref(&archive))?,
+            Backend::Kind { kind, .. } => kind.load(&archive)?,
+            Backend::Existing { .. } => external::load_image(&archive)?,
+            Backend::Prebuilt { .. } => return Err(Error::Unavailable("a cluster that runs Pods")),
+        }
+        loaded.push(archive);
+        Ok(())
+    }
+
+    /// Makes the image of a part and loads it.
+    ///
+    /// # Errors
+    /// As [`image::of_part`] and [`Self::load`].
+    pub async fn load_part(&'static self, part: Part) -> Result<()> {
+        blocking(move || self.load(&image::of_part(&self.tools, part)?)).await
+    }
+
+    /// Runs `work` unless something under this name has been done on this cluster; others wait for it.
+    ///
+    /// # Errors
+    /// The error of `work`; the next caller tries again.
+    pub async fn once<F: Future<Output = Result<()>>>(&self, name: &str, work: F) -> Result<()> {
+        let mut done = self.once.lock().await;
+        if done.iter().any(|d| d == name) {
+            return Ok(());
+        }
+        work.await?;
+        done.push(name.to_owned());
+        Ok(())
+    }
+
+    /// Waits until a workload's rollout is complete.
+    ///
+    /// # Errors
+    /// When it is not, in time; with what its Pods say.
+    pub async fn rollout(&'static self, namespace: &str, workload: &str) -> Result<()> {
+        let (namespace, workload) = (namespace.to_owned(), workload.to_owned());
+        blocking(move || {
+            let args = ["-n", &namespace, "rollout", "status", &workload, "--timeout=300s"];
+            self.kubectl(args).map(|_| ()).map_err(|e| {
+                let pods = self
+                    .kubectl(["-n", &namespace, "get", "pods", "-o", "wide"])
+                    .unwrap_or_default();
+                let events = self
+                    .kubectl(["-n", &namespace, "get", "events"])
+                    .unwrap_or_default();
+                Error::other(format!("{e}\n{pods}\n{}", sh::tail(&events, 10)))
+            })
+        })
+        .await
+    }
+
+    /// A plain HTTP GET from inside the cluster, with a Host header of one's own.
+    ///
+    /// # Errors
+    /// When nothing answers at the address.
+    pub async fn fetch(&'static self, host: &str, ip: IpAddr, port: u16, path: &str) -> Result<Answer> {
+        let (host, path) = (host.to_owned(), path.to_owned());
+        self.request(ip, port, "GET", &path, &[("Host".to_owned(), host)], Vec::new())
+            .await
+    }
+
+    /// Sends an HTTP request from inside the cluster. On an external cluster, a loopback address means this machine.
+    ///
+    /// # Errors
+    /// When nothing answers at the address.
+    pub async fn request(
+        &'static self,
+        ip: IpAddr,
+        port: u16,
+        method: &str,
+        path: &str,
+        headers: &[(String, String)],
+        body: Vec<u8>,
+    ) -> Result<Answer> {
+        let (method, path, headers) = (method.to_owned(), path.to_owned(), headers.to_vec());
+        if let Backend::Node { node, .. } = &self.backend {
+            return blocking(move || {
+                let headers: Vec<(&str, &str)> =
+                    headers.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+                request(&node.netns()?, (ip, port), &method, &path, &headers, &body)
+            })
+            .await;
+        }
+        let to = SocketAddr::new(ip, port);
+        let courier = if ip.is_loopback() {
+            None
+        } else {
+            Some(self.courier().await?)
+        };
+        blocking(move || {
+            let headers: Vec<(&str, &str)> = headers.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
+            let Some(courier) = courier else {
+                return request_here(to, &method, &path, &headers, &body);
+            };
+            let relays = || self.idle_relays.lock().unwrap_or_else(PoisonError::into_inner);
+            let args = ["-n", courier, "exec", "-i", "courier", "--", "/app", "relay"];
+            let idle = relays().pop();
+            let start = || Relay::start(self.kubectl_command(args)?, &self.scratch.join("relay.log"));
+            let mut relay = idle.map_or_else(start, Ok)?;
+            let head = build_head(&method, &path, &headers, body.len());
+            let answer = relay.exchange(to, &[head.as_bytes(), &body].concat())?;
+            relays().push(relay);
+            Answer::parse(&answer?)
+        })
+        .await
+    }
+
+    /// A Pod that carries requests where the network of the cluster cannot be entered.
+    async fn courier(&'static self) -> Result<&'static str> {
+        let namespace = self
+            .courier
+            .get_or_try_init(|| async {
+                self.load_part(Part::TestApp).await?;
+                // One Pod serves all test programs, because none of them knows that it is the last.
+                let name = "routewright-courier".to_owned();
+                self.apply(&format!(
+                    "{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}}}}}\n---\n\
+                     {{apiVersion: v1, kind: Pod, metadata: {{name: courier, namespace: {name}}}, \
+                     spec: {{containers: [{{name: app, image: \"{}\"}}]}}}}\n",
+                    image::TESTAPP
+                ))?;
+                self.kubectl([
+                    "-n",
+                    &name,
+                    "wait",
+                    "--for=condition=Ready",
+                    "pod/courier",
+                    "--timeout=300s",
+                ])?;
+                Ok::<_, Error>(name)
+            })
+            .await?;
+        Ok(namespace)
+    }
+
+    /// The first address of a LoadBalancer Service.
+    ///
+    /// # Errors
+    /// When it gets none in time.
+    pub async fn address(&self, namespace: &str, service: &str) -> Result<IpAddr> {
+        let api: Api<Service> = Api::namespaced(self.client().await?, namespace);
+        wait::eventually(
+            &format!("address of Service {namespace}/{service}"),
+            PATIENCE,
+            || async {
+                let found = api.get(service).await.map_err(|e| e.to_string())?;
+                let ip = found.status.and_then(|s| s.load_balancer).and_then(|l| l.ingress);
+                let ip = ip.and_then(|i| i.into_iter().next()).and_then(|i| i.ip);
+                ip.and_then(|ip| ip.parse().ok())
+                    .ok_or_else(|| "no address".to_owned())
+            },
+        )
+        .await
+    }
+
+    /// The cluster IP of a Service.
+    ///
+    /// # Errors
+    /// When there is no such Service, or it is headless.
+    pub async fn cluster_ip(&self, namespace: &str, service: &str) -> Result<IpAddr> {
+        let found = Api::<Service>::namespaced(self.client().await?, namespace)
+            .get(service)
+            .await?;
+        let ip = found
+            .spec
+            .and_then(|s| s.cluster_ip)
+            .and_then(|ip| ip.parse().ok());
+        ip.ok_or_else(|| Error::other(format!("Service {namespace}/{service} has no cluster IP")))
+    }
+
+    /// Ends it, as far as it is ours.
+    ///
+    /// # Errors
+    /// When something stays.
+    pub fn down(&self) -> Result<()> {
+        match &self.backend {
+            Backend::Node { node, .. } => node.down(),
+            Backend::Kind { reaper, .. } => {
+                if let Some((pipe, mut child)) = reaper.lock().map(|mut r| r.take()).unwrap_or_default() {
+                    drop(pipe);
+                    let _ = child.wait();
+                }
+                Ok(())
+            }
+            Backend::Existing { .. } | Backend::Prebuilt { .. } => Ok(()),
+        }
+    }
+}
+
+fn cached(cell: &OnceLock<PathBuf>, make: impl FnOnce() -> Result<PathBuf>) -> Result<PathBuf> {
+    if let Some(path) = cell.get() {
+        return Ok(path.clone());
+    }
+    let path = make()?;
+    Ok(cell.get_or_init(|| path).clone())
+}
+
+/// A namespace of one test.
+#[derive(Debug)]
+pub struct Namespace<'c> {
+    cluster: &'c Cluster,
+    name: String,
+}
+
+impl Namespace<'_> {
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+impl std::fmt::Display for Namespace<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl Drop for Namespace<'_> {
+    fn drop(&mut self) {
+        let args = [
+            "delete",
+            "namespace",
+            &self.name,
+            "--wait=false",
+            "--ignore-not-found",
+        ];
+        let _ = self.cluster.kubectl(args);
+    }
+}

@@ -1,0 +1,82 @@
+//! Traefik and Garage beside a control plane, for the demo of a website.
+
+use std::path::Path;
+use std::time::Instant;
+
+use serde_json::json;
+
+use crate::backend::control_plane::{ControlPlane, build_namespace, build_service};
+use crate::base::error::Result;
+use crate::demo::site::{Site, Venue};
+use crate::demo::website::{Entrances, NAMESPACE, ROOT_DOMAIN};
+use crate::demo::{self, note, seconds, step};
+use crate::install::garage::{Garage, WEB};
+use crate::install::traefik::{self, NAME};
+use crate::tools::prebuilt::{GARAGE, Prebuilt};
+
+async fn start_garage(plane: &ControlPlane, program: &Path) -> Result<Garage> {
+    let processes = &plane.processes;
+    let take = || processes.take_address().map(|address| address.port());
+    let ports = [take()?, take()?, take()?, take()?];
+    let (garage, command) = Garage::prepare(program, processes.folder(), ROOT_DOMAIN, ports)?;
+    processes.start("garage", &command)?;
+    garage.assign_only_node().await?;
+    let range = json!({"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "metadata": {"name": "loopback"},
+        "spec": {"cidrs": ["127.0.0.0/30"]}});
+    let token = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": NAMESPACE, "name": "garage-admin-token"},
+        "stringData": {"token": garage.token()}});
+    plane.apply_all(&[build_namespace(NAMESPACE), range, token])?;
+    let spec =
+        json!({"clusterIP": "127.0.0.1", "ports": [{"name": "web", "port": garage.address(WEB).port()}]});
+    let service = [build_service(NAMESPACE, "garage", &spec)];
+    processes.wait_for("Garage's Service", || plane.apply_all(&service))?;
+    Ok(garage)
+}
+
+/// Shows the demo from its third step on. Returns the URL of the page.
+pub(crate) async fn show(
+    plane: &ControlPlane,
+    prebuilt: &Prebuilt,
+    operator: &Path,
+    keep: bool,
+) -> Result<String> {
+    step(
+        3,
+        "Traefik",
+        "A gateway: it serves Ingresses of class \"traefik\" and routes of Gateway \"traefik\", on one port.",
+    );
+    let begun = Instant::now();
+    let address = traefik::start(plane)?;
+    note(format!("answers on {address} after {}", seconds(begun)));
+
+    step(4, "Garage", "The object store that holds the page.");
+    let begun = Instant::now();
+    let garage = start_garage(plane, &prebuilt.program(GARAGE, "garage")?).await?;
+    note(format!("healthy after {}", seconds(begun)));
+
+    let flags = [
+        "--enable-garage-buckets",
+        "--enable-garage-keys",
+        "--enable-ingress",
+        "--enable-gateway-api",
+    ];
+    step(
+        5,
+        "Routewright",
+        &format!("$ routewright run {}", flags.join(" ")),
+    );
+    let begun = Instant::now();
+    plane.start_operator(operator, &flags)?;
+    note(format!("ready after {}", seconds(begun)));
+
+    let site = Site {
+        venue: Venue::Local(plane),
+        address,
+    };
+    let entrances = Entrances {
+        class: NAME,
+        parent: json!({"name": NAME, "namespace": NAME}),
+    };
+    demo::website::story(&site, &garage, &entrances, keep).await?;
+    Ok(format!("http://{}:{}/", demo::website::HOST, address.port()))
+}

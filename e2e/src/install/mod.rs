@@ -1,0 +1,10 @@
+//! The software that scenarios put on a cluster.
+
+pub mod contour;
+pub mod garage;
+pub mod operator;
+pub mod traefik;
+pub mod tyk;
+pub(crate) mod tyk_chart;
+pub mod tyk_fleet;
+pub mod tyk_managed;

@@ -1,0 +1,56 @@
+//! Traefik beside a control plane, as its ingress controller and its Gateway.
+
+use std::net::SocketAddr;
+
+use serde_json::json;
+
+use crate::backend::control_plane::ControlPlane;
+use crate::base::error::Result;
+use crate::base::sh;
+use crate::tools::prebuilt::{Prebuilt, TRAEFIK};
+
+/// The name of the classes, the Gateway, its Service and their namespace.
+pub const NAME: &str = "traefik";
+
+/// Starts Traefik, and returns its address once its Gateway is programmed.
+///
+/// # Errors
+/// When it cannot be fetched, ends, or does not get ready.
+pub fn start(plane: &ControlPlane) -> Result<SocketAddr> {
+    let program = Prebuilt::open()?.program(TRAEFIK, "traefik")?;
+    let address = plane.processes.take_address()?;
+    plane.publish(NAME, NAME, address)?;
+    let api = "gateway.networking.k8s.io/v1";
+    let listener = json!({"name": "web", "protocol": "HTTP", "port": address.port(), "allowedRoutes": {"namespaces": {"from": "All"}}});
+    plane.apply_all(&[
+        json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": NAME},
+            "spec": {"controller": "traefik.io/ingress-controller"}}),
+        json!({"apiVersion": api, "kind": "GatewayClass", "metadata": {"name": NAME},
+            "spec": {"controllerName": "traefik.io/gateway-controller"}}),
+        json!({"apiVersion": api, "kind": "Gateway", "metadata": {"namespace": NAME, "name": NAME},
+            "spec": {"gatewayClassName": NAME, "listeners": [listener]}}),
+    ])?;
+    // The API server refuses an endpoint on loopback, so Traefik must connect to the cluster IP of a Service.
+    let config = json!({
+        "global": {"checkNewVersion": false, "sendAnonymousUsage": false},
+        "entryPoints": {"web": {"address": address}},
+        "providers": {
+            "providersThrottleDuration": "100ms",
+            "kubernetesIngress": {"nativeLBByDefault": true, "ingressEndpoint": {"publishedService": format!("{NAME}/{NAME}")}},
+            "kubernetesGateway": {"nativeLBByDefault": true, "statusAddress": {"ip": address.ip()}},
+        },
+    });
+    plane.processes.write("traefik.yaml", &config.to_string())?;
+    plane.start_client(NAME, sh::command(program, ["--configFile", "traefik.yaml"]))?;
+    let is_programmed = [
+        "-n",
+        NAME,
+        "wait",
+        "gateway",
+        NAME,
+        "--for=condition=Programmed",
+        "--timeout=2s",
+    ];
+    plane.wait_for("Traefik's Gateway", &is_programmed)?;
+    Ok(address)
+}

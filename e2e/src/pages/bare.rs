@@ -1,0 +1,194 @@
+//! A node that stands in for a new `kind` cluster: no CRDs, no controllers and no load balancer.
+//!
+//! The node reaches no network, so this module preloads the images that the quick starts name and replaces their
+//! downloads with local copies. It must create no Kubernetes object: the pages do that.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use super::steps::{FinishedStep, Step};
+use crate::backend::node::Options;
+use crate::base::env::repository;
+use crate::base::error::{Error, Result};
+use crate::base::sh;
+use crate::base::wait::blocking;
+use crate::cluster::Cluster;
+use crate::install::operator;
+use crate::install::tyk::{self, Which};
+use crate::install::tyk_chart::{self, REDIS_IMAGE, TYK_IMAGE, load};
+use crate::scenario::context::{Scenario, may_start_node, scenario_on};
+use crate::tools::Part;
+use crate::tools::image::{self, Image};
+
+const CONTOUR_URL: &str = "https://raw.githubusercontent.com/projectcontour/contour/v1.33.8";
+const GATEWAY_API_URL: &str =
+    "https://github.com/kubernetes-sigs/gateway-api/releases/download/v1.6.3/standard-install.yaml";
+const TYK_CHART: &str = "tyk-oss --repo https://helm.tyk.io/public/helm/charts/ --version 5.3.0";
+
+const CONTOUR_IMAGE: &str = "ghcr.io/projectcontour/contour:v1.33.8";
+const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.38.9";
+
+/// Separates the outputs of two commands.
+const SEPARATOR: &str = "== next command ==";
+
+/// Runs a scenario on a new node without a load balancer, and ends the node afterwards.
+///
+/// # Panics
+/// When the scenario fails, or the node does not start.
+#[allow(clippy::panic)]
+pub async fn scenario<F>(name: &'static str, body: impl FnOnce(Arc<Scenario>) -> F)
+where
+    F: Future<Output = Result<()>>,
+{
+    struct EndOnDrop(&'static Cluster);
+    impl Drop for EndOnDrop {
+        fn drop(&mut self) {
+            let _ = self.0.down();
+        }
+    }
+    if !may_start_node(name) {
+        return;
+    }
+    let options = Options {
+        name: format!("rw-bare-{}", std::process::id()),
+        ..Options::default()
+    };
+    let node = match blocking(move || Cluster::node_without_load_balancer(&options)).await {
+        Ok(cluster) => EndOnDrop(Box::leak(Box::new(cluster))),
+        Err(e) => panic!("{name} cannot run: {e}"),
+    };
+    scenario_on(node.0, name, body).await;
+}
+
+/// Stands in for `docker build` and `kind load`: loads the operator's image under the name that the page gives it.
+///
+/// # Errors
+/// When the page does not build and load one image, or the image cannot be made.
+pub async fn load_operator(cluster: &'static Cluster, page: &str) -> Result<()> {
+    let loaded = page
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("kind load docker-image "));
+    let name = loaded
+        .filter(|name| page.contains(&format!("docker build -t {name} .\n")))
+        .ok_or_else(|| Error::other("the page does not load the image that it builds"))?
+        .to_owned();
+    super::link_programs(cluster).await?;
+    blocking(move || {
+        let archive = cluster.scratch().join("operator-of-the-page.tar");
+        image::of_operator(&operator::binary()?, &name, &archive)?;
+        cluster.load(&archive)
+    })
+    .await
+}
+
+/// Loads the images of Garage, Contour and Envoy under the names that the manifests use.
+///
+/// # Errors
+/// When an image cannot be made.
+pub async fn load_for_garage(cluster: &'static Cluster) -> Result<()> {
+    cluster.load_part(Part::Garage).await?;
+    cluster.load_part(Part::Envoy).await?;
+    blocking(move || {
+        tag(cluster, image::ENVOY, ENVOY_IMAGE)?;
+        let contour = cluster.tools().program(Part::Contour, "contour")?;
+        load(
+            cluster,
+            &Image::new(CONTOUR_IMAGE).program(&contour, "/bin/contour"),
+        )
+    })
+    .await
+}
+
+/// Loads the images of Tyk, Redis and the application. With `TYK_OSS_CHART`, Tyk and Redis are the real programs.
+///
+/// # Errors
+/// When an image cannot be made, or `TYK_OSS_CHART` is set without a gateway.
+pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
+    cluster.load_part(Part::GatewayApi).await?;
+    blocking(move || match (tyk_chart::find(), Which::given()?) {
+        (None, _) => {
+            // The stand-in needs no Redis, so a process that sleeps takes its place.
+            tag(cluster, image::PAUSE, REDIS_IMAGE)?;
+            load(
+                cluster,
+                &Image::new(TYK_IMAGE).program(&tyk::double()?, "/tyk-double"),
+            )
+        }
+        (Some(_), Some(Which::Real { program, templates })) => {
+            tyk_chart::load_images(cluster, &program, &templates)
+        }
+        (Some(_), _) => Err(Error::Missing(
+            "TYK_GATEWAY_BIN, because TYK_OSS_CHART is set".to_owned(),
+        )),
+    })
+    .await
+}
+
+fn tag(cluster: &Cluster, image: &str, name: &str) -> Result<()> {
+    sh::run(cluster.own_node()?.command(["ctr", "images", "tag", image, name])).map(drop)
+}
+
+/// Runs steps in one shell inside the node, in the root of the repository.
+///
+/// # Errors
+/// When a command fails, or a step does not print the lines that its page promises.
+pub async fn follow(cluster: &'static Cluster, steps: &[Step]) -> Result<Vec<FinishedStep>> {
+    // A port-forward in the background would hold the output open.
+    let mut script = "trap 'kill $(jobs -p) 2>/dev/null || :' EXIT\n".to_owned();
+    for command in steps.iter().flat_map(|step| &step.commands) {
+        let _ = writeln!(script, "{command}\necho '{SEPARATOR}'");
+    }
+    let out = blocking(move || {
+        let script = replace_downloads(cluster, script)?;
+        let script = format!("cd '{}'\n{script}", repository().display());
+        sh::output(
+            cluster
+                .own_node()?
+                .command(["bash", "-euo", "pipefail", "-c", &script]),
+        )
+    })
+    .await?;
+    let stdout = String::from_utf8_lossy(&out.stdout);
+    if !out.status.success() {
+        let mut commands = steps.iter().flat_map(|step| &step.commands);
+        let failed = commands.nth(stdout.matches(SEPARATOR).count());
+        return Err(Error::Command {
+            command: failed.cloned().unwrap_or_default(),
+            status: out.status.to_string(),
+            output: sh::tail(&String::from_utf8_lossy(&out.stderr), 20),
+        });
+    }
+    let mut outputs = stdout
+        .split(SEPARATOR)
+        .map(|text| text.trim_matches('\n').to_owned());
+    let finish = |step: &Step| {
+        let finished = FinishedStep {
+            step: step.clone(),
+            outputs: outputs.by_ref().take(step.commands.len()).collect(),
+        };
+        if let Some(line) = finished.find_broken_promise() {
+            let (heading, printed) = (&step.heading, finished.outputs.join("\n"));
+            return Err(Error::other(format!(
+                "\"{heading}\" did not print {line:?} but:\n{printed}"
+            )));
+        }
+        Ok(finished)
+    };
+    steps.iter().map(finish).collect()
+}
+
+/// Replaces each download with a local copy. The manifests come from the Go modules of the same versions.
+fn replace_downloads(cluster: &Cluster, mut script: String) -> Result<String> {
+    let tools = cluster.tools();
+    let contour = tools.go_module("contour", "github.com/projectcontour/contour")?;
+    let gateway_api = tools.go_module("kubernetes", "sigs.k8s.io/gateway-api")?;
+    let tyk_chart = tyk_chart::find().unwrap_or_else(|| repository().join("e2e/charts/tyk-oss"));
+    for (download, copy) in [
+        (CONTOUR_URL, contour),
+        (GATEWAY_API_URL, gateway_api.join("config/crd/standard")),
+        (TYK_CHART, tyk_chart),
+    ] {
+        script = script.replace(download, &copy.display().to_string());
+    }
+    Ok(script)
+}

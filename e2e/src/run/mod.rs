@@ -1,0 +1,7 @@
+//! Selects, runs and counts tests.
+
+mod counts;
+mod lanes;
+pub mod proof;
+pub mod tiers;
+pub mod transparency;

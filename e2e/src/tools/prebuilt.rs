@@ -1,0 +1,266 @@
+//! Fetches pinned programs from conda-forge into the cache of tools. How they are run does not belong here.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::base::env::{cache_folder, repository};
+use crate::base::error::{Error, IoContext, Result};
+use crate::base::sh::{self, say};
+
+/// Version of Gateway API: its CRDs, its conformance suite and the echo server of that suite.
+pub const GATEWAY_API: &str = "v1.6.3";
+
+/// The conda organisation's own library, for a machine without micromamba.
+const RATTLER: &str = "py-rattler==0.28.0";
+
+/// Whether the pinned packages run on this platform.
+pub(crate) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
+
+/// One build of a package for linux-64. None of them needs its dependencies on a Linux that can run Rust.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Package {
+    /// `NAME=VERSION=BUILD`
+    spec: &'static str,
+    sha256: &'static str,
+}
+
+const fn pin(spec: &'static str, sha256: &'static str) -> Package {
+    Package { spec, sha256 }
+}
+
+/// The API server and the controller manager of Kubernetes 1.33.
+const KUBERNETES_1_33: Package = pin(
+    "kubernetes-server=1.33.4=hc050d84_0",
+    "a961963d4f91b4763933e3ca79fe67572a9a3a3826b1dfea4e159d0aca2f4cb9",
+);
+/// The same of Kubernetes 1.34.
+const KUBERNETES_1_34: Package = pin(
+    "kubernetes-server=1.34.3=h6950dcc_0",
+    "631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907",
+);
+/// The versions of Kubernetes, by name.
+pub(crate) const KUBERNETES: [(&str, Package); 2] = [("1.33", KUBERNETES_1_33), ("1.34", KUBERNETES_1_34)];
+/// Set to one of those names, scenarios get a control plane without Pods.
+pub(crate) const VERSION_VARIABLE: &str = "E2E_KUBERNETES";
+/// kubectl.
+pub const KUBECTL: Package = pin(
+    "kubernetes-client=1.34.3=h6950dcc_0",
+    "1d64241b9bc5bd6513094543b98e19ce80918b9df392cee6e001aebaafadcc8e",
+);
+/// The store of the API server.
+pub const ETCD: Package = pin(
+    "etcd=3.4.16=ha8f183a_0",
+    "0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4",
+);
+/// Garage.
+pub const GARAGE: Package = pin(
+    "garage=2.2.0=he16cf4b_0",
+    "57da8bd12c48db813a0874949e30238f90bcf53194957f5cee1d37f8624e84c9",
+);
+/// An ingress controller that serves Gateways too.
+pub const TRAEFIK: Package = pin(
+    "traefik=3.7.1=h1266ff2_0",
+    "3b807f754028a8c3df7e3f3abc88c441b33dc6d85601ec14faaca91b106a448a",
+);
+/// The linter of GitHub's workflows.
+pub(crate) const ACTIONLINT: Package = pin(
+    "actionlint=1.7.12=h8bc977c_0",
+    "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209",
+);
+/// Helm 3. The scenarios build Helm 4.
+pub const HELM_3: Package = pin(
+    "kubernetes-helm=3.19.0=h519d9b9_0",
+    "fe3c66055645592d83f85603ad03392cb1df5fa205786f6b3dd5e8548009a899",
+);
+/// Compiles nothing here: it downloads the module with the CRDs of Gateway API, and checks it against `go.sum`.
+const GO: Package = pin(
+    "go=1.26.3=h1a1113d_0",
+    "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da",
+);
+
+/// Returns the package of a version of Kubernetes.
+///
+/// # Errors
+/// When that version is not pinned; the message lists those that are.
+pub fn find_kubernetes(version: &str) -> Result<Package> {
+    let found = KUBERNETES.into_iter().find(|(name, _)| *name == version);
+    found.map(|(_, package)| package).ok_or_else(|| {
+        let known = KUBERNETES.map(|(name, _)| name).join(" or ");
+        Error::other(format!("Kubernetes {version} is not prebuilt; choose {known}"))
+    })
+}
+
+impl Package {
+    /// The name of its folder in the cache, and of its record there.
+    fn stem(&self) -> String {
+        self.spec.replace('=', "-")
+    }
+
+    /// Compares the pin with the checksum that the client has verified the download by.
+    fn verify(&self, prefix: &Path) -> Result<()> {
+        let file = prefix.join(format!("conda-meta/{}.json", self.stem()));
+        let record: Value = serde_json::from_slice(&fs::read(&file).at("read", &file)?).unwrap_or_default();
+        match record.get("sha256").and_then(Value::as_str) {
+            Some(found) if found == self.sha256 => Ok(()),
+            found => Err(Error::other(format!(
+                "{} has the checksum {}, and not {}; it was not used",
+                self.spec,
+                found.unwrap_or("of nothing"),
+                self.sha256
+            ))),
+        }
+    }
+}
+
+/// The folder `prebuilt` of the cache.
+#[derive(Debug, Clone)]
+pub struct Prebuilt(PathBuf);
+
+impl Prebuilt {
+    /// Opens the cache of this user.
+    ///
+    /// # Errors
+    /// On another platform than Linux on amd64, or when the cache cannot be created.
+    pub fn open() -> Result<Self> {
+        if !IS_SUPPORTED {
+            return Err(Error::Missing(
+                "Linux on amd64, for the prebuilt programs; `cargo demo --pods` builds its own".to_owned(),
+            ));
+        }
+        let root = cache_folder()?.join("prebuilt");
+        fs::create_dir_all(&root).at("create", &root)?;
+        Ok(Self(root))
+    }
+
+    /// The folder of the cache.
+    pub fn root(&self) -> &Path {
+        &self.0
+    }
+
+    /// Returns the folder `name`. If it is missing, `fill` fills it under a lock, and a failure leaves nothing behind.
+    fn provide(&self, name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
+        let (folder, path) = (self.0.join(name), self.0.join(format!("{name}.lock")));
+        let lock = File::create(&path).at("create", &path)?;
+        lock.lock().at("lock", &path)?;
+        let done = folder.join("complete");
+        if !done.exists() {
+            let _ = fs::remove_dir_all(&folder);
+            fill(&folder).inspect_err(|_| drop(fs::remove_dir_all(&folder)))?;
+            fs::write(&done, "").at("write", &done)?;
+        }
+        Ok(folder)
+    }
+
+    /// Returns a program of a package, and fetches the package if needed.
+    ///
+    /// # Errors
+    /// When the download fails or has another checksum; the message says what to do.
+    pub fn program(&self, package: Package, name: &str) -> Result<PathBuf> {
+        Ok(self.fetch(package)?.join("bin").join(name))
+    }
+
+    /// Returns the prefix of a package, and fetches the package if needed.
+    ///
+    /// # Errors
+    /// As [`Self::program`].
+    pub fn fetch(&self, package: Package) -> Result<PathBuf> {
+        self.provide(&package.stem(), |prefix| {
+            say(format!("fetching {} from conda-forge", package.spec));
+            let mut command = self.build_installer(prefix)?;
+            command.arg(package.spec);
+            sh::run(command).map_err(|error| explain_download(package.spec, &error))?;
+            package.verify(prefix)
+        })
+    }
+
+    /// Returns the command that installs the package that is added as its last argument.
+    fn build_installer(&self, prefix: &Path) -> Result<Command> {
+        let Some(micromamba) = sh::which("micromamba") else {
+            let mut command = sh::command("python3", [repository().join("e2e/src/tools/install.py")]);
+            command
+                .arg(prefix)
+                .env("PYTHONPATH", self.provide(RATTLER, install_rattler)?);
+            return Ok(command);
+        };
+        let mut command = sh::command(micromamba, ["create", "--yes", "--quiet", "--no-deps"]);
+        command.args(["--override-channels", "--channel", "conda-forge", "--prefix"]);
+        command.arg(prefix);
+        Ok(command)
+    }
+
+    /// Returns the folder with the standard CRDs of Gateway API.
+    ///
+    /// # Errors
+    /// As [`Self::program`].
+    pub fn gateway_crds(&self) -> Result<PathBuf> {
+        let module = format!("sigs.k8s.io/gateway-api@{GATEWAY_API}");
+        let folder = self.provide(&format!("gateway-api-{GATEWAY_API}"), |folder| {
+            let mut command = sh::command(
+                self.program(GO, "go")?,
+                ["mod", "download", "-modcacherw", &module],
+            );
+            say(format!("fetching the CRDs of Gateway API {GATEWAY_API}"));
+            command.current_dir(repository().join("e2e/tools/kubernetes"));
+            command
+                .env("GOMODCACHE", folder)
+                .env("GOWORK", "off")
+                .env_remove("GOROOT");
+            sh::run(command)
+                .map(drop)
+                .map_err(|error| explain_download(&module, &error))
+        })?;
+        Ok(folder.join(module).join("config/crd/standard"))
+    }
+}
+
+fn install_rattler(folder: &Path) -> Result<()> {
+    say(format!("micromamba is not in PATH: fetching {RATTLER} with pip"));
+    let mut command = sh::command(
+        "python3",
+        ["-m", "pip", "install", "--quiet", "--only-binary=:all:"],
+    );
+    command.args([RATTLER, "--target"]).arg(folder);
+    sh::run(command).map(drop).map_err(|error| {
+        Error::Missing(format!(
+            "a client of conda-forge. Put micromamba into PATH, or install Python 3.10 or newer with pip (Debian: \
+             apt-get install python3-pip), and check your connection.\n{error}"
+        ))
+    })
+}
+
+fn explain_download(what: &str, error: &Error) -> Error {
+    Error::other(format!(
+        "{what} could not be fetched. Check your connection and HTTPS_PROXY, and run the command again: it keeps what has \
+         arrived.\n{error}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_package_with_another_checksum_is_refused_and_removed() {
+        let cache =
+            Prebuilt(std::env::temp_dir().join(format!("routewright-prebuilt-{}", std::process::id())));
+        fs::create_dir_all(cache.root()).unwrap();
+        let install = |sha256: &str| {
+            cache.provide("etcd", |prefix| {
+                fs::create_dir_all(prefix.join("conda-meta")).unwrap();
+                let record = prefix.join(format!("conda-meta/{}.json", ETCD.stem()));
+                fs::write(record, format!(r#"{{"sha256": "{sha256}"}}"#)).unwrap();
+                ETCD.verify(prefix)
+            })
+        };
+        let error = install("00ff").unwrap_err().to_string();
+        assert!(error.contains("00ff") && error.contains(ETCD.sha256), "{error}");
+        assert!(!cache.root().join("etcd").exists());
+        install(ETCD.sha256).unwrap();
+        // A complete folder is not filled again.
+        install("00ff").unwrap();
+        fs::remove_dir_all(cache.root()).unwrap();
+    }
+}

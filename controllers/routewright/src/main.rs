@@ -5,13 +5,13 @@ use std::process::ExitCode;
 use routewright::cli::{self, Command, Failure};
 
 // glibc does not return memory to the operating system after a relist; jemalloc does.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc keeps one arena instead of one per thread, caches only small blocks, and returns freed pages after a second.
 /// `_RJEM_MALLOC_CONF` overrides this at run time. As a symbol, the settings hold however the binary is built.
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "jemalloc"))]
 #[allow(
     unsafe_code,
     reason = "replaces jemalloc's weak symbol, a pointer to a C string"

@@ -6,25 +6,27 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use routewright_e2e::backend::addresses::hand_out_addresses;
+use routewright_e2e::backend::engine::Engine;
 use routewright_e2e::backend::external;
-use routewright_e2e::backend::node::{self, Node, Options, Service, clean_stale};
+use routewright_e2e::backend::keeper::{Options, clean_stale};
+use routewright_e2e::backend::kind::{Kind, OUTSIDE};
+use routewright_e2e::backend::services::Service;
+use routewright_e2e::base::env::read_variable;
 use routewright_e2e::base::sh::{self, say};
 use routewright_e2e::base::wait::PATIENCE;
 use routewright_e2e::cluster::{Cluster, reset};
 use routewright_e2e::demo::{self, Chapter, local};
 use routewright_e2e::install::tyk::Which;
-use routewright_e2e::run::tiers::{self, Tier, Wanted};
+use routewright_e2e::run::{jobs, suite};
 use routewright_e2e::run::{proof, transparency};
-use routewright_e2e::scenario::catalog;
 use routewright_e2e::tools::{Part, Tools, prebuilt};
 use routewright_e2e::{Error, Result, bench, conformance, pages};
 
-/// Scenarios on a real cluster, and that cluster by hand: a single-node Kubernetes in Linux namespaces of its own,
-/// without Docker. Without a command: `test cluster`.
+/// Tests and demos on real clusters, and a kind cluster to use by hand. Without a command: `test cluster`.
 #[derive(Parser)]
 #[command(name = "e2e", version)]
 struct Cli {
-    /// Name of the node.
+    /// Name of the cluster.
     #[arg(long, global = true, default_value = "routewright")]
     name: String,
     #[command(subcommand)]
@@ -33,18 +35,17 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum What {
-    /// Run tests by tier, with the environment that each needs, and count them.
+    /// Run parts of the suite, or scenarios by name, and count the tests.
     ///
-    /// `test` runs every tier, `test unit fake-api` these two, `test NAME` the scenarios with that part of a name or of
-    /// the file e2e/tests/NAME, `test unit NAME` such tests of that tier. The last lines are `TIER: N passed, N failed, N skipped`; the exit
-    /// code is 0 only if every tier ran, passed something and failed nothing. `test scenarios [PROGRAM...]` runs only the tests
-    /// that need a cluster.
+    /// `test` runs every part, `test unit fake-api` these two, and `test unit NAME` such tests of that part. `test NAME` runs the
+    /// scenarios with that part of a name, or of the module e2e/tests/NAME. The last lines are `PART: N passed, N failed, N
+    /// skipped`; the exit code is 0 only if every part ran, passed something and failed nothing.
     Test {
-        /// Tiers (unit, fake-api, sim, cluster); what follows goes to the test programs, e.g. a part of a test's name.
-        #[arg(value_name = "TIER", trailing_var_arg = true, allow_hyphen_values = true)]
+        /// Parts, which docs/src/testing.md lists; what follows goes to the test programs, e.g. a part of a test's name.
+        #[arg(value_name = "PART", trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// List the tests that need a cluster, and those that only the test node can run.
+    /// List the scenarios, each with the parts of the suite that run it.
     Scenarios,
     /// The main job on a cluster of its own: a request that fails, then comes back through an Ingress and an HTTPRoute.
     ///
@@ -61,7 +62,7 @@ enum What {
         /// End the cluster that --keep has left.
         #[arg(long, conflicts_with_all = ["keep", "pods"])]
         stop: bool,
-        /// Run Pods and the Helm chart, on a node that is built from source. Needs root and Go.
+        /// Run Pods and the Helm chart, on kind. Needs Docker or root.
         #[arg(long)]
         pods: bool,
         /// The version of Kubernetes: 1.33 or 1.34.
@@ -115,13 +116,13 @@ enum What {
         #[arg(long, value_name = "PATTERN")]
         only: Option<String>,
     },
-    /// Build what a node consists of, or everything, into the cache.
+    /// Fetch or build what kind needs, or everything, into the cache.
     Tools {
         /// Also Helm, Contour, Envoy, Garage, Lua, echo servers, the conformance suite and the peers of the benchmarks.
         #[arg(long)]
         all: bool,
     },
-    /// Start a node that stays, until `down` or the end of its time.
+    /// Start a kind cluster that stays, until `down` or the end of its time.
     Up {
         /// Hours after which it ends by itself.
         #[arg(long, default_value_t = 8)]
@@ -129,8 +130,11 @@ enum What {
         /// With what the quick start needs: Contour and Envoy, the images of Garage and of the operator, Helm.
         #[arg(long)]
         furnished: bool,
+        /// The number of nodes. With several, the first one runs only the control plane.
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=8))]
+        nodes: u8,
     },
-    /// Run a program inside the node, e.g. `e2e exec -- kubectl get pods -A`.
+    /// Run a program in the cluster's network, e.g. `e2e exec -- kubectl get pods -A`.
     Exec {
         /// The program and its arguments.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
@@ -142,17 +146,17 @@ enum What {
         #[arg(required = true)]
         archives: Vec<std::path::PathBuf>,
     },
-    /// Stop and start one of the node's services.
+    /// Kill one of the control plane's services, and wait for its return.
     Restart {
         /// The service.
         service: Service,
     },
-    /// End the node and remove everything of it.
+    /// End the cluster and remove everything of it.
     Down,
-    /// Start a node that lives no longer than this process.
+    /// Start a kind cluster that lives no longer than this process.
     #[command(hide = true)]
     Hold,
-    /// Serve a kept node: a port to its API server, addresses for LoadBalancer Services. Ends with the node.
+    /// Serve a kept cluster: a port to its API server, addresses for LoadBalancer Services. Ends with the cluster.
     #[command(hide = true)]
     Attend,
 }
@@ -178,10 +182,10 @@ fn main() -> ExitCode {
 
 fn run(cli: Cli) -> Result<ExitCode> {
     match cli.command.unwrap_or(What::Test {
-        words: vec![Tier::Cluster.name().to_owned()],
+        words: vec!["cluster".to_owned()],
     }) {
         What::Test { words } => {
-            let passed = tiers::run(&Wanted::of(&words));
+            let passed = suite::run(&words);
             return Ok(if passed {
                 ExitCode::SUCCESS
             } else {
@@ -189,7 +193,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
             });
         }
         What::Scenarios => {
-            let lines = catalog::describe_scenarios()?.join("\n");
+            let lines = jobs::describe_scenarios()?.join("\n");
             // A closed pipe is the reader's decision.
             let _ = writeln!(std::io::stdout(), "{lines}");
         }
@@ -204,7 +208,10 @@ fn run(cli: Cli) -> Result<ExitCode> {
             kubernetes,
             ..
         } => {
-            if pods || (chapter == Chapter::Tyk && Which::given()?.is_some()) {
+            if pods
+                || read_variable("E2E_CLUSTER").is_some_and(|name| name != "node")
+                || (chapter == Chapter::Tyk && Which::given()?.is_some())
+            {
                 return show(chapter, keep);
             }
             let kubernetes = prebuilt::find_kubernetes(&kubernetes)?;
@@ -222,7 +229,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
                     ExitCode::FAILURE
                 });
             }
-            return status(&mut tiers::simulator(&words));
+            return status(&mut jobs::simulator(&words));
         }
         What::Bench { what } => return measure(&what),
         What::Conformance {
@@ -249,13 +256,21 @@ fn run(cli: Cli) -> Result<ExitCode> {
         }
         What::Tools { all } => {
             let tools = Tools::open()?;
-            let parts: &[Part] = if all { &Part::ALL } else { &Part::NODE };
+            let parts: &[Part] = if all {
+                &Part::ALL
+            } else {
+                Engine::choose()?.parts()
+            };
             for part in parts {
                 say(format!("{}: {}", part.name(), tools.part(*part)?.display()));
             }
         }
-        What::Up { hours, furnished } => {
-            let node = up(&cli.name, hours)?;
+        What::Up {
+            hours,
+            furnished,
+            nodes,
+        } => {
+            let kind = up(&cli.name, hours, usize::from(nodes - 1))?;
             if furnished {
                 furnish(&cli.name)?;
                 say(
@@ -264,27 +279,30 @@ fn run(cli: Cli) -> Result<ExitCode> {
             }
             say(format!(
                 "export KUBECONFIG={}",
-                node.state().join(node::OUTSIDE).display()
+                kind.state().join(OUTSIDE).display()
             ));
             say("`cargo e2e exec -- kubectl get pods -A`; `cargo e2e down` ends it");
-            say(format!("logs in {}", node.state().join("log").display()));
+            say(format!("logs in {}", kind.state().join("log").display()));
         }
         What::Exec { words } => {
-            let node = Node::attach(&cli.name)?;
-            return status(node.command(words).stdin(Stdio::inherit()));
+            let kind = Kind::attach(&cli.name)?;
+            return status(kind.enter(words).stdin(Stdio::inherit()));
         }
-        What::Import { archives } => Node::attach(&cli.name)?.import(&archives)?,
-        What::Restart { service } => Node::attach(&cli.name)?.restart(service)?,
-        What::Down => match Node::attach(&cli.name) {
-            Ok(node) => node.down()?,
+        What::Import { archives } => {
+            let kind = Kind::attach(&cli.name)?;
+            archives.iter().try_for_each(|archive| kind.load(archive))?;
+        }
+        What::Restart { service } => Kind::attach(&cli.name)?.restart(service)?,
+        What::Down => match Kind::attach(&cli.name) {
+            Ok(kind) => kind.keeper.end()?,
             Err(_) => clean_stale()?,
         },
         What::Hold => {
-            let _node = Node::up(
+            let _kind = Kind::up(
                 &Tools::open()?,
                 &Options {
                     name: cli.name,
-                    ..Options::default()
+                    ..Options::named("rw")
                 },
             )?;
             loop {
@@ -292,11 +310,11 @@ fn run(cli: Cli) -> Result<ExitCode> {
             }
         }
         What::Attend => {
-            let node = Node::attach(&cli.name)?;
-            let (_forward, kubeconfig) = node.forward_api(node::OUTSIDE)?;
-            let alive = Node::attach(&cli.name)?;
-            hand_out_addresses(kubeconfig, move || alive.alive());
-            while node.alive() {
+            let kind = Kind::attach(&cli.name)?;
+            let _forward = kind.publish_api(OUTSIDE)?;
+            let keeper = kind.keeper.process();
+            hand_out_addresses(kind.state().join(OUTSIDE), move || keeper.alive());
+            while keeper.alive() {
                 std::thread::sleep(Duration::from_millis(500));
             }
         }
@@ -314,28 +332,29 @@ fn status(c: &mut std::process::Command) -> Result<ExitCode> {
     ))
 }
 
-/// Starts a kept node and the process that attends to it.
-fn up(name: &str, hours: u64) -> Result<Node> {
+/// Starts a kept cluster and the process that attends to it.
+fn up(name: &str, hours: u64, workers: usize) -> Result<Kind> {
     use std::os::unix::process::CommandExt as _;
     let ttl = Duration::from_secs(hours * 3600);
     let options = Options {
         name: name.to_owned(),
         ttl,
+        workers,
         keep: true,
-        ..Options::default()
+        ..Options::named("rw")
     };
-    let node = Node::up(&Tools::open()?, &options)?;
+    let kind = Kind::up(&Tools::open()?, &options)?;
     let io = |source| Error::Io {
         what: "start the attendant".to_owned(),
         source,
     };
-    let log = std::fs::File::create(node.state().join("log/attend.log")).map_err(io)?;
+    let log = std::fs::File::create(kind.state().join("log/attend.log")).map_err(io)?;
     let mut c = sh::command(std::env::current_exe().map_err(io)?, ["--name", name, "attend"]);
     c.stdin(Stdio::null())
         .stdout(log.try_clone().map_err(io)?)
         .stderr(log);
     c.process_group(0).spawn().map_err(io)?;
-    let kubeconfig = node.state().join(node::OUTSIDE);
+    let kubeconfig = kind.state().join(OUTSIDE);
     sh::wait_for(
         "port to the API server",
         PATIENCE,
@@ -348,10 +367,10 @@ fn up(name: &str, hours: u64) -> Result<Node> {
             }
         },
     )?;
-    Ok(node)
+    Ok(kind)
 }
 
-/// Puts what a reader of the documentation needs on a kept node.
+/// Puts what a reader of the documentation needs on a kept cluster.
 fn furnish(name: &str) -> Result<()> {
     let cluster: &'static Cluster = Box::leak(Box::new(Cluster::attach(name)?));
     let runtime = runtime()?;
@@ -369,12 +388,9 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
     })
 }
 
-/// A node for this process alone; it lives until it is taken down.
-fn own_node(name: &str) -> Result<&'static Cluster> {
-    Ok(Box::leak(Box::new(Cluster::node(&Options {
-        name: format!("{name}-{}", std::process::id()),
-        ..Options::default()
-    })?)))
+/// A cluster for this process alone; it lives until it is taken down.
+fn create_cluster(name: &str) -> Result<&'static Cluster> {
+    Ok(Box::leak(Box::new(Cluster::create(&Options::named(name))?)))
 }
 
 fn measure(what: &[String]) -> Result<ExitCode> {
@@ -409,7 +425,7 @@ fn measure(what: &[String]) -> Result<ExitCode> {
         say(format!("results in {}", folder.display()));
         return Ok(ExitCode::SUCCESS);
     }
-    let cluster = own_node("routewright-bench")?;
+    let cluster = create_cluster("routewright-bench")?;
     let runtime = runtime()?;
     let done = if let Some(selection) = &tyk {
         runtime.block_on(bench::tyk::run(cluster, selection))
@@ -427,7 +443,7 @@ fn measure(what: &[String]) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs the suite on a node of its own for each Tyk. Success only if everything that must pass passes.
+/// Runs the suite on a cluster of its own for each Tyk. Success only if everything that must pass passes.
 fn conform(against: Option<Against>, options: &conformance::RunOptions) -> Result<ExitCode> {
     let mut all = Vec::new();
     if against != Some(Against::TykGateway) {
@@ -446,7 +462,7 @@ fn conform(against: Option<Against>, options: &conformance::RunOptions) -> Resul
     }
     let mut good = true;
     for which in all {
-        let cluster = own_node("rw-conformance")?;
+        let cluster = create_cluster("rw-conformance")?;
         let runtime = runtime()?;
         let ran = runtime.block_on(conformance::run(cluster, which.clone(), options.clone()));
         let wrong = match &ran {
@@ -543,12 +559,11 @@ fn show_on_external(chapter: Chapter, keep: bool) -> Result<ExitCode> {
 
 fn show(chapter: Chapter, keep: bool) -> Result<ExitCode> {
     let (name, begun) = (demo::NODE, Instant::now());
-    if Node::attach(name).is_ok() {
+    if Kind::attach(name).is_ok() {
         return Err(Error::other(format!(
             "a demo runs already: `cargo e2e --name {name} down` ends it"
         )));
     }
-    node::possible()?;
     match chapter {
         Chapter::Website => demo::website::prepare()?,
         Chapter::Tyk => demo::tyk::prepare()?,
@@ -556,13 +571,13 @@ fn show(chapter: Chapter, keep: bool) -> Result<ExitCode> {
     demo::announce_cluster();
     let started = Instant::now();
     let cluster = if keep {
-        up(name, 8)?;
+        up(name, 8, 0)?;
         Cluster::attach(name)?
     } else {
         // Ends with this process, also when that is interrupted.
-        Cluster::node(&Options {
+        Cluster::create(&Options {
             name: name.to_owned(),
-            ..Options::default()
+            ..Options::named("rw")
         })?
     };
     // For the rest of the process: what the demo makes refers to it.

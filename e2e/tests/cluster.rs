@@ -1,25 +1,17 @@
-//! The basis of the other scenarios: the cluster serves the product's API, counts requests, and lets real traffic
-//! through a real gateway to a real Garage. One cluster for the whole file.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
+//! The basis of the other scenarios: the cluster serves the product's API and counts requests, and Garage runs.
 
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use routewright_e2e::base::{audit, wait};
-use routewright_e2e::install::contour;
-use routewright_e2e::install::garage::{Garage, GarageOptions, PAGE};
+use routewright_e2e::install::garage::Garage;
 use routewright_e2e::scenario::admission_cases::{CelCase, Expected, cel_cases};
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::{Scenario, scenario};
 use serde_json::{Value, json};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn admission_decides_as_the_cases_say() {
     scenario("admission_decides_as_the_cases_say", async |s| {
         // Given the product's CRDs
@@ -92,6 +84,7 @@ async fn send(
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_audit_log_counts_what_a_service_account_asks() {
     scenario("the_audit_log_counts_what_a_service_account_asks", async |s| {
         let log = s.cluster.audit()?;
@@ -132,10 +125,8 @@ async fn the_audit_log_counts_what_a_service_account_asks() {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn garage_runs_without_a_cluster_too() {
-    if !switched_on("garage_runs_without_a_cluster_too") {
-        return;
-    }
     // Given a Garage on the loopback with a bucket under two names
     let garage = Garage::local(".example.test").await.unwrap();
     let id = garage.create_website("site").await.unwrap();
@@ -160,70 +151,4 @@ async fn garage_runs_without_a_cluster_too() {
         error.contains("GetBucketInfo") && error.contains("404"),
         "{error}"
     );
-}
-
-#[tokio::test]
-async fn a_page_in_garage_comes_back_through_ingress_and_gateway() {
-    scenario(
-        "a_page_in_garage_comes_back_through_ingress_and_gateway",
-        async |s| {
-            // Given Contour, a Garage and a page in it
-            let address = contour::install(s.cluster).await?;
-            let options = GarageOptions {
-                root_domain: Some(".example.test".to_owned()),
-                gateway: true,
-            };
-            let garage = Garage::deploy(s.cluster, s.ns(), "garage", &options).await?;
-            garage.create_website("site").await?;
-            garage.put_page("site", "<h1>made for a test</h1>").await?;
-            assert_eq!(
-                garage.web("site.example.test", "/").await?.text(),
-                "<h1>made for a test</h1>"
-            );
-            assert_eq!(garage.web("other.example.test", "/").await?.status, 404);
-            // When an Ingress and an HTTPRoute lead to it, each under a host of its own
-            s.cluster.apply(
-            &json!({"apiVersion": "v1", "kind": "List", "items": [
-                {"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
-                 "metadata": {"name": "site", "namespace": s.ns()},
-                 "spec": {"ingressClassName": contour::INGRESS_CLASS, "rules": [{
-                    "host": "site.example.test", "http": {"paths": [{
-                        "path": "/", "pathType": "Prefix",
-                        "backend": {"service": {"name": "garage-gateway", "port": {"name": "web"}}}}]}}]}},
-                {"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
-                 "metadata": {"name": "site", "namespace": s.ns()},
-                 "spec": {"parentRefs": [{"name": contour::GATEWAY, "namespace": contour::NAMESPACE}],
-                    "hostnames": ["www.example.org"],
-                    "rules": [{
-                        "filters": [{"type": "URLRewrite", "urlRewrite": {"hostname": "site.example.test"}}],
-                        "backendRefs": [{"name": "garage", "port": 3902}]}]}},
-            ]})
-            .to_string(),
-        )?;
-            // Then the page comes back under both, and nothing under a third
-            for host in ["site.example.test", "www.example.org"] {
-                wait::eventually(&format!("page under {host}"), PAGE, || async {
-                    let answer = s
-                        .cluster
-                        .fetch(host, address, 80, "/")
-                        .await
-                        .map_err(|e| e.to_string())?;
-                    match answer.text() == "<h1>made for a test</h1>" {
-                        true => Ok(()),
-                        false => Err(format!("{} {}", answer.status, answer.text())),
-                    }
-                })
-                .await?;
-            }
-            assert_eq!(
-                s.cluster
-                    .fetch("elsewhere.example.org", address, 80, "/")
-                    .await?
-                    .status,
-                404
-            );
-            Ok(())
-        },
-    )
-    .await;
 }

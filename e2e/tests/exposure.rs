@@ -1,11 +1,5 @@
 //! Website exposure with everything real: API server, operator from its chart, Garage, gateway, requests. The test
 //! plays the operator that owns buckets and clusters (companion mode).
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use routewright_e2e::base::wait;
 use routewright_e2e::install::contour;
@@ -85,6 +79,7 @@ fn exposed(s: &Scenario, name: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn pages_come_through_ingress_and_route_and_a_restart_writes_nothing() {
     scenario("pages_come_through_ingress_and_route_and_a_restart_writes_nothing", async |s| {
         // Given a gateway, a Garage with two buckets, and the operator with both controllers on

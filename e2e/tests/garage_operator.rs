@@ -1,11 +1,5 @@
 //! Runs the real garage-operator 0.7.5 beside Routewright. docs/src/how-to/migration.md warns of the results, and
 //! says how to run this file. Stories with a scripted operator live in `buckets/companion.rs`.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use routewright_e2e::base::audit::Mark;
 use routewright_e2e::base::sh::Process;
@@ -60,7 +54,7 @@ async fn start_theirs(s: &Scenario) -> Result<Process> {
         "--health-probe-bind-address=0".to_owned(),
     ];
     let node = s.cluster.own_node()?;
-    node.spawn(words, &node.state().join("log/garage-operator.log"))
+    node.spawn(words, &s.cluster.scratch().join("garage-operator.log"))
 }
 
 /// Adds our two fields to garage-operator's CRD.
@@ -211,6 +205,9 @@ async fn check_grant(stage: &Stage, ours: &Operator) -> Result<()> {
 #[tokio::test]
 #[ignore = "needs GARAGE_OPERATOR_BIN and GARAGE_OPERATOR_CRDS"]
 async fn beside_the_real_garage_operator_no_bucket_is_lost_or_doubled() {
+    if std::env::var_os("GARAGE_OPERATOR_BIN").is_none() {
+        return routewright_e2e::base::skip::report_skip("garage_operator", "GARAGE_OPERATOR_BIN");
+    }
     scenario("beside_the_real_garage_operator_no_bucket_is_lost_or_doubled", async |s| {
         // Given Routewright alone with an exposed bucket
         let stage = Stage::new(&s).await?;

@@ -1,10 +1,4 @@
 //! The operator as its chart installs it: as a Pod and as a process. Other files test its work on objects.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::time::Duration;
 
@@ -14,6 +8,7 @@ use routewright_e2e::scenario;
 use serde_json::json;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn it_runs_as_a_pod_from_its_chart_and_can_be_upgraded() {
     scenario("it_runs_as_a_pod_from_its_chart_and_can_be_upgraded", async |s| {
         // Given the chart with one controller on, in a namespace that enforces the restricted standard
@@ -56,6 +51,7 @@ async fn it_runs_as_a_pod_from_its_chart_and_can_be_upgraded() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn it_runs_as_a_process_that_can_be_frozen_and_killed() {
     scenario("it_runs_as_a_process_that_can_be_frozen_and_killed", async |s| {
         // Given the operator as a process and a second one of the same release

@@ -1,10 +1,4 @@
 //! The demos without Pods, as a user runs them, on each prebuilt Kubernetes with Traefik; and the chart with both Helms.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -15,7 +9,6 @@ use std::time::Duration;
 use routewright_e2e::base::sh::{self, Process};
 use routewright_e2e::base::wait::PATIENCE;
 use routewright_e2e::install::operator::{binary, chart};
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::prebuilt::{HELM_3, KUBECTL, Prebuilt};
 use routewright_e2e::tools::{Part, Tools};
 use rustix::process::Signal;
@@ -199,24 +192,20 @@ fn expose_website(kubernetes: &str) {
 }
 
 #[test]
+#[ignore = "needs programs from conda-forge"]
 fn a_website_is_exposed_by_traefik_on_kubernetes_1_33() {
-    if switched_on("a_website_is_exposed_by_traefik_on_kubernetes_1_33") {
-        expose_website("1.33");
-    }
+    expose_website("1.33");
 }
 
 #[test]
+#[ignore = "needs programs from conda-forge"]
 fn a_website_is_exposed_by_traefik_on_kubernetes_1_34() {
-    if switched_on("a_website_is_exposed_by_traefik_on_kubernetes_1_34") {
-        expose_website("1.34");
-    }
+    expose_website("1.34");
 }
 
 #[test]
+#[ignore = "needs programs from conda-forge"]
 fn the_demo_of_tyk_keeps_a_route_that_why_explains() {
-    if !switched_on("the_demo_of_tyk_keeps_a_route_that_why_explains") {
-        return;
-    }
     let demo = Demo::keep("tyk", "tyk");
     let parts = [
         "Rule 0 of HTTPRoute shop/shop (PathPrefix /orders): wins",
@@ -231,10 +220,8 @@ fn the_demo_of_tyk_keeps_a_route_that_why_explains() {
 }
 
 #[test]
+#[ignore = "needs programs from conda-forge"]
 fn an_interrupted_demo_leaves_nothing() {
-    if !switched_on("an_interrupted_demo_leaves_nothing") {
-        return;
-    }
     let demo = Demo::new("interrupted");
     let mut child = demo.command("website").stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap())
@@ -250,10 +237,8 @@ fn an_interrupted_demo_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "needs programs from conda-forge"]
 fn helm_3_and_helm_4_render_the_same_objects() {
-    if !switched_on("helm_3_and_helm_4_render_the_same_objects") {
-        return;
-    }
     let three = Prebuilt::open().unwrap().program(HELM_3, "helm").unwrap();
     let four = Tools::open().unwrap().program(Part::Helm, "helm").unwrap();
     let every_feature = "garageBuckets.enabled=true,garageKeys.enabled=true,ingress.enabled=true,gatewayAPI.enabled=true,\

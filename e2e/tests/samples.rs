@@ -1,11 +1,5 @@
 //! Runs the documentation's examples on a real cluster: the quick starts command by command, every sample, and the
 //! health check for Argo CD.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +11,6 @@ use routewright_e2e::base::token::random_token;
 use routewright_e2e::install::operator::Operator;
 use routewright_e2e::pages::steps::{self, FinishedStep, Step};
 use routewright_e2e::pages::{self, bare};
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::tools::{Part, Tools};
 use routewright_e2e::{Result, Scenario, scenario};
@@ -29,6 +22,7 @@ const NAMESPACE: &str = "storage";
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_served_route() {
     let name = "the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_served_route";
     // This scenario has its own node; the lock only spreads the load.
@@ -124,6 +118,7 @@ fn apply(s: &Scenario, file: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn every_sample_becomes_what_its_table_says() {
     scenario("every_sample_becomes_what_its_table_says", async |s| {
         let _alone = ALONE.lock().await;
@@ -377,10 +372,8 @@ fn health(check: &str, object: &Value) -> (String, String) {
 }
 
 #[test]
+#[ignore = "needs Go"]
 fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
-    if !switched_on("the_health_check_for_argo_cd_says_what_the_conditions_say") {
-        return;
-    }
     let check = health_check("GarageBucket");
     let condition = |kind: &str, status: &str, reason: &str, seen: u32| {
         json!({"type": kind, "status": status, "reason": reason, "message": format!("as {reason}"),

@@ -1,9 +1,4 @@
 //! Several Pods of Tyk behind one Service, under steady traffic: each has every route, and none is ready before.
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
-#[allow(dead_code)] // the program `tyk` uses the rest
-#[path = "tyk/world.rs"]
-mod world;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +14,7 @@ use routewright_e2e::{Result, Scenario, scenario};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::world::{GATEWAY, WATCHED, World, condition, controller, route};
+use crate::tyk::world::{GATEWAY, WATCHED, World, condition, controller, route};
 
 const ROUTES: usize = 20;
 /// The least number of requests during each event.
@@ -190,6 +185,7 @@ async fn scale(world: &World, count: usize) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn no_request_fails_while_pods_come_and_go() {
     scenario("no_request_fails_while_pods_come_and_go", async |s| {
         s.cluster.own_node()?;
@@ -258,6 +254,7 @@ fn program(world: &World) -> &'static str {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
     scenario(
         "a_hanging_pod_and_a_killed_operator_delay_no_other_pod",
@@ -325,6 +322,7 @@ async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn without_the_marker_every_pod_gets_and_loses_each_route() {
     scenario(
         "without_the_marker_every_pod_gets_and_loses_each_route",

@@ -1,11 +1,5 @@
 //! The quick start of Gateway API on Tyk and the page about authentication, command by command on an empty cluster.
 //! The stand-in takes the place of Tyk unless `TYK_OSS_CHART` names Tyk's chart.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::fs;
 
@@ -14,7 +8,6 @@ use routewright_e2e::base::sh;
 use routewright_e2e::install::operator::chart;
 use routewright_e2e::pages::bare;
 use routewright_e2e::pages::steps::{self, Step};
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Part, Tools};
 
 fn read(page: &str) -> String {
@@ -22,6 +15,7 @@ fn read(page: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_tyk_quick_start_and_the_page_about_authentication_work_on_an_empty_cluster() {
     let name = "the_tyk_quick_start_and_the_page_about_authentication_work_on_an_empty_cluster";
     bare::scenario(name, async |s| {
@@ -83,11 +77,8 @@ async fn the_tyk_quick_start_and_the_page_about_authentication_work_on_an_empty_
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_notes_of_the_chart_name_the_crds_that_are_missing() {
-    let name = "the_notes_of_the_chart_name_the_crds_that_are_missing";
-    if !switched_on(name) {
-        return;
-    }
     // Given no cluster, and so no CRD of anybody
     let helm = Tools::open().unwrap().program(Part::Helm, "helm").unwrap();
     let notes = |sets: &[&str]| {

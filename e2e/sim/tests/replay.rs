@@ -1,4 +1,4 @@
-//! A seed that is replayed tells the same history, to the last line. Some histories with keys are played here too.
+//! A seed that is replayed tells the same history, to the last line. Some histories of each family are played here too.
 #![allow(clippy::unwrap_used)] // test code: a panic is a failed test
 
 use std::process::{Child, Command, Stdio};
@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 const TELLERS: usize = 8;
 
 #[test]
+#[ignore = "needs minutes without optimisation"]
 fn one_seed_is_one_history() {
     for seed in [4, 11] {
         let tellers: Vec<Child> = (0..TELLERS)
@@ -45,6 +46,18 @@ fn difference<'a>(
 }
 
 #[test]
+#[ignore = "needs minutes without optimisation"]
+fn histories_with_websites_and_routes_break_no_rule() {
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "14", "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && told.contains("14 passed"), "{told}");
+}
+
+#[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_keys_break_no_rule() {
     let from = routewright_sim::keys::FIRST_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -59,6 +72,7 @@ fn histories_with_keys_break_no_rule() {
 }
 
 #[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_restores_a_wrong_garage_and_stale_reads_break_no_rule() {
     let from = routewright_sim::keys::FIRST_ACCIDENT_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -78,6 +92,7 @@ fn histories_with_restores_a_wrong_garage_and_stale_reads_break_no_rule() {
 }
 
 #[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_fleets_break_no_rule() {
     let from = routewright_sim::fleet::FIRST_FLEET_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -89,6 +104,7 @@ fn histories_with_fleets_break_no_rule() {
 }
 
 #[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_grpc_routes_and_client_certificates_break_no_rule() {
     let from = routewright_sim::fleet::FIRST_PROTOCOL_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -102,13 +118,14 @@ fn histories_with_grpc_routes_and_client_certificates_break_no_rule() {
     }
 }
 
-/// These seeds lie beyond those that the tier plays. In 5012, a tenant removes the conditions of a paused bucket. In 4262, a
+/// These seeds lie beyond those that the part `sim` plays. In 5012, a tenant removes the conditions of a paused bucket. In 4262, a
 /// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
 /// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose
 /// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
 /// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen. The last two have
 /// a CA that is gone for less than a second, and rivals of one second.
 #[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_that_once_broke_a_rule_pass() {
     let early = [676_u64, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
     let later = [

@@ -11,8 +11,10 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Client, Config};
 use serde_json::json;
 
-use crate::backend::node::addr;
 use crate::base::error::{Error, Result};
+
+/// The first three octets of the addresses. Only the cluster's nodes and Pods reach them.
+pub(crate) const LOAD_BALANCERS: &str = "172.31.254";
 
 pub(crate) async fn config(file: &Path) -> Result<Config> {
     let bad = |e: String| Error::other(format!("{}: {e}", file.display()));
@@ -62,7 +64,7 @@ async fn addresses(kubeconfig: &Path) -> Result<()> {
             .and_then(|s| s.load_balancer.as_ref())
             .and_then(|l| l.ingress.as_ref());
         let wanted = service.spec.as_ref().and_then(|s| s.load_balancer_ip.clone());
-        let wanted = wanted.filter(|ip| ip.starts_with(addr::LOAD_BALANCERS));
+        let wanted = wanted.filter(|ip| ip.starts_with(LOAD_BALANCERS));
         let given = ingress.and_then(|i| i.first()).and_then(|i| i.ip.as_ref());
         if let Some(given) = given.filter(|given| wanted.as_ref().is_none_or(|wanted| wanted == *given)) {
             // After a restart of this loop: go on behind what was given.
@@ -71,7 +73,7 @@ async fn addresses(kubeconfig: &Path) -> Result<()> {
             continue;
         }
         next = next.wrapping_add(1).max(11);
-        let ip = wanted.unwrap_or_else(|| format!("{}.{next}", addr::LOAD_BALANCERS));
+        let ip = wanted.unwrap_or_else(|| format!("{LOAD_BALANCERS}.{next}"));
         let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": ip}]}}});
         let api: Api<Service> = Api::namespaced(client.clone(), namespace);
         if let Err(e) = api

@@ -1,4 +1,4 @@
-//! The parts of the harness for a cluster that it does not run itself: `E2E_KUBECONFIG` or `E2E_CLUSTER=kind`.
+//! The parts of the harness for a cluster whose network it cannot enter: `E2E_KUBECONFIG`, or kind without root.
 //! Scenarios must not ask which cluster they have: they get [`Error::Unavailable`] and are skipped.
 
 use std::fs::File;
@@ -16,11 +16,9 @@ use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, Process, say};
 use crate::tools::prebuilt::VERSION_VARIABLE;
 
-/// Whether the environment selects a cluster other than the harness's own node.
+/// Whether the environment selects a cluster other than kind.
 pub fn is_selected() -> bool {
-    read_variable("E2E_KUBECONFIG").is_some()
-        || read_variable(VERSION_VARIABLE).is_some()
-        || read_variable("E2E_CLUSTER").is_some_and(|name| name != "node")
+    read_variable("E2E_KUBECONFIG").is_some() || read_variable(VERSION_VARIABLE).is_some()
 }
 
 /// Opens the audit log that `E2E_AUDIT_LOG` names, without the requests of earlier runs.

@@ -1,70 +1,240 @@
-//! The other cluster: `kind`, where Docker exists. Only command lines; what they do is kind's business.
+//! A kind cluster: its start, its images and its nodes. `keeper` ends it, and `node` enters its network.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::engine::Engine;
+use super::keeper::{Keeper, Options};
+use super::node::{self, Node};
 use crate::base::error::{Error, IoContext, Result};
-use crate::base::{audit, sh};
+use crate::base::net::Forward;
+use crate::base::sh::{self, say};
+use crate::base::{audit, times};
+use crate::tools::{Part, Tools};
 
-/// A kind cluster of that name.
-#[derive(Debug, Clone)]
+/// Name of the kubeconfig, in the folder of a kept cluster, that works on this machine.
+pub const OUTSIDE: &str = "outside.kubeconfig";
+/// The kubeconfig as kind writes it.
+const KUBECONFIG: &str = "kind.kubeconfig";
+
+/// A running kind cluster.
+#[derive(Debug)]
 pub struct Kind {
-    name: String,
-    dir: PathBuf,
-    path: Option<OsString>,
+    /// Ends the cluster.
+    pub keeper: Keeper,
+    /// The control plane's node, if this user may enter its network.
+    pub node: Option<Node>,
 }
 
 impl Kind {
-    /// A cluster that is to be made; its files go to `dir`.
-    pub fn new(name: &str, dir: &Path) -> Self {
-        Self {
-            name: name.to_owned(),
-            dir: dir.to_path_buf(),
-            path: None,
+    /// Creates a cluster, and waits until its nodes and its DNS are ready.
+    ///
+    /// # Errors
+    /// [`Error::Missing`] when this machine cannot; else the step that failed.
+    pub fn up(tools: &Tools, options: &Options) -> Result<Self> {
+        let engine = Engine::choose()?;
+        let mut programs = Vec::new();
+        for part in engine.parts() {
+            let folder = tools.part(*part)?;
+            programs.extend(part.programs().iter().map(|name| folder.join(name)));
         }
+        let private = (engine == Engine::Private).then(|| tools.part(Part::NodeImage));
+        let begun = Instant::now();
+        let keeper = Keeper::start(options, &programs, private.transpose()?.as_deref())?;
+        let kind = Self { keeper, node: None };
+        kind.create(&engine, options)
+            .inspect_err(|_| drop(kind.keeper.end()))?;
+        say(format!(
+            "kind cluster {}: ready after {} s",
+            options.name,
+            begun.elapsed().as_secs()
+        ));
+        times::record("start of a cluster", begun.elapsed(), None);
+        kind.find_node()
     }
 
-    /// Looks for programs in `path` instead of PATH.
-    #[must_use]
-    pub fn with_path(mut self, path: OsString) -> Self {
-        self.path = Some(path);
-        self
+    /// Returns the cluster of that name, which another process has started.
+    ///
+    /// # Errors
+    /// When no running cluster has that name.
+    pub fn attach(name: &str) -> Result<Self> {
+        let keeper = Keeper::find(name)?;
+        Self { keeper, node: None }.find_node()
     }
 
-    fn command(&self, program: &str, args: &[&str]) -> Command {
-        let mut c = sh::command(program, args);
-        if let Some(path) = &self.path {
-            c.env("PATH", path);
-        }
-        c
-    }
-
-    /// Where its kubeconfig lies.
-    pub fn kubeconfig(&self) -> PathBuf {
-        self.dir.join("kind.kubeconfig")
-    }
-
-    /// The API server's audit log on this machine.
-    pub fn audit_log(&self) -> PathBuf {
-        self.dir.join("audit/audit.log")
-    }
-
-    /// Writes the audit policy, and returns kind's configuration.
-    fn prepare_audit(&self) -> Result<String> {
-        let folder = self.dir.join("audit");
-        std::fs::create_dir_all(&folder).at("create", &folder)?;
+    fn create(&self, engine: &Engine, options: &Options) -> Result<()> {
+        let state = self.state();
+        let write = |name: &str, text: &str| fs::write(state.join(name), text).at("write", name);
         // The API server would create a log that only root can read.
-        for (file, text) in [
-            (self.audit_log(), ""),
-            (folder.join("policy.yaml"), audit::POLICY),
-        ] {
-            std::fs::write(&file, text).at("write", &file)?;
+        write("log/audit.log", "")?;
+        write("log/policy.yaml", audit::POLICY)?;
+        write("kind.yaml", &build_config(state, options.workers).to_string())?;
+        // kind must not go on creating nodes after the keeper has deleted them.
+        let mut create = self.command(["setpriv", "--pdeathsig", "KILL", "kind", "create", "cluster"]);
+        create.args(["--name", self.name(), "--image", engine.node_image(), "--config"]);
+        create.arg(state.join("kind.yaml"));
+        sh::run(create)?;
+        self.write_kubeconfig(node::KUBECONFIG, Some(node::API_SERVER))?;
+        write(node::RESOLVER_FILE, node::RESOLVER)?;
+        self.kubectl("wait nodes --all --for=condition=Ready --timeout=300s")?;
+        self.kubectl("-n kube-system rollout status deploy/coredns --timeout=300s")
+            .map(drop)
+    }
+
+    fn find_node(mut self) -> Result<Self> {
+        let format = "--format={{.NetworkSettings.SandboxKey}}";
+        let key = sh::run(self.command(["docker", "inspect", format, &self.control_plane()]))?;
+        let root = self
+            .keeper
+            .engine()
+            .map(|engine| format!("/proc/{}/root", engine.pid));
+        let namespace = PathBuf::from(root.unwrap_or_default() + key.trim());
+        self.node = Node::open(namespace, self.state());
+        Ok(self)
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.keeper.name()
+    }
+
+    /// Its folder, with `log/audit.log`.
+    pub fn state(&self) -> &Path {
+        self.keeper.state()
+    }
+
+    fn control_plane(&self) -> String {
+        format!("{}-control-plane", self.name())
+    }
+
+    /// Prepares a program of this machine, for which `docker` and `kind` mean this cluster's engine.
+    pub fn command<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Command {
+        let mut command = sh::command("env", words);
+        command.env("KUBECONFIG", self.state().join(KUBECONFIG));
+        self.keeper.set_environment(&mut command);
+        command
+    }
+
+    /// Prepares a program with the administrator's kubeconfig. It runs in the cluster's network, if this user may enter that.
+    pub fn enter<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Command {
+        let Some(node) = &self.node else {
+            return self.command(words);
+        };
+        let mut command = node.command(words);
+        self.keeper.set_environment(&mut command);
+        command
+    }
+
+    /// Runs a program of the node image on the control plane's node.
+    ///
+    /// # Errors
+    /// When it fails.
+    pub fn exec<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Result<String> {
+        let mut command = self.command(["docker", "exec", &self.control_plane()]);
+        command.args(words);
+        sh::run(command)
+    }
+
+    pub(super) fn kubectl(&self, words: &str) -> Result<String> {
+        self.exec(
+            ["kubectl", "--kubeconfig=/etc/kubernetes/admin.conf"]
+                .into_iter()
+                .chain(words.split(' ')),
+        )
+    }
+
+    /// Writes a kubeconfig for this machine into the cluster's folder. It works for as long as the returned port is kept.
+    ///
+    /// # Errors
+    /// When the port or the file cannot be made.
+    pub fn publish_api(&self, file: &str) -> Result<Option<Forward>> {
+        let hidden = self.node.as_ref().filter(|_| self.keeper.engine().is_some());
+        let forward = hidden
+            .map(|node| Forward::open(&node.netns()?, 0, node::API_SERVER))
+            .transpose()?;
+        self.write_kubeconfig(file, forward.as_ref().map(Forward::local))?;
+        Ok(forward)
+    }
+
+    fn write_kubeconfig(&self, name: &str, server: Option<std::net::SocketAddr>) -> Result<()> {
+        let text = fs::read_to_string(self.state().join(KUBECONFIG)).at("read", KUBECONFIG)?;
+        let config = serde_saphyr::from_str::<Value>(&text);
+        let mut config = config.map_err(|_| Error::other("kind wrote a kubeconfig that is no YAML"))?;
+        if let Some((field, server)) = config.pointer_mut("/clusters/0/cluster/server").zip(server) {
+            *field = json!(format!("https://{server}"));
         }
-        // The deadlines of the scenarios assume the speed of the harness's own node, so kind gets its settings.
-        let patch = json!({
+        // Another process may wait for the file, and must find all of it.
+        let partial = self.state().join(name).with_extension("tmp");
+        fs::write(&partial, config.to_string()).at("write", &partial)?;
+        fs::rename(&partial, self.state().join(name)).at("rename", &partial)
+    }
+
+    /// Loads an image archive into every node.
+    ///
+    /// # Errors
+    /// When kind refuses it.
+    pub fn load(&self, archive: &Path) -> Result<()> {
+        let mut load = self.command(["kind", "load", "image-archive", "--name", self.name()]);
+        load.arg(archive);
+        sh::run(load).map(drop)
+    }
+
+    /// Runs `ctr images` on every node, such as `tag OLD NEW` or `pull IMAGE`.
+    ///
+    /// # Errors
+    /// When containerd refuses.
+    pub fn manage_images(&self, words: &[&str]) -> Result<()> {
+        for node in sh::run(self.command(["kind", "get", "nodes", "--name", self.name()]))?.lines() {
+            let ctr = ["docker", "exec", node, "ctr", "-n", "k8s.io", "images"];
+            sh::run(self.command(ctr.iter().chain(words)))?;
+        }
+        Ok(())
+    }
+
+    /// Cordons a node, and evicts its Pods.
+    ///
+    /// # Errors
+    /// When a Pod stays.
+    pub fn drain(&self, node: &str) -> Result<()> {
+        let options = "--ignore-daemonsets --delete-emptydir-data --timeout=300s";
+        self.kubectl(&format!("drain {node} {options}")).map(drop)
+    }
+
+    /// Ends a node without warning, as a power cut does.
+    ///
+    /// # Errors
+    /// When the node does not run.
+    pub fn stop_node(&self, node: &str) -> Result<()> {
+        sh::run(self.command(["docker", "kill", node])).map(drop)
+    }
+
+    /// Starts a stopped node again, and waits until its kubelet answers.
+    ///
+    /// # Errors
+    /// When the node does not come back.
+    pub fn start_node(&self, node: &str) -> Result<()> {
+        sh::run(self.command(["docker", "start", node]))?;
+        self.wait_for_path(&format!("/api/v1/nodes/{node}/proxy/healthz"))
+    }
+
+    /// Waits until the API server answers a GET of this path with success.
+    pub(super) fn wait_for_path(&self, path: &str) -> Result<()> {
+        sh::wait_for(path, Duration::from_secs(300), Duration::from_millis(500), || {
+            let answer = self.kubectl(&format!("get --request-timeout=10s --raw {path}"));
+            answer.map(drop).map_err(|error| error.to_string())
+        })
+    }
+}
+
+fn build_config(state: &Path, workers: usize) -> Value {
+    // Without an election, the controllers outlast a frozen API server. The rest shortens the waits of scenarios.
+    let patches = [
+        json!({
             "kind": "ClusterConfiguration",
             "apiServer": {
                 "extraArgs": {
@@ -73,166 +243,17 @@ impl Kind {
                 "extraVolumes": [{"name": "audit", "hostPath": "/audit", "mountPath": "/audit", "pathType": "Directory"}],
             },
             "etcd": {"local": {"extraArgs": {"unsafe-no-fsync": "true"}}},
-            "controllerManager": {"extraArgs": {"kube-api-qps": "300", "kube-api-burst": "600"}},
-        });
-        let kubelet = json!({
-            "kind": "KubeletConfiguration", "syncFrequency": "10s", "nodeStatusUpdateFrequency": "4s",
-        });
-        let node = json!({
-            "role": "control-plane", "kubeadmConfigPatches": [patch.to_string(), kubelet.to_string()],
-            "extraMounts": [{"hostPath": folder, "containerPath": "/audit"}],
-        });
-        Ok(format!(
-            "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{node}]\n"
-        ))
-    }
-
-    /// Makes the cluster and waits until its node is Ready.
-    ///
-    /// # Errors
-    /// [`Error::Missing`] without Docker or kind.
-    pub fn create(&self) -> Result<()> {
-        let docker = self.command("docker", &["info", "--format", "{{.ServerVersion}}"]);
-        sh::run(docker)
-            .map_err(|e| Error::Missing(format!("a running Docker for E2E_CLUSTER=kind ({e})")))?;
-        let config = self.dir.join("kind.yaml");
-        std::fs::write(&config, self.prepare_audit()?).at("write", &config)?;
-        let (config, kubeconfig) = (
-            config.display().to_string(),
-            self.kubeconfig().display().to_string(),
-        );
-        let mut args = vec!["create", "cluster", "--name", &self.name, "--config", &config];
-        args.extend(["--kubeconfig", &kubeconfig, "--wait", "180s"]);
-        match sh::run(self.command("kind", &args)) {
-            Err(Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => Err(
-                Error::Missing("kind for E2E_CLUSTER=kind (https://kind.sigs.k8s.io)".to_owned()),
-            ),
-            other => other.map(|_| ()),
-        }
-    }
-
-    /// Loads an image archive into its node.
-    ///
-    /// # Errors
-    /// When kind refuses it.
-    pub fn load(&self, archive: &Path) -> Result<()> {
-        let archive = archive.display().to_string();
-        sh::run(self.command("kind", &["load", "image-archive", &archive, "--name", &self.name])).map(|_| ())
-    }
-
-    /// The command that removes the cluster.
-    pub fn delete_command(&self) -> Command {
-        let kubeconfig = self.kubeconfig().display().to_string();
-        self.command(
-            "kind",
-            &[
-                "delete",
-                "cluster",
-                "--name",
-                &self.name,
-                "--kubeconfig",
-                &kubeconfig,
-            ],
-        )
-    }
-
-    /// The logs of its containers, into a folder.
-    ///
-    /// # Errors
-    /// When Docker refuses.
-    pub fn logs(&self, folder: &Path) -> Result<()> {
-        let node = format!("{}-control-plane", self.name);
-        let text = sh::run(self.command("docker", &["logs", &node]))?;
-        std::fs::write(folder.join("kind.log"), text).at("write", folder.join("kind.log"))?;
-        let folder = folder.join("kind").display().to_string();
-        sh::run(self.command("kind", &["export", "logs", &folder, "--name", &self.name])).map(|_| ())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::os::unix::fs::PermissionsExt;
-
-    /// Programs that write down how they were called, and fail when `FAIL` lies beside them.
-    fn recorders(dir: &Path, programs: &[&str]) -> OsString {
-        let bin = dir.join("bin");
-        std::fs::create_dir_all(&bin).unwrap();
-        for program in programs {
-            let calls = dir.join("calls").display().to_string();
-            let fail = dir.join(format!("fail-{program}")).display().to_string();
-            let text = format!("#!/bin/sh\necho {program} \"$@\" >>{calls}\n[ ! -e {fail} ]\n");
-            let file = bin.join(program);
-            std::fs::write(&file, text).unwrap();
-            std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o755)).unwrap();
-        }
-        bin.into_os_string()
-    }
-
-    fn scratch(name: &str) -> PathBuf {
-        let dir = std::env::temp_dir().join(format!("routewright-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&dir);
-        std::fs::create_dir_all(&dir).unwrap();
-        dir
-    }
-
-    #[test]
-    fn the_command_lines_of_a_whole_life() {
-        let dir = scratch("kind");
-        let path = recorders(&dir, &["kind", "docker"]);
-        let kind = Kind::new("rw", &dir).with_path(path);
-        // When a cluster is made, fed, asked for logs and removed
-        kind.create().unwrap();
-        kind.load(Path::new("/x/app.tar")).unwrap();
-        kind.logs(&dir).unwrap();
-        sh::run(kind.delete_command()).unwrap();
-        // Then these programs ran, in this order
-        let d = dir.display();
-        let calls = std::fs::read_to_string(dir.join("calls")).unwrap();
-        let expected = [
-            "docker info --format {{.ServerVersion}}".to_owned(),
-            format!(
-                "kind create cluster --name rw --config {d}/kind.yaml --kubeconfig {d}/kind.kubeconfig --wait 180s"
-            ),
-            "kind load image-archive /x/app.tar --name rw".to_owned(),
-            "docker logs rw-control-plane".to_owned(),
-            format!("kind export logs {d}/kind --name rw"),
-            format!("kind delete cluster --name rw --kubeconfig {d}/kind.kubeconfig"),
-        ];
-        assert_eq!(calls.lines().collect::<Vec<_>>(), expected);
-        // And the node mounts the folder of the audit log
-        let config = std::fs::read_to_string(dir.join("kind.yaml")).unwrap();
-        let config: serde_json::Value = serde_saphyr::from_str(&config).unwrap();
-        assert_eq!(config["kind"], "Cluster");
-        let mounted = config["nodes"][0]["extraMounts"][0]["hostPath"].as_str().unwrap();
-        assert_eq!(Path::new(mounted).join("audit.log"), kind.audit_log());
-        assert!(kind.audit_log().is_file());
-        // And each patch is a document of its own, which kind matches by its kind
-        let patches = config["nodes"][0]["kubeadmConfigPatches"]
-            .as_array()
-            .unwrap()
-            .iter();
-        let patches: Vec<serde_json::Value> = patches
-            .map(|patch| serde_saphyr::from_str(patch.as_str().unwrap()).unwrap())
-            .collect();
-        let kinds: Vec<_> = patches.iter().map(|patch| &patch["kind"]).collect();
-        assert_eq!(kinds, ["ClusterConfiguration", "KubeletConfiguration"]);
-        std::fs::remove_dir_all(&dir).unwrap();
-    }
-
-    #[test]
-    fn what_is_missing_is_said_in_one_line() {
-        let dir = scratch("kind-missing");
-        // Given Docker without kind, and Docker that does not answer
-        let no_kind = Kind::new("rw", &dir).with_path(recorders(&dir, &["docker"]));
-        let text = no_kind.create().unwrap_err().to_string();
-        assert!(
-            text.starts_with("missing: kind") && !text.contains('\n'),
-            "{text}"
-        );
-        std::fs::write(dir.join("fail-docker"), "").unwrap();
-        let text = no_kind.create().unwrap_err().to_string();
-        assert!(text.starts_with("missing: a running Docker"), "{text}");
-        std::fs::remove_dir_all(&dir).unwrap();
-    }
+            "controllerManager": {"extraArgs": {"leader-elect": "false", "kube-api-qps": "300", "kube-api-burst": "600"}},
+            "scheduler": {"extraArgs": {"leader-elect": "false"}},
+        }),
+        json!({"kind": "KubeletConfiguration", "syncFrequency": "10s", "nodeStatusUpdateFrequency": "4s"}),
+        json!({"kind": "KubeProxyConfiguration", "nftables": {"minSyncPeriod": "100ms"}}),
+    ];
+    let audit = json!({"hostPath": state.join("log"), "containerPath": "/audit"});
+    let mut nodes = vec![json!({"role": "control-plane", "extraMounts": [audit]})];
+    nodes.resize(1 + workers, json!({"role": "worker"}));
+    json!({
+        "kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes,
+        "networking": {"kubeProxyMode": "nftables"}, "kubeadmConfigPatches": patches.map(|patch| patch.to_string()),
+    })
 }

@@ -30,6 +30,3 @@ pub(crate) fn cache_folder() -> Result<PathBuf> {
         .and_then(|folder| std::path::absolute(folder).ok())
         .ok_or_else(|| Error::Missing("a cache folder: set ROUTEWRIGHT_TOOLS".to_owned()))
 }
-
-/// Set to 1 by `cargo e2e`: scenarios run, and one that cannot is a failure. Otherwise they say that they were skipped.
-pub const SWITCH: &str = "ROUTEWRIGHT_E2E";

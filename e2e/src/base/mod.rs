@@ -6,7 +6,7 @@ pub mod error;
 pub mod net;
 pub mod s3;
 pub mod sh;
-pub(crate) mod skip;
+pub mod skip;
 pub(crate) mod times;
 pub mod token;
 pub mod wait;

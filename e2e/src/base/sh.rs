@@ -180,11 +180,6 @@ impl Process {
         })
     }
 
-    /// This process.
-    pub fn me() -> Option<Self> {
-        Self::of(i32::try_from(std::process::id()).ok()?)
-    }
-
     /// Whether it still runs. A zombie does not.
     pub fn alive(&self) -> bool {
         let state = |f: Vec<String>| f.into_iter().next();
@@ -199,7 +194,7 @@ impl Process {
         stat(self.pid).is_some_and(|f| f.get(19).is_some_and(|s| s == &self.start.to_string()))
     }
 
-    /// Finds a program of a Pod of the test node. It is seen from here because the node is made of namespaces only.
+    /// Finds a program of a Pod of a kind cluster on this machine.
     ///
     /// # Errors
     /// When the Pod has no such process.
@@ -263,27 +258,6 @@ impl Process {
     pub fn end(&self, signal: Signal, limit: Duration) -> Result<()> {
         self.signal(signal)?;
         self.wait_gone(limit)
-    }
-
-    /// The process that has the pid `inner` in the pid namespace of `member`.
-    pub fn inside(member: Process, inner: i32) -> Option<Self> {
-        let namespace = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-        let wanted = namespace(member.pid)?;
-        let inner = inner.to_string();
-        fs::read_dir("/proc")
-            .ok()?
-            .flatten()
-            .filter_map(|e| e.file_name().to_str()?.parse::<i32>().ok())
-            .filter(|pid| {
-                let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-                let ids = status
-                    .lines()
-                    .find_map(|l| l.strip_prefix("NSpid:"))
-                    .unwrap_or_default();
-                ids.split_whitespace().last() == Some(inner.as_str())
-            })
-            .find(|pid| namespace(*pid).as_ref() == Some(&wanted))
-            .and_then(Self::of)
     }
 
     /// Waits for the end, of every thread: the first one may be a zombie while others still hold what was open, a port

@@ -7,6 +7,6 @@ use std::io::Write as _;
 pub(crate) const SKIPPED: &str = "test skipped: ";
 
 /// Prints that a scenario is skipped, past the test harness's capture of output.
-pub(crate) fn report_skip(scenario: &str, need: &str) {
+pub fn report_skip(scenario: &str, need: &str) {
     let _ = writeln!(std::io::stdout(), "{SKIPPED}{scenario}: needs {need}");
 }

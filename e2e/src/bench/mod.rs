@@ -5,7 +5,6 @@ pub mod keys;
 pub mod tyk;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -114,7 +113,7 @@ struct Code {
 
 impl Tail {
     fn new(cluster: &Cluster) -> Result<Self> {
-        let path = cluster.own_node()?.state().join("log/audit.log");
+        let path = cluster.kind()?.state().join("log/audit.log");
         let offset = path.metadata().at("look at", &path)?.len();
         Ok(Self {
             path,

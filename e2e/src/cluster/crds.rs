@@ -3,8 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use futures::FutureExt as _;
-use futures::TryStreamExt as _;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, CustomResourceDefinitionSpec,
 };
@@ -15,6 +13,7 @@ use crate::base::env::repository;
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::wait::{self, PATIENCE};
 use crate::cluster::Cluster;
+use crate::tools::prebuilt::Prebuilt;
 
 impl Cluster {
     /// Installs the product's CRDs and waits until they are served.
@@ -37,8 +36,7 @@ impl Cluster {
     /// When the module cannot be had or the API server refuses.
     pub async fn gateway_crds(&self, channel: &str) -> Result<()> {
         self.once(&format!("Gateway API CRDs {channel}"), async {
-            let module = self.tools().go_module("kubernetes", "sigs.k8s.io/gateway-api")?;
-            for file in yaml_files(&module.join("config/crd").join(channel))? {
+            for file in yaml_files(&Prebuilt::open()?.gateway_crds()?.with_file_name(channel))? {
                 if file.file_name().is_some_and(|n| n != "kustomization.yaml") {
                     self.apply(&fs::read_to_string(&file).at("read", &file)?)?;
                 }

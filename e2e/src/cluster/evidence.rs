@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use futures::FutureExt as _;
-
-use super::handle::{Backend, Cluster};
+use super::handle::Cluster;
 use crate::base::env::target_folder;
 use crate::base::error::Result;
 
@@ -52,19 +50,13 @@ impl Cluster {
                 );
             }
         }
-        match &self.backend {
-            Backend::Node { node, .. } => {
-                for entry in fs::read_dir(node.state().join("log"))
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                {
-                    let name = format!("node-{}", entry.file_name().to_string_lossy());
-                    let _ = fs::copy(entry.path(), folder.join(name));
-                }
-            }
-            Backend::Kind { kind, .. } => drop(kind.logs(&folder)),
-            Backend::Existing { .. } | Backend::Prebuilt { .. } => {}
+        if let Ok(kind) = self.kind() {
+            copy_logs(&kind.state().join("log"), &folder);
+            // The assembled image lacks crictl, for which kind reports a failure after it has written the logs.
+            let _ = kind
+                .command(["kind", "export", "logs"])
+                .arg(folder.join("kind"))
+                .output();
         }
         copy_logs(self.scratch(), &folder);
         folder

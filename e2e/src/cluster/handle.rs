@@ -4,26 +4,25 @@
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::process::Command;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
-use futures::FutureExt as _;
-use futures::TryStreamExt as _;
 use k8s_openapi::api::authentication::v1::{TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{Namespace as NamespaceObject, Service, ServiceAccount};
 use kube::Client;
 use kube::api::{Api, ObjectMeta, PostParams};
-use kube::runtime::WatchStreamExt as _;
 
 use crate::backend::addresses::{config, hand_out_addresses};
 use crate::backend::control_plane::ControlPlane;
 use crate::backend::external::{self, Relay};
+use crate::backend::keeper::Options;
 use crate::backend::kind::Kind;
-use crate::backend::node::{Node, Options, addr, kubeconfig};
+use crate::backend::node::Node;
 use crate::base::audit::AuditLog;
+use crate::base::env::read_variable;
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::net::{Answer, Forward, build_head, request, request_here};
-use crate::base::sh::{self};
+use crate::base::sh;
 use crate::base::wait::{self, PATIENCE, blocking};
 use crate::cluster::outage::{ApiProxy, ApiServer};
 use crate::tools::prebuilt::{self, Prebuilt};
@@ -37,7 +36,7 @@ pub(crate) const RUN_LABEL: &str = "routewright.test/run";
 /// A cluster.
 #[derive(Debug)]
 pub struct Cluster {
-    pub(super) backend: Backend,
+    backend: Backend,
     tools: Tools,
     kubeconfig: PathBuf,
     kubectl: OnceLock<PathBuf>,
@@ -51,17 +50,11 @@ pub struct Cluster {
 }
 
 #[derive(Debug)]
-pub(super) enum Backend {
-    /// The order matters: the port closes before the node goes.
-    Node {
-        _forward: Forward,
-        node: Arc<Node>,
-    },
-    /// The process deletes the cluster when its input closes, however this one ends.
+enum Backend {
     Kind {
+        _forward: Option<Forward>,
         kind: Kind,
         audit: AuditLog,
-        reaper: Mutex<Option<(ChildStdin, Child)>>,
     },
     Existing {
         audit: Option<AuditLog>,
@@ -75,8 +68,8 @@ pub(super) enum Backend {
 static SHARED: tokio::sync::OnceCell<Cluster> = tokio::sync::OnceCell::const_new();
 
 impl Cluster {
-    /// The one cluster of this process; started by the first who asks. `E2E_KUBECONFIG` names an existing one;
-    /// `E2E_CLUSTER` is `node` (the default) or `kind`.
+    /// The one cluster of this process; started by the first who asks. `E2E_KUBECONFIG` names an existing one, and
+    /// `E2E_KUBERNETES` a control plane without Pods. The default is kind.
     ///
     /// # Errors
     /// [`Error::Missing`] when this machine cannot; else what failed.
@@ -92,88 +85,47 @@ impl Cluster {
     }
 
     fn start() -> Result<Self> {
-        let var = |name| std::env::var(name).ok().filter(|v: &String| !v.is_empty());
-        if let Some(version) = var(prebuilt::VERSION_VARIABLE) {
-            return Self::prebuilt(&version);
-        }
-        match (var("E2E_KUBECONFIG"), var("E2E_CLUSTER").as_deref()) {
-            (Some(file), _) => Self::existing(Path::new(&file)),
-            (None, None | Some("node")) => Self::node(&Options::default()),
-            (None, Some("kind")) => Self::kind(),
-            (None, Some(other)) => Err(Error::Missing(format!(
-                "E2E_CLUSTER={other} is unknown; it is node or kind"
-            ))),
+        match (
+            read_variable(prebuilt::VERSION_VARIABLE),
+            read_variable("E2E_KUBECONFIG"),
+        ) {
+            (Some(version), _) => Self::prebuilt(&version),
+            (None, Some(file)) => Self::existing(Path::new(&file)),
+            (None, None) => Self::create(&Options::named("rw")),
         }
     }
 
-    /// A node of one's own, for tests that disturb or count everything. It ends with the value or the process.
+    /// Creates a kind cluster that ends with the value or the process.
     ///
     /// # Errors
-    /// As [`Node::up`].
-    pub fn node(options: &Options) -> Result<Self> {
-        let tools = Tools::open()?;
-        let node = Arc::new(Node::up(&tools, options)?);
-        Self::on(tools, node)
+    /// As [`Kind::up`].
+    pub fn create(options: &Options) -> Result<Self> {
+        let kind = Kind::up(&Tools::open()?, options)?;
+        let keeper = kind.keeper.process();
+        let cluster = Self::connect(kind)?;
+        if options.has_load_balancer {
+            hand_out_addresses(cluster.kubeconfig.clone(), move || keeper.alive());
+        }
+        Ok(cluster)
     }
 
-    /// Starts a node whose Services of type `LoadBalancer` never get an address, as on `kind`.
+    /// Connects to a kind cluster that runs already, such as that of `e2e up`.
     ///
     /// # Errors
-    /// As [`Node::up`].
-    pub fn node_without_load_balancer(options: &Options) -> Result<Self> {
-        let tools = Tools::open()?;
-        let node = Arc::new(Node::up(&tools, options)?);
-        Self::connect(tools, node)
-    }
-
-    /// A node that runs already, e.g. by `e2e up`.
-    ///
-    /// # Errors
-    /// When no node has that name.
+    /// When no cluster has that name.
     pub fn attach(name: &str) -> Result<Self> {
-        Self::on(Tools::open()?, Arc::new(Node::attach(name)?))
+        Self::connect(Kind::attach(name)?)
     }
 
-    fn on(tools: Tools, node: Arc<Node>) -> Result<Self> {
-        let cluster = Self::connect(tools, Arc::clone(&node))?;
-        if !node.kept() {
-            hand_out_addresses(cluster.kubeconfig.clone(), move || node.alive());
-        }
-        Ok(cluster)
-    }
-
-    fn connect(tools: Tools, node: Arc<Node>) -> Result<Self> {
-        let (forward, kubeconfig) = node.forward_api(&format!("{}.kubeconfig", std::process::id()))?;
-        let scratch = node.state().join("scratch");
-        let backend = Backend::Node {
-            _forward: forward,
-            node,
-        };
-        Self::new(backend, tools, kubeconfig, scratch)
-    }
-
-    fn kind() -> Result<Self> {
-        let name = format!("rw-{}", std::process::id());
-        let scratch = std::env::temp_dir().join(format!("routewright-{name}"));
-        fs::create_dir_all(&scratch).at("create", &scratch)?;
-        let kind = Kind::new(&name, &scratch);
-        let delete = kind.delete_command();
-        let mut c = sh::command("sh", ["-c", r#"read -r _; "$@" >/dev/null 2>&1; rm -rf "$0""#]);
-        c.arg(&scratch).arg(delete.get_program()).args(delete.get_args());
-        let mut child = c
-            .stdin(Stdio::piped())
-            .spawn()
-            .at("start", "the keeper of the kind cluster")?;
-        let reaper = child.stdin.take().map(|pipe| (pipe, child));
+    fn connect(kind: Kind) -> Result<Self> {
+        let file = format!("{}.kubeconfig", std::process::id());
+        let state = kind.state().to_owned();
         let backend = Backend::Kind {
-            kind: kind.clone(),
-            audit: AuditLog::new(kind.audit_log()),
-            reaper: Mutex::new(reaper),
+            _forward: kind.publish_api(&file)?,
+            audit: AuditLog::new(state.join("log/audit.log")),
+            kind,
         };
-        kind.create()?;
-        let cluster = Self::new(backend, Tools::open()?, kind.kubeconfig(), scratch)?;
-        hand_out_addresses(cluster.kubeconfig.clone(), || true);
-        Ok(cluster)
+        Self::new(backend, Tools::open()?, state.join(file), state.join("scratch"))
     }
 
     fn prebuilt(version: &str) -> Result<Self> {
@@ -228,18 +180,26 @@ impl Cluster {
         &self.scratch
     }
 
-    /// Returns the node, if the harness runs the cluster itself.
+    /// Returns the kind cluster, if the harness runs one.
     ///
     /// # Errors
-    /// [`Error::Missing`] on other clusters.
-    pub fn own_node(&self) -> Result<&Arc<Node>> {
+    /// [`Error::Unavailable`] on other clusters.
+    pub fn kind(&self) -> Result<&Kind> {
         match &self.backend {
-            Backend::Node { node, .. } => Ok(node),
-            _ => Err(Error::Missing(
-                "the harness's own node; a scenario that needs it belongs in LEFT_OUT of e2e/src/catalog.rs"
-                    .to_owned(),
-            )),
+            Backend::Kind { kind, .. } => Ok(kind),
+            _ => Err(Error::Unavailable("a kind cluster of its own")),
         }
+    }
+
+    /// Returns the node whose network and processes this process can reach.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] on other clusters than kind, and without root.
+    pub fn own_node(&self) -> Result<&Node> {
+        self.kind()?
+            .node
+            .as_ref()
+            .ok_or(Error::Unavailable("root on the machine that runs kind's nodes"))
     }
 
     /// Returns the control plane of a cluster that has nothing else.
@@ -280,8 +240,8 @@ impl Cluster {
     /// # Errors
     /// When the kubeconfig names no server.
     pub fn control_api_server(&self) -> Result<ApiServer<'_>> {
-        if let Backend::Node { node, .. } = &self.backend {
-            return Ok(ApiServer::Process(node));
+        if let Ok(kind) = self.kind() {
+            return Ok(ApiServer::Process(kind));
         }
         if let Some(proxy) = self.api_proxy.get() {
             return Ok(ApiServer::Proxied(proxy));
@@ -303,8 +263,8 @@ impl Cluster {
     /// When kubectl cannot be built.
     pub fn shell_command(&self, script: &str) -> Result<Command> {
         let options = ["-euo", "pipefail", "-c", script];
-        if let Backend::Node { node, .. } = &self.backend {
-            return Ok(node.command(["bash"].into_iter().chain(options)));
+        if let Ok(kind) = self.kind() {
+            return Ok(kind.enter(["bash"].into_iter().chain(options)));
         }
         let kubectl = self.kubectl_command([""; 0])?;
         let folder = Path::new(kubectl.get_program())
@@ -332,7 +292,6 @@ impl Cluster {
     /// [`Error::Unavailable`] on an external cluster without `E2E_AUDIT_LOG`.
     pub fn audit(&self) -> Result<AuditLog> {
         match &self.backend {
-            Backend::Node { node, .. } => Ok(node.audit()),
             Backend::Kind { audit, .. } | Backend::Prebuilt { audit, .. } => Ok(audit.clone()),
             Backend::Existing { audit } => audit
                 .clone()
@@ -393,17 +352,14 @@ impl Cluster {
     pub async fn kubeconfig_as(&self, namespace: &str, account: &str) -> Result<PathBuf> {
         use std::os::unix::fs::OpenOptionsExt as _;
         let token = self.token(namespace, account).await?;
-        let text = match &self.backend {
-            Backend::Node { node, .. } => kubeconfig(&addr::api(), &node.state().join("pki/ca.crt"), &token),
-            _ => {
-                let admin = self.kubectl(["config", "view", "--minify", "--flatten", "-o", "json"])?;
-                let text = external::replace_credentials(&admin, &token)?;
-                match self.api_proxy.get() {
-                    Some(proxy) => proxy.redirect(&text)?,
-                    None => text,
-                }
-            }
-        };
+        let mut view = self.kubectl_command(["config", "view", "--minify", "--flatten", "-o", "json"])?;
+        if let Ok(node) = self.own_node() {
+            view.env("KUBECONFIG", node.kubeconfig());
+        }
+        let mut text = external::replace_credentials(&sh::run(view)?, &token)?;
+        if let Some(proxy) = self.api_proxy.get() {
+            text = proxy.redirect(&text)?;
+        }
         let file = self.scratch.join(format!("{namespace}-{account}.kubeconfig"));
         let mut options = fs::File::options();
         let opened = options
@@ -451,7 +407,7 @@ impl Cluster {
         &self,
         args: impl IntoIterator<Item = S>,
     ) -> Result<Command> {
-        let program = cached(&self.kubectl, || self.tools.program(Part::Kubernetes, "kubectl"))?;
+        let program = cached(&self.kubectl, || self.tools.program(Part::Kubectl, "kubectl"))?;
         let mut c = sh::command(program, args);
         c.env("KUBECONFIG", &self.kubeconfig)
             .env("KUBECACHEDIR", self.scratch.join("kubecache"));
@@ -515,7 +471,6 @@ impl Cluster {
             return Ok(());
         }
         match &self.backend {
-            Backend::Node { node, .. } => node.import(std::slice::from_ref(&archive))?,
             Backend::Kind { kind, .. } => kind.load(&archive)?,
             Backend::Existing { .. } => external::load_image(&archive)?,
             Backend::Prebuilt { .. } => return Err(Error::Unavailable("a cluster that runs Pods")),
@@ -591,7 +546,7 @@ impl Cluster {
         body: Vec<u8>,
     ) -> Result<Answer> {
         let (method, path, headers) = (method.to_owned(), path.to_owned(), headers.to_vec());
-        if let Backend::Node { node, .. } = &self.backend {
+        if let Ok(node) = self.own_node() {
             return blocking(move || {
                 let headers: Vec<(&str, &str)> =
                     headers.iter().map(|(n, v)| (n.as_str(), v.as_str())).collect();
@@ -691,17 +646,7 @@ impl Cluster {
     /// # Errors
     /// When something stays.
     pub fn down(&self) -> Result<()> {
-        match &self.backend {
-            Backend::Node { node, .. } => node.down(),
-            Backend::Kind { reaper, .. } => {
-                if let Some((pipe, mut child)) = reaper.lock().map(|mut r| r.take()).unwrap_or_default() {
-                    drop(pipe);
-                    let _ = child.wait();
-                }
-                Ok(())
-            }
-            Backend::Existing { .. } | Backend::Prebuilt { .. } => Ok(()),
-        }
+        self.kind().map_or(Ok(()), |kind| kind.keeper.end())
     }
 }
 

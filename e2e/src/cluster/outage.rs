@@ -1,4 +1,4 @@
-//! Takes the API server away from an operator process. On the harness's node, the real process is killed or frozen. On any
+//! Takes the API server away from an operator process. On kind, the real process is killed or frozen. On any
 //! other cluster, a TCP proxy cuts or freezes the operator's connections, and the cluster's other clients notice nothing.
 
 use std::io::{Read as _, Write as _};
@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::backend::node::{Node, Service};
+use crate::backend::kind::Kind;
+use crate::backend::services::Service;
 use crate::base::error::{Error, IoContext, Result};
 
 /// How long the proxy refuses connections in place of a restart.
@@ -18,8 +19,8 @@ const RESTART: Duration = Duration::from_secs(3);
 /// The API server as an operator process sees it. [`crate::Cluster::control_api_server`] returns it.
 #[derive(Debug)]
 pub enum ApiServer<'a> {
-    /// The process on the harness's node.
-    Process(&'a Node),
+    /// The process on kind's node.
+    Process(&'a Kind),
     /// A proxy in front of an external cluster.
     Proxied(&'a ApiProxy),
 }
@@ -31,11 +32,7 @@ impl ApiServer<'_> {
     /// When the API server does not come back.
     pub fn restart(&self) -> Result<()> {
         match self {
-            Self::Process(node) => {
-                node.kill(Service::Apiserver)?;
-                node.start(Service::Apiserver)?;
-                node.wait_api()
-            }
+            Self::Process(kind) => kind.restart(Service::Apiserver),
             Self::Proxied(proxy) => {
                 proxy.links.is_closed.store(true, Ordering::SeqCst);
                 proxy.links.cut_all();
@@ -52,8 +49,7 @@ impl ApiServer<'_> {
     /// When the API server's process has ended.
     pub fn set_frozen(&self, is_frozen: bool) -> Result<()> {
         match self {
-            Self::Process(node) if is_frozen => node.pause(Service::Apiserver),
-            Self::Process(node) => node.resume(Service::Apiserver),
+            Self::Process(kind) => kind.set_frozen(Service::Apiserver, is_frozen),
             Self::Proxied(proxy) => {
                 proxy.links.is_frozen.store(is_frozen, Ordering::SeqCst);
                 Ok(())

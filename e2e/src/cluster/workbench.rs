@@ -1,5 +1,5 @@
-//! Runs programs of this machine inside the cluster's network: in the namespaces of the harness's node, or in a Pod on any
-//! other cluster. Programs and the scratch folder have the same paths in both. No scenario's expectation belongs here.
+//! Runs programs of this machine inside the cluster's network: in that of kind's node, or in a Pod where the harness
+//! cannot enter a node. Programs and the scratch folder have the same paths in both. No scenario's expectation belongs here.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -10,7 +10,6 @@ use std::process::Command;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::backend::node;
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh;
 use crate::base::wait::{self, PATIENCE, blocking};
@@ -78,7 +77,7 @@ impl Workbench {
     /// When kubectl cannot be built.
     pub fn command<S: AsRef<OsStr>>(&self, words: impl IntoIterator<Item = S>) -> Result<Command> {
         let Some(namespace) = &self.namespace else {
-            return Ok(self.cluster.own_node()?.command(words));
+            return Ok(self.cluster.kind()?.enter(words));
         };
         let exec = ["-n", namespace, "exec", POD, "--"];
         let mut command = self.cluster.kubectl_command(exec)?;
@@ -96,7 +95,7 @@ impl Workbench {
         };
         let authority = Path::new("/var/run/secrets/kubernetes.io/serviceaccount/ca.crt");
         let token = self.cluster.token(namespace, account).await?;
-        let text = node::kubeconfig("https://kubernetes.default.svc", authority, &token);
+        let text = kubeconfig("https://kubernetes.default.svc", authority, &token);
         let name = format!("{namespace}-{account}.kubeconfig");
         let file = self.cluster.scratch().join(name);
         let mut write = self.cluster.kubectl_command([
@@ -161,4 +160,18 @@ fn build_pod(namespace: &str, image: &str, scratch: &Path) -> Value {
             "volumes": [{"name": "scratch", "emptyDir": {}}],
         },
     })
+}
+
+/// A kubeconfig with one user that has a bearer token.
+fn kubeconfig(server: &str, ca: &Path, token: &str) -> String {
+    let ca = ca.display();
+    format!(
+        r#"apiVersion: v1
+kind: Config
+clusters: [{{name: node, cluster: {{server: "{server}", certificate-authority: "{ca}"}}}}]
+users: [{{name: user, user: {{token: "{token}"}}}}]
+contexts: [{{name: node, context: {{cluster: node, user: user}}}}]
+current-context: node
+"#
+    )
 }

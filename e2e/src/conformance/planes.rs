@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 
-use crate::backend::node::addr;
+use crate::backend::addresses;
 use crate::base::error::{Error, Result};
 use crate::cluster::Cluster;
 use crate::install::tyk::{OWN_PORTS, Tyk, Which, build_service};
@@ -77,12 +77,7 @@ pub(super) async fn prepare_managed(
     class: &str,
 ) -> Result<(IpAddr, Value)> {
     let settings = load_images(cluster, which).await?;
-    if settings.get("redis").is_none() {
-        return Err(Error::Missing(
-            "redis-server in PATH (Debian: apt-get install redis-server)".to_owned(),
-        ));
-    }
-    let usable = format!("{}.5", addr::LOAD_BALANCERS).parse();
+    let usable = format!("{}.5", addresses::LOAD_BALANCERS).parse();
     let managed = json!({"enabled": true, "className": class, "replicas": 1, "settings": settings});
     Ok((
         usable.map_err(|e| Error::other(format!("the usable address: {e}")))?,

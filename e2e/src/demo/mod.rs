@@ -8,6 +8,7 @@ pub mod website;
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
+use crate::backend::engine::Engine;
 use crate::backend::external;
 use crate::base::error::{Error, Result};
 use crate::base::sh;
@@ -54,9 +55,9 @@ pub(crate) fn programs(parts: &[Part]) -> Result<()> {
     let mut missing = Vec::new();
     // An external cluster needs only kubectl.
     let cluster: &[Part] = if external::is_selected() {
-        &[Part::Kubernetes]
+        &[Part::Kubectl]
     } else {
-        &Part::NODE
+        Engine::choose()?.parts()
     };
     for part in cluster.iter().chain(parts).copied() {
         if !tools.present(part)? {
@@ -101,15 +102,15 @@ pub(crate) fn build_operator() -> Result<()> {
 /// Says that the cluster starts. Both demos have it as their second step of nine.
 pub fn announce_cluster() {
     let which = match external::is_selected() {
-        true => "The cluster that E2E_KUBECONFIG or E2E_CLUSTER selects.",
-        false => "One node in Linux namespaces of its own: no Docker, nothing installed on this machine.",
+        true => "The cluster that E2E_KUBECONFIG selects.",
+        false => "kind, on this machine's Docker or else on an engine in Linux namespaces of its own.",
     };
     step(2, "A Kubernetes cluster", which);
 }
 
 /// Ends the demo's operator, unless the user keeps it or the harness's node takes it along.
 pub(crate) fn release_operator(cluster: &Cluster, operator: Operator, keep: bool) {
-    if keep || cluster.own_node().is_ok() {
+    if keep || cluster.kind().is_ok() {
         std::mem::forget(operator);
     }
 }

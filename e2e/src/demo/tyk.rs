@@ -82,10 +82,11 @@ pub fn prepare() -> Result<()> {
     step(
         1,
         "Programs",
-        "Kubernetes, the operator and a Tyk, built from source once and kept in a cache.",
+        "Kubernetes, the operator and a Tyk, fetched or built once and kept in a cache.",
     );
-    Which::given()?;
-    demo::programs(&PARTS)
+    // Envoy ends TLS in front of a real gateway.
+    let envoy = Which::given()?.map(|_| Part::Envoy);
+    demo::programs(&[&PARTS, envoy.as_slice()].concat())
 }
 
 /// Runs the demo on a cluster that has been up since `started`; `keep` leaves the route served. Returns the command that

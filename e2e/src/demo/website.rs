@@ -58,7 +58,7 @@ pub fn prepare() -> Result<()> {
     step(
         1,
         "Programs",
-        "Kubernetes, Contour, Envoy, Garage and the operator, built from source once and kept in a cache.",
+        "Kubernetes, Contour, Envoy, Garage and the operator, fetched or built once and kept in a cache.",
     );
     programs(&PARTS)
 }

@@ -31,6 +31,20 @@ pub const WEB: u16 = 3902;
 /// Port of the Admin API.
 pub const ADMIN: u16 = 3903;
 
+/// Whether `E2E_GARAGE` asks for the prebuilt Garage 2.2 in Pods, in place of the version that is built from source.
+///
+/// # Errors
+/// When it names another version.
+pub fn is_prebuilt() -> Result<bool> {
+    match crate::base::env::read_variable("E2E_GARAGE").as_deref() {
+        Some("2.2") => Ok(true),
+        None | Some("2.5") => Ok(false),
+        Some(other) => Err(Error::other(format!(
+            "E2E_GARAGE={other} is unknown; it is 2.2 or 2.5"
+        ))),
+    }
+}
+
 /// How a Garage is set up.
 #[derive(Debug, Clone)]
 pub struct GarageOptions {
@@ -126,7 +140,21 @@ impl Garage {
         name: &str,
         options: &GarageOptions,
     ) -> Result<Self> {
-        cluster.load_part(Part::Garage).await?;
+        let is_prebuilt = is_prebuilt()?;
+        cluster
+            .load_part(if is_prebuilt {
+                Part::PrebuiltGarage
+            } else {
+                Part::Garage
+            })
+            .await?;
+        let image = if is_prebuilt {
+            image::PREBUILT_GARAGE
+        } else {
+            image::GARAGE
+        };
+        let mut args = vec!["-c", "/config/garage.toml", "server"];
+        args.extend((!is_prebuilt).then_some("--single-node"));
         let (token, rpc) = (random_token()?, format!("{}{}", random_token()?, random_token()?));
         let root = options
             .root_domain
@@ -177,14 +205,14 @@ impl Garage {
                             "seccompProfile": {"type": "RuntimeDefault"},
                         },
                         "containers": [{
-                            "name": "garage", "image": image::GARAGE, "imagePullPolicy": "Never",
-                            "args": ["-c", "/config/garage.toml", "server", "--single-node"],
+                            "name": "garage", "image": image, "imagePullPolicy": "Never",
+                            "args": args,
                             "env": [
                                 {"name": "GARAGE_ADMIN_TOKEN", "valueFrom": from("token")},
                                 {"name": "GARAGE_RPC_SECRET", "valueFrom": from("rpc")},
                             ],
                             "readinessProbe": {
-                                "httpGet": {"path": "/health", "port": ADMIN}, "periodSeconds": 1,
+                                "tcpSocket": {"port": ADMIN}, "periodSeconds": 1,
                                 // A busy Garage must stay behind its Service.
                                 "timeoutSeconds": 30,
                             },
@@ -217,6 +245,9 @@ impl Garage {
             namespace: namespace.to_owned(),
             token,
         };
+        if is_prebuilt {
+            garage.assign_only_node().await?;
+        }
         garage.healthy().await?;
         Ok(garage)
     }

@@ -3,6 +3,7 @@
 pub mod contour;
 pub mod garage;
 pub mod operator;
+pub mod operator_image;
 pub mod traefik;
 pub mod tyk;
 pub(crate) mod tyk_chart;

@@ -1,4 +1,4 @@
-//! The operator under test, from its chart: as a Pod, or as a process inside the node's namespaces for what needs
+//! The operator under test, from its chart: as a Pod, or as a process inside the node's network for what needs
 //! signals. Rights, flags and environment are the chart's in both. What it should do is the scenarios' business.
 
 use std::collections::BTreeMap;
@@ -78,14 +78,7 @@ impl Operator {
         let namespace = own_namespace(cluster).await?;
         cluster.product_crds().await?;
         let name = namespace.name().to_owned();
-        blocking(move || {
-            let archive = cluster.scratch().join("operator.tar");
-            if !archive.exists() {
-                image::of_operator(&binary()?, image::OPERATOR, &archive)?;
-            }
-            cluster.load(&archive)
-        })
-        .await?;
+        super::operator_image::load(cluster, image::OPERATOR).await?;
         let operator = Self {
             cluster,
             namespace,
@@ -267,7 +260,7 @@ impl Operator {
         get(self.cluster, ip, 8081, path).await
     }
 
-    /// The process of a Pod, for signals. It is seen from here because the node is made of namespaces only.
+    /// The process of a Pod, for signals.
     ///
     /// # Errors
     /// When the Pod has no operator process.
@@ -363,7 +356,7 @@ impl Drop for Operator {
                 let log = self.cluster.scratch().join(format!("{}.log", self.ns()));
                 let _ = fs::write(log, self.logs().unwrap_or_default());
                 // An external cluster outlives the run, and would keep the release's claim on its controller name.
-                if self.cluster.own_node().is_err() {
+                if self.cluster.is_existing() {
                     let _ = self
                         .cluster
                         .helm(["uninstall", RELEASE, "-n", self.ns(), "--no-hooks"]);
@@ -576,10 +569,7 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
     } else {
         (cluster.kubeconfig_as(ns, RELEASE).await?, None)
     };
-    let logs = cluster.own_node().map(|node| node.state().join("log"));
-    let log = logs
-        .unwrap_or_else(|_| cluster.scratch().to_owned())
-        .join(format!("{ns}.log"));
+    let log = cluster.scratch().join(format!("{ns}.log"));
     let mut start = Start {
         binary,
         args,

@@ -1,4 +1,4 @@
-//! Traefik beside a control plane, as its ingress controller and its Gateway.
+//! Traefik: a process beside a control plane, or a Pod.
 
 use std::net::SocketAddr;
 
@@ -7,7 +7,9 @@ use serde_json::json;
 use crate::backend::control_plane::ControlPlane;
 use crate::base::error::Result;
 use crate::base::sh;
+use crate::cluster::Cluster;
 use crate::tools::prebuilt::{Prebuilt, TRAEFIK};
+use crate::tools::{Part, image};
 
 /// The name of the classes, the Gateway, its Service and their namespace.
 pub const NAME: &str = "traefik";
@@ -53,4 +55,19 @@ pub fn start(plane: &ControlPlane) -> Result<SocketAddr> {
     ];
     plane.wait_for("Traefik's Gateway", &is_programmed)?;
     Ok(address)
+}
+
+/// Runs Traefik as a Pod that serves every Ingress, and returns the address of its port 80.
+///
+/// # Errors
+/// When it cannot be fetched, or does not get ready.
+pub async fn deploy(cluster: &'static Cluster, namespace: &str) -> Result<std::net::IpAddr> {
+    cluster.load_part(Part::Traefik).await?;
+    cluster.apply(
+        &include_str!("traefik.yaml")
+            .replace("NAMESPACE", namespace)
+            .replace("IMAGE", image::TRAEFIK),
+    )?;
+    cluster.rollout(namespace, "deploy/traefik").await?;
+    cluster.address(namespace, NAME).await
 }

@@ -1,22 +1,22 @@
-//! A node that stands in for a new `kind` cluster: no CRDs, no controllers and no load balancer.
+//! A new kind cluster as a reader has it: no CRDs, no controllers and no load balancer.
 //!
-//! The node reaches no network, so this module preloads the images that the quick starts name and replaces their
+//! The cluster may reach no network, so this module preloads the images that the quick starts name and replaces their
 //! downloads with local copies. It must create no Kubernetes object: the pages do that.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::steps::{FinishedStep, Step};
-use crate::backend::node::Options;
+use crate::backend::keeper::Options;
 use crate::base::env::repository;
 use crate::base::error::{Error, Result};
 use crate::base::sh;
 use crate::base::wait::blocking;
 use crate::cluster::Cluster;
-use crate::install::operator;
+use crate::install::operator_image;
 use crate::install::tyk::{self, Which};
 use crate::install::tyk_chart::{self, REDIS_IMAGE, TYK_IMAGE, load};
-use crate::scenario::context::{Scenario, may_start_node, scenario_on};
+use crate::scenario::context::{Scenario, scenario_alone};
 use crate::tools::Part;
 use crate::tools::image::{self, Image};
 
@@ -35,29 +35,15 @@ const SEPARATOR: &str = "== next command ==";
 ///
 /// # Panics
 /// When the scenario fails, or the node does not start.
-#[allow(clippy::panic)]
 pub async fn scenario<F>(name: &'static str, body: impl FnOnce(Arc<Scenario>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    struct EndOnDrop(&'static Cluster);
-    impl Drop for EndOnDrop {
-        fn drop(&mut self) {
-            let _ = self.0.down();
-        }
-    }
-    if !may_start_node(name) {
-        return;
-    }
     let options = Options {
-        name: format!("rw-bare-{}", std::process::id()),
-        ..Options::default()
+        has_load_balancer: false,
+        ..Options::named("rw-bare")
     };
-    let node = match blocking(move || Cluster::node_without_load_balancer(&options)).await {
-        Ok(cluster) => EndOnDrop(Box::leak(Box::new(cluster))),
-        Err(e) => panic!("{name} cannot run: {e}"),
-    };
-    scenario_on(node.0, name, body).await;
+    scenario_alone(name, options, body).await;
 }
 
 /// Stands in for `docker build` and `kind load`: loads the operator's image under the name that the page gives it.
@@ -73,12 +59,7 @@ pub async fn load_operator(cluster: &'static Cluster, page: &str) -> Result<()> 
         .ok_or_else(|| Error::other("the page does not load the image that it builds"))?
         .to_owned();
     super::link_programs(cluster).await?;
-    blocking(move || {
-        let archive = cluster.scratch().join("operator-of-the-page.tar");
-        image::of_operator(&operator::binary()?, &name, &archive)?;
-        cluster.load(&archive)
-    })
-    .await
+    operator_image::load(cluster, &name).await
 }
 
 /// Loads the images of Garage, Contour and Envoy under the names that the manifests use.
@@ -89,7 +70,9 @@ pub async fn load_for_garage(cluster: &'static Cluster) -> Result<()> {
     cluster.load_part(Part::Garage).await?;
     cluster.load_part(Part::Envoy).await?;
     blocking(move || {
-        tag(cluster, image::ENVOY, ENVOY_IMAGE)?;
+        cluster
+            .kind()?
+            .manage_images(&["tag", image::ENVOY, ENVOY_IMAGE])?;
         let contour = cluster.tools().program(Part::Contour, "contour")?;
         load(
             cluster,
@@ -108,7 +91,8 @@ pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
     blocking(move || match (tyk_chart::find(), Which::given()?) {
         (None, _) => {
             // The stand-in needs no Redis, so a process that sleeps takes its place.
-            tag(cluster, image::PAUSE, REDIS_IMAGE)?;
+            let pause = cluster.tools().program(Part::Pause, "pause")?;
+            load(cluster, &Image::new(REDIS_IMAGE).program(&pause, "/pause"))?;
             load(
                 cluster,
                 &Image::new(TYK_IMAGE).program(&tyk::double()?, "/tyk-double"),
@@ -124,10 +108,6 @@ pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
     .await
 }
 
-fn tag(cluster: &Cluster, image: &str, name: &str) -> Result<()> {
-    sh::run(cluster.own_node()?.command(["ctr", "images", "tag", image, name])).map(drop)
-}
-
 /// Runs steps in one shell inside the node, in the root of the repository.
 ///
 /// # Errors
@@ -141,11 +121,7 @@ pub async fn follow(cluster: &'static Cluster, steps: &[Step]) -> Result<Vec<Fin
     let out = blocking(move || {
         let script = replace_downloads(cluster, script)?;
         let script = format!("cd '{}'\n{script}", repository().display());
-        sh::output(
-            cluster
-                .own_node()?
-                .command(["bash", "-euo", "pipefail", "-c", &script]),
-        )
+        sh::output(cluster.shell_command(&script)?)
     })
     .await?;
     let stdout = String::from_utf8_lossy(&out.stdout);

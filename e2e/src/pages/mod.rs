@@ -13,9 +13,9 @@ use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh;
 use crate::base::wait::blocking;
 use crate::cluster::Cluster;
-use crate::install::contour;
 use crate::install::operator::{binary, chart};
-use crate::tools::{Part, image};
+use crate::install::{contour, operator_image};
+use crate::tools::Part;
 
 /// The image that the chart names when no value is set.
 ///
@@ -34,32 +34,27 @@ pub fn chart_image(cluster: &Cluster) -> Result<String> {
 }
 
 /// Puts Contour with Envoy on the node, loads the images of Garage and of the operator under the names that samples
-/// and chart give them, and adds `helm` and `routewright` to the programs of [`crate::backend::node::Node::command`]. Returns the
+/// and chart give them, and adds `helm` and `routewright` to the programs of [`crate::backend::kind::Kind::enter`]. Returns the
 /// gateway's address.
 ///
 /// # Errors
 /// When a build fails.
 pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
-    if cluster.own_node().is_ok() {
+    if cluster.kind().is_ok() {
         link_programs(cluster).await?;
     }
     let address = contour::install(cluster).await?;
     cluster.load_part(Part::Garage).await?;
-    blocking(move || {
-        let archive = cluster.scratch().join("operator-of-the-chart.tar");
-        image::of_operator(&binary()?, &chart_image(cluster)?, &archive)?;
-        cluster.load(&archive)
-    })
-    .await?;
+    operator_image::load(cluster, &chart_image(cluster)?).await?;
     Ok(address)
 }
 
-/// Adds `helm` and `routewright` to the programs of [`crate::backend::node::Node::command`].
+/// Adds `helm` and `routewright` to the programs of [`crate::backend::kind::Kind::enter`].
 async fn link_programs(cluster: &'static Cluster) -> Result<()> {
-    let node = cluster.own_node()?;
+    let kind = cluster.kind()?;
     let helm = blocking(move || cluster.tools().program(Part::Helm, "helm")).await?;
     for (name, program) in [("helm", helm), ("routewright", blocking(binary).await?)] {
-        let link = node.state().join("bin").join(name);
+        let link = kind.state().join("bin").join(name);
         if !link.exists() {
             std::os::unix::fs::symlink(&program, &link).at("link", &link)?;
         }

@@ -10,7 +10,7 @@ use crate::base::sh::{self, say};
 use crate::base::skip::SKIPPED;
 use crate::base::times;
 
-/// Counts of one tier.
+/// Counts of one part.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Count {
     pub(crate) passed: usize,
@@ -44,13 +44,13 @@ impl Count {
         self.skipped += other.skipped;
     }
 
-    pub(crate) fn line(&self, tier: &str) -> String {
+    pub(crate) fn line(&self, part: &str) -> String {
         let Self {
             passed,
             failed,
             skipped,
         } = self;
-        format!("{tier}: {passed} passed, {failed} failed, {skipped} skipped")
+        format!("{part}: {passed} passed, {failed} failed, {skipped} skipped")
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
         let (outcome, count) = shell("echo 'test result: FAILED. 2 passed; 1 failed; 0 ignored'; exit 101");
         outcome.unwrap();
         assert_eq!((count.passed, count.failed), (2, 1));
-        // Given nothing but a failure, then the tier did not run
+        // Given nothing but a failure, then the part did not run
         assert!(shell("exit 101").0.is_err());
     }
 }

@@ -1,7 +1,9 @@
 //! Selects, runs and counts tests.
 
 mod counts;
+pub mod jobs;
 mod lanes;
+mod parts;
 pub mod proof;
-pub mod tiers;
+pub mod suite;
 pub mod transparency;

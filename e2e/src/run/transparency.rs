@@ -18,7 +18,7 @@ const OUTCOMES: [&str; 5] = ["same", "declared", "refused", "silent", "skipped"]
 pub fn run(part: &str, only: Option<&str>) -> Result<bool> {
     Which::require()?;
     let built = programs::build(&["--test".to_owned(), "tyk".to_owned()])?;
-    let program = built.iter().find(|program| program.package == "routewright");
+    let program = built.first();
     let program = &program
         .ok_or_else(|| Error::other("cargo built no test program tyk"))?
         .path;

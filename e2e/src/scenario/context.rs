@@ -3,19 +3,16 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use futures::TryStreamExt as _;
 use kube::Client;
 use kube::api::{Api, DeleteParams};
-use kube::runtime::WatchStreamExt as _;
 
-use crate::backend::external::{self};
-use crate::base::env::SWITCH;
-use crate::base::error::{Error, IoContext, Result};
+use crate::backend::external;
+use crate::backend::keeper::Options;
+use crate::base::error::{Error, Result};
 use crate::base::sh::say;
 use crate::base::skip::report_skip;
-use crate::base::wait::{self, PATIENCE};
+use crate::base::wait::{self, PATIENCE, blocking};
 use crate::cluster::{Cluster, Namespace, reset};
-use crate::scenario::catalog;
 
 /// The resources of one scenario.
 pub struct Scenario {
@@ -61,50 +58,17 @@ impl Scenario {
     }
 }
 
-/// Whether scenarios are to run ([`SWITCH`]); says so when not.
-pub fn switched_on(name: &str) -> bool {
-    let on = std::env::var(SWITCH).is_ok_and(|v| v == "1");
-    if !on {
-        report_skip(name, &format!("a cluster; {SWITCH}=1 (`cargo e2e`) starts one"));
-    }
-    on
-}
-
-/// Whether a scenario is switched on and the selected cluster can run it; says so when not.
-fn may_run(name: &str) -> bool {
-    if !switched_on(name) {
-        return false;
-    }
-    let need = catalog::find_need(name).filter(|_| external::is_selected());
-    need.inspect(|need| report_skip(name, need)).is_none()
-}
-
-/// Whether a test that starts its own node is to run; says so when not.
-///
-/// # Panics
-/// When the catalog lists the test for any cluster.
-pub fn may_start_node(name: &str) -> bool {
-    assert!(
-        catalog::find_need(name).is_some(),
-        "{name} starts a node, so it belongs in LEFT_OUT of e2e/src/catalog.rs"
-    );
-    may_run(name)
-}
-
 /// Runs a scenario on the shared cluster in a namespace of its own. When it fails, by error or panic, evidence is
-/// written and the test fails with where it lies. Without the switch ([`SWITCH`]) it says that it was skipped.
-/// So does a scenario that needs more than an external cluster offers.
+/// written and the test fails with where it lies. A scenario that needs more than its cluster offers says that it
+/// was skipped.
 ///
 /// # Panics
-/// When the scenario fails, or cannot run although the switch is set.
+/// When the scenario fails, or its cluster does not start.
 #[allow(clippy::panic)]
 pub async fn scenario<F>(name: &'static str, body: impl FnOnce(Arc<Scenario>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
-    if !may_run(name) {
-        return;
-    }
     let cluster = match Cluster::shared().await {
         Ok(cluster) => cluster,
         Err(e) => panic!("{name} cannot run: {e}"),
@@ -118,13 +82,35 @@ where
     scenario_on(cluster, name, body).await;
 }
 
+/// Runs a scenario on a kind cluster of its own, such as one with several nodes, and ends the cluster afterwards.
+///
+/// # Panics
+/// As [`scenario`].
+#[allow(clippy::panic)]
+pub async fn scenario_alone<F>(name: &'static str, options: Options, body: impl FnOnce(Arc<Scenario>) -> F)
+where
+    F: Future<Output = Result<()>>,
+{
+    struct EndOnDrop(&'static Cluster);
+    impl Drop for EndOnDrop {
+        fn drop(&mut self) {
+            let _ = self.0.down();
+        }
+    }
+    if external::is_selected() {
+        return report_skip(name, "a kind cluster of its own");
+    }
+    let own = match blocking(move || Cluster::create(&options)).await {
+        Ok(cluster) => EndOnDrop(Box::leak(Box::new(cluster))),
+        Err(e) => panic!("{name} cannot run: {e}"),
+    };
+    scenario_on(own.0, name, body).await;
+}
+
 /// Runs a scenario like [`scenario`], on the given cluster.
 #[allow(clippy::panic)]
-pub(crate) async fn scenario_on<F>(
-    cluster: &'static Cluster,
-    name: &'static str,
-    body: impl FnOnce(Arc<Scenario>) -> F,
-) where
+async fn scenario_on<F>(cluster: &'static Cluster, name: &'static str, body: impl FnOnce(Arc<Scenario>) -> F)
+where
     F: Future<Output = Result<()>>,
 {
     let prefix: String = name.replace('_', "-").chars().take(40).collect();

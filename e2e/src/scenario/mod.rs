@@ -1,6 +1,5 @@
 //! The frame of a scenario, and the objects that scenarios share.
 
 pub mod admission_cases;
-pub mod catalog;
 pub mod context;
 pub mod stage;

@@ -4,8 +4,9 @@
 //! its content, and only when something asks for it.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{self, File};
-use std::io::{Read as _, Seek as _, Write as _};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
@@ -13,11 +14,11 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::needs::{Need, require};
-use super::recipes::{Part, Step};
+use super::needs::require;
+use super::recipes::{KIND, Part, Step};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, say};
-use crate::tools::prebuilt::Prebuilt;
+use crate::tools::prebuilt::{self, Package, Prebuilt};
 
 /// The cache of built parts.
 #[derive(Debug, Clone)]
@@ -69,7 +70,7 @@ impl Tools {
         let mut hash = Sha256::new();
         hash.update(std::env::consts::ARCH);
         for step in part.recipe() {
-            hash.update(step.text());
+            hash.update(format!("{step:?}"));
         }
         let folder = self.sources.join(part.source_folder());
         if folder.is_dir() {
@@ -113,7 +114,7 @@ impl Tools {
         }))
     }
 
-    /// The part's folder; builds it when it is not there. One build at a time on this machine and cache.
+    /// The part's folder; builds it when it is not there. Other processes that need it wait.
     ///
     /// # Errors
     /// [`Error::Missing`] when the machine cannot build it; the end of the build log when the build fails.
@@ -180,8 +181,7 @@ impl Tools {
     /// # Errors
     /// When Go is missing or the module cannot be downloaded.
     pub fn go_module(&self, folder: &str, module: &str) -> Result<PathBuf> {
-        require(&[Need::GO])?;
-        let mut c = sh::command("go", ["mod", "download", "-json", module]);
+        let mut c = sh::command(find_go()?, ["mod", "download", "-json", module]);
         c.current_dir(self.sources.join(folder)).env("GOWORK", "off");
         let text = sh::run(c)?;
         let answer: serde_json::Value = serde_json::from_str(&text)
@@ -195,33 +195,39 @@ impl Tools {
     }
 
     fn lock(&self, part: Part) -> Result<File> {
-        let path = self.root.join("lock");
-        let mut file = File::options()
-            .create(true)
-            .truncate(false)
-            .read(true)
-            .write(true)
-            .open(&path)
-            .at("open", &path)?;
+        let path = self.root.join(format!("{}.lock", part.name()));
+        let file = File::create(&path).at("create", &path)?;
         if file.try_lock().is_err() {
-            let mut holder = String::new();
-            let _ = file.read_to_string(&mut holder);
-            say(format!(
-                "{} waits for the build of {}",
-                part.name(),
-                holder.trim()
-            ));
+            say(format!("waiting for another build of {}", part.name()));
             file.lock().at("lock", &path)?;
         }
-        file.set_len(0).at("write", &path)?;
-        file.rewind().at("write", &path)?;
-        write!(file, "{} (process {})", part.name(), std::process::id()).at("write", &path)?;
         Ok(file)
     }
 
+    fn assemble_node_image(&self, packages: &[Package], work: &Path, log: &Path) -> Result<()> {
+        let given = work.join("given");
+        fs::create_dir(&given).at("create", &given)?;
+        let link = |from: &Path, name: &OsStr| symlink(from, given.join(name)).at("link", from);
+        for package in packages {
+            let programs = Prebuilt::open()?.fetch(*package)?.join("bin");
+            for program in fs::read_dir(&programs).at("read", &programs)?.flatten() {
+                link(&program.path(), &program.file_name())?;
+            }
+        }
+        let folder = Part::NodeImage.source_folder();
+        link(&self.program(Part::Pause, "pause")?, "pause".as_ref())?;
+        link(
+            &self.go_module(folder, &format!("sigs.k8s.io/kind@{KIND}"))?,
+            "kind".as_ref(),
+        )?;
+        let mut assemble = sh::command("bash", [self.sources.join(folder).join("assemble.sh")]);
+        assemble.current_dir(work);
+        logged(assemble, log)
+    }
+
     fn build(&self, part: Part, step: &Step, work: &Path, log: &Path) -> Result<()> {
-        let go = |cgo: bool| {
-            let mut c = nice("go");
+        let go = || -> Result<Command> {
+            let mut c = nice(find_go()?);
             // The linker drops the debug information, so the compiler need not write it.
             let options = part.go_options().iter();
             let options =
@@ -234,49 +240,27 @@ impl Tools {
             .envs([("GOGC", "400"), ("GOMEMLIMIT", "3GiB")])
             .env("GOWORK", "off")
             .env_remove("GOBIN");
-            if !cgo {
-                c.env("CGO_ENABLED", "0");
-            }
-            c
+            c.env("CGO_ENABLED", "0");
+            Ok(c)
         };
         match step {
-            Step::GoBuild {
-                packages,
-                ldflags,
-                rename,
-            } => {
-                let mut c = go(false);
+            Step::GoBuild { packages, ldflags } => {
+                let mut c = go()?;
                 c.current_dir(self.sources.join(part.source_folder()));
                 // A folder with a slash at its end: each program gets its package's name.
                 c.args(["build", "-o", &format!("{}/", work.display())]);
                 c.args(["-ldflags", &format!("-s -w {ldflags}")]).args(packages);
-                logged(c, log)?;
-                if let Some((from, to)) = rename {
-                    // The package name of a main package at a module root depends on the module's path.
-                    if !work.join(to).exists() {
-                        fs::rename(work.join(from), work.join(to)).at("rename", work.join(from))?;
-                    }
-                }
-                Ok(())
-            }
-            Step::GoInstall {
-                package,
-                version,
-                tags,
-                ldflags,
-                cgo,
-            } => {
-                let mut c = go(*cgo);
-                c.env("GOBIN", work).args(["install", "-tags", tags]);
-                c.args([
-                    "-ldflags",
-                    &format!("-s -w {ldflags}"),
-                    &format!("{package}@{version}"),
-                ]);
                 logged(c, log)
             }
+            Step::GoInstall { package, version } => {
+                let mut c = go()?;
+                c.env("GOBIN", work)
+                    .args(["install", "-ldflags", "-s -w", &format!("{package}@{version}")]);
+                logged(c, log)
+            }
+            Step::NodeImage(packages) => self.assemble_node_image(packages, work, log),
             Step::GoTest { package, output } => {
-                let mut c = go(false);
+                let mut c = go()?;
                 c.current_dir(self.sources.join(part.source_folder()));
                 c.args(["test", "-c", "-ldflags", "-s -w", "-o"])
                     .arg(work.join(output));
@@ -352,9 +336,13 @@ impl Tools {
     }
 }
 
+fn find_go() -> Result<PathBuf> {
+    sh::which("go").map_or_else(|| Prebuilt::open()?.program(prebuilt::GO, "go"), Ok)
+}
+
 /// A build must not take the machine from its user.
-fn nice(program: &str) -> Command {
-    sh::command("nice", ["-n", "10", program])
+fn nice(program: impl AsRef<OsStr>) -> Command {
+    sh::command("nice", ["-n10".as_ref(), program.as_ref()])
 }
 
 fn logged(mut c: Command, log: &Path) -> Result<()> {
@@ -430,7 +418,7 @@ mod tests {
         fs::write(sources.join("main.go"), "package main").unwrap();
         tools.sources = dir.join("sources");
         // Then its key is another one, and parts without a source folder keep theirs
-        assert_ne!(tools.key(Part::CoreDns).unwrap(), before[5]);
+        assert_ne!(tools.key(Part::ApiServer).unwrap(), before[3]);
         assert_eq!(tools.key(Part::Garage).unwrap(), before[11]);
         fs::remove_dir_all(&dir).unwrap();
     }
@@ -453,7 +441,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_is_named_with_the_way_to_get_it() {
-        let need = Need {
+        let need = crate::tools::Need {
             what: "no-such-program-anywhere",
             package: "",
             hint: "get it from its makers",

@@ -13,10 +13,14 @@ use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh;
 use crate::tools::{Part, Tools};
 
-/// Image of the process that holds a Pod's namespaces, as named in containerd's configuration.
-pub const PAUSE: &str = "registry.k8s.io/pause:3.10.2";
-/// CoreDNS, under the name that upstream manifests use.
-pub const COREDNS: &str = "registry.k8s.io/coredns/coredns:v1.15.0";
+/// The API server that is built from source.
+pub const API_SERVER: &str = "routewright.test/kube-apiserver:built";
+/// Valkey. The upgrade records have this name.
+pub const VALKEY: &str = "routewright.test/valkey:prebuilt";
+/// Traefik.
+pub const TRAEFIK: &str = "routewright.test/traefik:prebuilt";
+/// Garage 2.2.
+pub const PREBUILT_GARAGE: &str = "routewright.test/garage:prebuilt";
 /// The echo server.
 pub const TESTAPP: &str = "routewright.test/testapp:1";
 /// Garage.
@@ -212,6 +216,13 @@ impl Image {
         Ok(self)
     }
 
+    /// Writes its files into a folder.
+    pub(crate) fn unpack(&self, folder: &Path) -> Result<()> {
+        tar::Archive::new(self.layer()?.as_slice())
+            .unpack(folder)
+            .at("fill", folder)
+    }
+
     fn layer(&self) -> Result<Vec<u8>> {
         let mut files: BTreeMap<String, (Vec<u8>, u32)> = BTreeMap::new();
         let plain = |t: &str| (t.as_bytes().to_vec(), 0o644);
@@ -299,6 +310,10 @@ fn libraries(program: &Path) -> Result<Vec<PathBuf>> {
         return Ok(Vec::new());
     };
     let text = String::from_utf8_lossy(&out.stdout);
+    if text.trim() == "statically linked" {
+        // ldd says that also of conda-forge's Go programs, which need the loader.
+        return libraries(Path::new("/bin/sh"));
+    }
     if let Some(line) = text.lines().find(|l| l.contains("not found")) {
         return Err(Error::other(format!(
             "{}: library {}",
@@ -323,12 +338,10 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
     let program = |p: Part| tools.program(p, p.programs().first().copied().unwrap_or_default());
     let file = program(part)?;
     let image = match part {
-        Part::Pause => Image::new(PAUSE).program(&file, "/pause").user("65535:65535"),
-        Part::CoreDns => Image::new(COREDNS)
-            .also("registry.k8s.io/coredns/coredns:v1.12.2")
-            .program(&file, "/coredns")
-            .user("")
-            .port(53),
+        Part::ApiServer => Image::new(API_SERVER).program(&file, "/kube-apiserver").user(""),
+        Part::Valkey => Image::new(VALKEY).program(&file, "/valkey-server"),
+        Part::Traefik => Image::new(TRAEFIK).program(&file, "/traefik"),
+        Part::PrebuiltGarage => Image::new(PREBUILT_GARAGE).program(&file, "/garage"),
         Part::TestApp => Image::new(TESTAPP).program(&file, "/app").port(8080),
         Part::Garage => Image::new(GARAGE)
             .also(GARAGE_OF_SAMPLES)
@@ -362,7 +375,7 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
     Ok(archive)
 }
 
-/// The operator's image from a built binary: the same content as the Dockerfile's last stage.
+/// The operator's image for a cluster without Docker: the same content as the Dockerfile's last stage.
 ///
 /// # Errors
 /// As [`Image::write`].

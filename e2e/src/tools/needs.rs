@@ -17,11 +17,6 @@ pub struct Need {
 }
 
 impl Need {
-    pub(super) const GO: Need = Need {
-        what: "go",
-        package: "",
-        hint: "install Go 1.26 or newer (https://go.dev/dl)",
-    };
     pub(super) const CARGO: Need = Need {
         what: "cargo",
         package: "",
@@ -42,55 +37,17 @@ impl Need {
         package: "python3-pip",
         hint: "pip for Python 3",
     };
-    pub(super) const PKG_CONFIG: Need = Need {
-        what: "pkg-config",
-        package: "pkg-config",
-        hint: "pkg-config",
-    };
-    pub(super) const SECCOMP: Need = Need {
-        what: "/usr/include/seccomp.h",
-        package: "libseccomp-dev",
-        hint: "headers of libseccomp",
-    };
     pub(super) const LIBC_A: Need = Need {
         what: "libc.a",
         package: "libc6-dev",
         hint: "the static C library",
     };
 
-    /// The prerequisites for running a node.
-    pub const NODE: [Need; 6] = [
-        Need {
-            what: "nft",
-            package: "nftables",
-            hint: "nftables",
-        },
-        Need {
-            what: "ip",
-            package: "iproute2",
-            hint: "iproute2",
-        },
-        Need {
-            what: "mount",
-            package: "mount",
-            hint: "mount",
-        },
-        Need {
-            what: "unshare",
-            package: "util-linux",
-            hint: "util-linux",
-        },
-        Need {
-            what: "nsenter",
-            package: "util-linux",
-            hint: "util-linux",
-        },
-        Need {
-            what: "bash",
-            package: "bash",
-            hint: "bash",
-        },
-    ];
+    pub(crate) const APT: Need = Need {
+        what: "apt-get",
+        package: "",
+        hint: "a node image is assembled from Debian's packages; elsewhere, install Docker",
+    };
 
     fn present(&self) -> bool {
         if self.what.starts_with('/') {

@@ -37,7 +37,7 @@ const KUBERNETES_1_33: Package = pin(
     "a961963d4f91b4763933e3ca79fe67572a9a3a3826b1dfea4e159d0aca2f4cb9",
 );
 /// The same of Kubernetes 1.34.
-const KUBERNETES_1_34: Package = pin(
+pub(crate) const KUBERNETES_1_34: Package = pin(
     "kubernetes-server=1.34.3=h6950dcc_0",
     "631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907",
 );
@@ -70,13 +70,33 @@ pub(crate) const ACTIONLINT: Package = pin(
     "actionlint=1.7.12=h8bc977c_0",
     "1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209",
 );
-/// Helm 3. The scenarios build Helm 4.
+/// kubeadm, the kubelet and kube-proxy, for the assembled node image.
+pub(crate) const KUBERNETES_NODE: Package = pin(
+    "kubernetes-node=1.34.3=h6950dcc_0",
+    "d1f62e267993e810823d9feecd9937b0295115d285a703e345630a9df4131c16",
+);
+/// The DNS of that image.
+pub(crate) const COREDNS: Package = pin(
+    "coredns=1.8.4=ha8f183a_0",
+    "c08a38880c25d4e5ac2be81f308530d3be55a25b7ee6cbeea67552a449273c7e",
+);
+/// The Helm of the scenarios.
+pub(crate) const HELM: Package = pin(
+    "kubernetes-helm=4.2.0=h519d9b9_0",
+    "3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b",
+);
+/// Valkey. It needs the system's OpenSSL 3.
+pub(crate) const VALKEY: Package = pin(
+    "valkey-server=9.1.0=h519b1b1_0",
+    "0246587170f378baf8f72175e680b049abe39cf5ce412b6f1635fa12f93a1806",
+);
+/// Helm 3.
 pub const HELM_3: Package = pin(
     "kubernetes-helm=3.19.0=h519d9b9_0",
     "fe3c66055645592d83f85603ad03392cb1df5fa205786f6b3dd5e8548009a899",
 );
-/// Compiles nothing here: it downloads the module with the CRDs of Gateway API, and checks it against `go.sum`.
-const GO: Package = pin(
+/// Downloads the module with the CRDs of Gateway API, and builds tools on a machine without Go.
+pub(crate) const GO: Package = pin(
     "go=1.26.3=h1a1113d_0",
     "79ca91d63d14f0eb151a6e3e199b880e277e8485083f7001321b6c3178f877da",
 );
@@ -123,13 +143,8 @@ impl Prebuilt {
     /// Opens the cache of this user.
     ///
     /// # Errors
-    /// On another platform than Linux on amd64, or when the cache cannot be created.
+    /// When the cache cannot be created.
     pub fn open() -> Result<Self> {
-        if !IS_SUPPORTED {
-            return Err(Error::Missing(
-                "Linux on amd64, for the prebuilt programs; `cargo demo --pods` builds its own".to_owned(),
-            ));
-        }
         let root = cache_folder()?.join("prebuilt");
         fs::create_dir_all(&root).at("create", &root)?;
         Ok(Self(root))
@@ -154,11 +169,14 @@ impl Prebuilt {
         Ok(folder)
     }
 
-    /// Returns a program of a package, and fetches the package if needed.
+    /// Returns a program of a package, and fetches the package if needed. Other platforms take the program from PATH.
     ///
     /// # Errors
     /// When the download fails or has another checksum; the message says what to do.
     pub fn program(&self, package: Package, name: &str) -> Result<PathBuf> {
+        if let Some(own) = sh::which(name).filter(|_| !IS_SUPPORTED) {
+            return Ok(own);
+        }
         Ok(self.fetch(package)?.join("bin").join(name))
     }
 
@@ -167,6 +185,12 @@ impl Prebuilt {
     /// # Errors
     /// As [`Self::program`].
     pub fn fetch(&self, package: Package) -> Result<PathBuf> {
+        if !IS_SUPPORTED {
+            return Err(Error::Missing(format!(
+                "Linux on amd64, for {}; elsewhere, `cargo demo --pods` runs with Docker, and Go, kubectl and Helm in PATH",
+                package.spec
+            )));
+        }
         self.provide(&package.stem(), |prefix| {
             say(format!("fetching {} from conda-forge", package.spec));
             let mut command = self.build_installer(prefix)?;

@@ -1,6 +1,6 @@
 //! Builds and runs the test programs of the workspace. One call of Cargo builds them with the features of the whole
 //! workspace, so that no library is built twice for two selections of packages. Each program runs as Cargo
-//! would run it. `tiers` assigns programs to tiers, and `lanes` runs them.
+//! would run it.
 
 use std::ffi::OsString;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::base::env::{SWITCH, read_variable, repository, target_folder};
+use crate::base::env::{read_variable, repository, target_folder};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, say};
 
@@ -22,8 +22,6 @@ pub const FEATURES: [&str; 2] = ["--workspace", "--all-features"];
 pub struct Program {
     /// Folder of its package in the repository.
     pub folder: String,
-    /// Name of the package.
-    pub package: String,
     /// Name of the target.
     pub name: String,
     /// `test` if it lies in the package's folder `tests`; `lib` or `bin` if it holds the tests of a library or of a program.
@@ -40,14 +38,8 @@ impl Program {
             return None;
         }
         let manifest = Path::new(message.get("manifest_path")?.as_str()?).parent()?;
-        // path+file:///…/controllers#routewright@0.1.0, without the name where the folder has it
-        let id = message.get("package_id")?.as_str()?.rsplit_once('#')?.1;
         let folder = manifest.strip_prefix(repository()).ok()?.to_str()?.to_owned();
         Some(Self {
-            package: id
-                .split_once('@')
-                .map_or(manifest.file_name()?.to_str()?, |(name, _)| name)
-                .to_owned(),
             folder,
             name: message.pointer("/target/name")?.as_str()?.to_owned(),
             kind: message.pointer("/target/kind/0")?.as_str()?.to_owned(),
@@ -64,24 +56,22 @@ impl Program {
         }
     }
 
-    /// The command by which a reader runs it alone.
-    pub fn shown(&self) -> String {
-        let target = match self.kind.as_str() {
-            kind @ ("test" | "bin") => format!("--{kind} {}", self.name),
-            _ => "--lib".to_owned(),
-        };
-        format!("cargo test -p {} --all-features {target}", self.package)
+    /// Lists the tests that these arguments select, ignored or not.
+    pub(crate) fn list(&self, arguments: &[String]) -> Result<Vec<String>> {
+        let mut command = self.command(arguments);
+        command.args((!arguments.iter().any(|word| word == "--list")).then_some("--list"));
+        Ok(sh::run(command)?
+            .lines()
+            .filter_map(|line| line.strip_suffix(": test"))
+            .map(str::to_owned)
+            .collect())
     }
 
     /// Its process, as Cargo starts it: in the folder of its package.
-    pub fn command(&self, filter: &[String], environment: &[(&str, OsString)]) -> Command {
+    pub fn command(&self, filter: &[String]) -> Command {
         let folder = repository().join(&self.folder);
         let mut c = sh::command(&self.path, filter);
-        c.current_dir(&folder)
-            .env("CARGO_MANIFEST_DIR", folder)
-            // Only the tier decides whether scenarios run.
-            .env_remove(SWITCH)
-            .envs(environment.iter().cloned());
+        c.current_dir(&folder).env("CARGO_MANIFEST_DIR", folder);
         c
     }
 }
@@ -110,7 +100,12 @@ pub(crate) fn prepare_build(package: &str, program: &str) -> Command {
     let mut c = sh::command("cargo", ["build", "--bin", program]);
     match read_variable("E2E_PROFILE") {
         Some(profile) => c.args(["--profile", &profile, "-p", package]),
-        None => c.args(FEATURES),
+        // Without jemalloc, whose build is the longest step of a first demo.
+        None => c.args([
+            "--workspace",
+            "--no-default-features",
+            "--features=routewright/cli",
+        ]),
     };
     c.current_dir(repository());
     c
@@ -149,6 +144,10 @@ const SUBJECTS: [(&str, &str); 2] = [
 /// # Errors
 /// A binary does not build, or cannot be copied.
 pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
+    static BUILT: std::sync::OnceLock<Vec<(&str, OsString)>> = std::sync::OnceLock::new();
+    if let Some(variables) = BUILT.get() {
+        return Ok(variables.clone());
+    }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let mut wanted = SUBJECTS.to_vec();
     wanted.retain(|(variable, _)| !is_set(variable) && !is_set("E2E_PROFILE"));
@@ -168,25 +167,25 @@ pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
     for (variable, name) in wanted {
         let found = built.clone().find(|path| Path::new(path).ends_with(name));
         let found = found.ok_or_else(|| Error::other(format!("cargo built no program named {name}")))?;
-        // Each node packs, hashes and unpacks the binary, most of which is debug information.
+        // Each node packs, hashes and unpacks the binary, half of which is symbols.
         let (partial, copy) = (
             folder.join(format!("{name}.{}", std::process::id())),
             folder.join(name),
         );
-        let mut strip = sh::command("strip", ["--strip-debug", found, "-o"]);
+        let mut strip = sh::command("strip", ["--strip-all", found, "-o"]);
         strip.arg(&partial);
         sh::run(strip)?;
         fs::rename(&partial, &copy).at("rename", &partial)?;
         variables.push((variable, copy.into()));
     }
-    Ok(variables)
+    Ok(BUILT.get_or_init(|| variables).clone())
 }
 
 /// Runs a build with the features of the whole workspace, and returns Cargo's messages.
 fn run_cargo(mut c: Command) -> Result<Vec<Value>> {
     c.args(FEATURES)
         .args(["--message-format", "json-render-diagnostics"]);
-    say(sh::shown(c.current_dir(repository())));
+    c.current_dir(repository());
     let mut child = c.stdout(Stdio::piped()).spawn().at("start", "cargo")?;
     let mut messages = Vec::new();
     if let Some(pipe) = child.stdout.take() {
@@ -212,7 +211,7 @@ mod tests {
     #[test]
     fn an_artifact_with_tests_is_a_program() {
         let mut message = json!({
-            "reason": "compiler-artifact", "package_id": "path+file:///x/controllers#routewright@0.1.0",
+            "reason": "compiler-artifact",
             "manifest_path": repository().join("controllers/Cargo.toml"), "target": {"kind": ["test"], "name": "exposure"},
             "profile": {"test": true}, "executable": "/x/target/debug/deps/exposure-1",
         });
@@ -220,22 +219,6 @@ mod tests {
         assert_eq!(
             (program.folder.as_str(), program.name.as_str()),
             ("controllers", "exposure")
-        );
-        assert_eq!(
-            program.shown(),
-            "cargo test -p routewright --all-features --test exposure"
-        );
-        message["package_id"] = json!("path+file:///x/e2e#0.1.0");
-        message["manifest_path"] = json!(repository().join("e2e/Cargo.toml"));
-        message["target"]["kind"] = json!(["lib"]);
-        assert_eq!(
-            Program::of(&message).unwrap().shown(),
-            "cargo test -p e2e --all-features --lib"
-        );
-        message["target"] = json!({"kind": ["bin"], "name": "crds"});
-        assert_eq!(
-            Program::of(&message).unwrap().shown(),
-            "cargo test -p e2e --all-features --bin crds"
         );
         message["profile"]["test"] = json!(false);
         assert_eq!(Program::of(&message), None, "the program itself");

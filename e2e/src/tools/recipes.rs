@@ -3,10 +3,8 @@
 use super::needs::Need;
 use super::prebuilt::{self, Package};
 
-/// Version of Kubernetes.
+/// Version of the API server that `fake-apiserver` imitates.
 pub const KUBERNETES: &str = "v1.36.3";
-/// Version of CoreDNS.
-pub const COREDNS: &str = "v1.15.0";
 /// Version of Contour.
 pub const CONTOUR: &str = "v1.33.8";
 /// Version of the Envoy wheel.
@@ -22,26 +20,27 @@ pub const GARAGE: &str = "2.5.0";
 const LUA: &str = "v1.1.1";
 /// Version of Envoy Gateway.
 pub const ENVOY_GATEWAY: &str = "v1.9.1";
-const CONTAINERD: &str = "v2.4.2";
 const ACTIONLINT: &str = "v1.7.12";
-const RUNC: &str = "v1.5.3";
-const CNI: &str = "v1.10.0";
+/// Version of kind. A later one may drop cgroup v1.
+pub(super) const KIND: &str = "v0.32.0";
 
 /// Something that the harness builds: one or more programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// API server, controller manager, scheduler, proxy, kubelet, kubectl.
-    Kubernetes,
-    /// The store of the API server.
-    Etcd,
-    /// containerd, its shim and `ctr`.
-    Containerd,
-    /// The OCI runtime.
-    Runc,
-    /// Network plugins.
-    Cni,
-    /// CoreDNS with the plugins that a test cluster needs.
-    CoreDns,
+    /// kind.
+    Kind,
+    /// A Docker engine and a node image for kind, from packages.
+    NodeImage,
+    /// kubectl.
+    Kubectl,
+    /// The API server in the version [`KUBERNETES`].
+    ApiServer,
+    /// Valkey, for managed data planes.
+    Valkey,
+    /// Traefik.
+    Traefik,
+    /// Garage 2.2, which needs no build and keeps no lifecycle or CORS rules.
+    PrebuiltGarage,
     /// The process that holds a Pod's namespaces.
     Pause,
     /// An echo server with a few small commands.
@@ -65,21 +64,17 @@ pub enum Part {
 }
 
 /// A step of a recipe. Everything in it is part of the cache key.
+#[derive(Debug)]
 pub(super) enum Step {
     /// `go build` of packages in a module folder of e2e/tools, into the part's folder.
-    GoBuild {
-        packages: Vec<String>,
-        ldflags: String,
-        rename: Option<(&'static str, &'static str)>,
-    },
+    GoBuild { packages: Vec<String>, ldflags: String },
     /// `go install PACKAGE@VERSION`.
     GoInstall {
-        package: String,
+        package: &'static str,
         version: &'static str,
-        tags: &'static str,
-        ldflags: String,
-        cgo: bool,
     },
+    /// `assemble.sh`, with the programs of these packages.
+    NodeImage(&'static [Package]),
     /// `go test -c` of a package that a module folder of e2e/tools pins.
     GoTest {
         package: &'static str,
@@ -110,13 +105,13 @@ pub(super) enum Step {
 
 impl Part {
     /// Every part.
-    pub const ALL: [Part; 16] = [
-        Part::Kubernetes,
-        Part::Etcd,
-        Part::Containerd,
-        Part::Runc,
-        Part::Cni,
-        Part::CoreDns,
+    pub const ALL: [Part; 17] = [
+        Part::Kind,
+        Part::NodeImage,
+        Part::Kubectl,
+        Part::ApiServer,
+        Part::Traefik,
+        Part::PrebuiltGarage,
         Part::Pause,
         Part::TestApp,
         Part::Helm,
@@ -127,31 +122,19 @@ impl Part {
         Part::Actionlint,
         Part::GatewayApi,
         Part::EnvoyGateway,
-    ];
-
-    /// The parts that only benchmarks run: no scenario waits for their build.
-    pub const PEERS: [Part; 1] = [Part::EnvoyGateway];
-
-    /// The parts of a bare node.
-    pub const NODE: [Part; 7] = [
-        Part::Kubernetes,
-        Part::Etcd,
-        Part::Containerd,
-        Part::Runc,
-        Part::Cni,
-        Part::CoreDns,
-        Part::Pause,
+        Part::Valkey,
     ];
 
     /// Name in messages and folder names.
     pub fn name(self) -> &'static str {
         match self {
-            Part::Kubernetes => "kubernetes",
-            Part::Etcd => "etcd",
-            Part::Containerd => "containerd",
-            Part::Runc => "runc",
-            Part::Cni => "cni",
-            Part::CoreDns => "coredns",
+            Part::Kind => "kind",
+            Part::NodeImage => "node-image",
+            Part::Kubectl => "kubectl",
+            Part::ApiServer => "api-server",
+            Part::Valkey => "valkey",
+            Part::Traefik => "traefik",
+            Part::PrebuiltGarage => "prebuilt-garage",
             Part::Pause => "pause",
             Part::TestApp => "testapp",
             Part::Helm => "helm",
@@ -168,19 +151,13 @@ impl Part {
     /// The programs in the part's folder.
     pub fn programs(self) -> &'static [&'static str] {
         match self {
-            Part::Kubernetes => &[
-                "kube-apiserver",
-                "kube-controller-manager",
-                "kube-scheduler",
-                "kube-proxy",
-                "kubelet",
-                "kubectl",
-            ],
-            Part::Containerd => &["containerd", "containerd-shim-runc-v2", "ctr"],
-            Part::Cni => &["loopback", "ptp", "host-local", "portmap"],
-            Part::Etcd => &["etcd"],
-            Part::Runc => &["runc"],
-            Part::CoreDns => &["coredns"],
+            Part::Kind => &["kind"],
+            Part::NodeImage => &["docker", "docker-buildx"],
+            Part::Kubectl => &["kubectl"],
+            Part::ApiServer => &["kube-apiserver"],
+            Part::Valkey => &["valkey-server"],
+            Part::Traefik => &["traefik"],
+            Part::PrebuiltGarage => &["garage"],
             Part::Pause => &["pause"],
             Part::TestApp => &["testapp"],
             Part::Helm => &["helm"],
@@ -197,10 +174,8 @@ impl Part {
     /// Minutes that a first build takes on two cores with empty caches, roughly; for people who wait.
     pub fn minutes(self) -> u32 {
         match self {
-            Part::Kubernetes => 8,
-            Part::Garage | Part::EnvoyGateway => 6,
-            Part::Containerd | Part::Contour => 3,
-            Part::Etcd => 2,
+            Part::ApiServer | Part::Garage | Part::EnvoyGateway => 6,
+            Part::Contour | Part::GatewayApi | Part::NodeImage => 3,
             _ => 1,
         }
     }
@@ -208,18 +183,18 @@ impl Part {
     /// Lists the prerequisites for building this part.
     pub(super) fn needs(self) -> &'static [Need] {
         match self {
-            Part::Runc => &[Need::GO, Need::GCC, Need::PKG_CONFIG, Need::SECCOMP],
+            Part::NodeImage => &[Need::APT],
             Part::Pause => &[Need::GCC, Need::LIBC_A],
             Part::Envoy => &[Need::PIP],
             Part::Garage => &[Need::CARGO, Need::GCC, Need::STRIP],
-            _ => &[Need::GO],
+            _ => &[],
         }
     }
 
     /// Returns the folder in e2e/tools that has this part's sources.
     pub(super) fn source_folder(self) -> &'static str {
         match self {
-            Part::CoreDns | Part::Helm | Part::GatewayApi => Part::Kubernetes.name(),
+            Part::ApiServer | Part::GatewayApi => "kubernetes",
             _ => self.name(),
         }
     }
@@ -227,26 +202,10 @@ impl Part {
     /// Returns the options of Go's compiler by pattern of packages; a later pattern wins. Parts of one module share compiled
     /// packages only if their options are equal.
     ///
-    /// Inlining is most of the time that client-go takes to compile. The benchmarks measure the API server's handling of custom
-    /// resources, etcd and the peer, so those keep every optimisation.
+    /// Inlining is most of the time that client-go takes to compile. The benchmarks measure the peer, so it keeps every optimisation.
     pub(super) fn go_options(self) -> &'static [(&'static str, &'static str)] {
         match self {
-            Part::Etcd | Part::EnvoyGateway => &[("all", "")],
-            _ if self.source_folder() == Part::Kubernetes.name() => &[
-                ("all", ""),
-                ("k8s.io/api/...", "-l"),
-                ("k8s.io/client-go/...", "-l"),
-                ("k8s.io/kubernetes/...", "-l"),
-                ("k8s.io/kubernetes/cmd/...", "-N -l"),
-                ("k8s.io/kubernetes/pkg/controller/...", "-N -l"),
-                ("k8s.io/kubernetes/pkg/scheduler/...", "-N -l"),
-                ("k8s.io/kubernetes/pkg/volume/...", "-N -l"),
-                ("k8s.io/client-go/applyconfigurations/...", "-N -l"),
-                ("k8s.io/kubectl/...", "-N -l"),
-                ("sigs.k8s.io/kustomize/...", "-N -l"),
-                ("sigs.k8s.io/gateway-api/...", "-N -l"),
-                ("helm.sh/...", "-N -l"),
-            ],
+            Part::EnvoyGateway => &[("all", "")],
             _ => &[("all", "-N -l"), ("std", "")],
         }
     }
@@ -255,17 +214,11 @@ impl Part {
         let go = |packages: &[&str], ldflags: String| Step::GoBuild {
             packages: packages.iter().map(|p| (*p).to_owned()).collect(),
             ldflags,
-            rename: None,
         };
-        let install = |package: String, version, tags, ldflags: String, cgo| Step::GoInstall {
-            package,
-            version,
-            tags,
-            ldflags,
-            cgo,
-        };
+        let install = |package, version| Step::GoInstall { package, version };
+        let fetch = |package, program| vec![Step::Prebuilt { package, program }];
         match self {
-            Part::Kubernetes => {
+            Part::ApiServer => {
                 let v = "k8s.io/component-base/version";
                 // Without these the server calls itself v0.0.0 and every version check fails.
                 let mut numbers = KUBERNETES.trim_start_matches('v').split('.');
@@ -279,55 +232,26 @@ impl Part {
                     ldflags: format!(
                         "-X {v}.gitVersion={KUBERNETES} -X {v}.gitMajor={major} -X {v}.gitMinor={minor}"
                     ),
-                    rename: None,
                 }]
             }
-            Part::Etcd => vec![Step::GoBuild {
-                packages: vec!["go.etcd.io/etcd/server/v3".to_owned()],
-                ldflags: String::new(),
-                rename: Some(("server", "etcd")),
-            }],
-            Part::Containerd => {
-                let module = "github.com/containerd/containerd/v2";
-                let tags = "no_btrfs no_zfs no_devmapper no_tracing";
-                let ld = format!("-X {module}/version.Version={CONTAINERD}");
-                self.programs()
-                    .iter()
-                    .map(|p| install(format!("{module}/cmd/{p}"), CONTAINERD, tags, ld.clone(), false))
-                    .collect()
-            }
-            Part::Runc => vec![install(
-                "github.com/opencontainers/runc".to_owned(),
-                RUNC,
-                "seccomp",
-                format!("-X main.version={}", RUNC.trim_start_matches('v')),
-                true,
-            )],
-            Part::Cni => ["main/loopback", "main/ptp", "ipam/host-local", "meta/portmap"]
-                .iter()
-                .map(|p| {
-                    let package = format!("github.com/containernetworking/plugins/plugins/{p}");
-                    install(package, CNI, "", String::new(), false)
-                })
-                .collect(),
-            Part::CoreDns => vec![Step::GoBuild {
-                packages: vec![".".to_owned()],
-                ldflags: String::new(),
-                rename: Some(("kubernetes", "coredns")),
-            }],
+            Part::Kind => vec![install("sigs.k8s.io/kind", KIND)],
+            Part::NodeImage => vec![Step::NodeImage(&[
+                prebuilt::KUBERNETES_1_34,
+                prebuilt::KUBERNETES_NODE,
+                prebuilt::KUBECTL,
+                prebuilt::COREDNS,
+            ])],
+            Part::Kubectl => fetch(prebuilt::KUBECTL, "kubectl"),
+            Part::Helm => fetch(prebuilt::HELM, "helm"),
+            Part::Valkey => fetch(prebuilt::VALKEY, "valkey-server"),
+            Part::Traefik => fetch(prebuilt::TRAEFIK, "traefik"),
+            Part::PrebuiltGarage => fetch(prebuilt::GARAGE, "garage"),
             Part::TestApp => vec![go(&["."], String::new())],
             Part::Pause => vec![Step::Cc {
                 source: "pause.c",
                 output: "pause",
             }],
-            Part::Actionlint if prebuilt::IS_SUPPORTED => vec![Step::Prebuilt {
-                package: prebuilt::ACTIONLINT,
-                program: "actionlint",
-            }],
-            Part::Helm => vec![go(
-                &["helm.sh/helm/v4/cmd/helm"],
-                "-X helm.sh/helm/v4/internal/version.version=v4.2.4".to_owned(),
-            )],
+            Part::Actionlint if prebuilt::IS_SUPPORTED => fetch(prebuilt::ACTIONLINT, "actionlint"),
             Part::Contour => vec![go(
                 &["github.com/projectcontour/contour/cmd/contour"],
                 String::new(),
@@ -350,20 +274,8 @@ impl Part {
                 member: "envoy",
                 output: "envoy",
             }],
-            Part::Lua => vec![install(
-                "github.com/yuin/gopher-lua/cmd/glua".to_owned(),
-                LUA,
-                "",
-                String::new(),
-                false,
-            )],
-            Part::Actionlint => vec![install(
-                "github.com/rhysd/actionlint/cmd/actionlint".to_owned(),
-                ACTIONLINT,
-                "",
-                String::new(),
-                false,
-            )],
+            Part::Lua => vec![install("github.com/yuin/gopher-lua/cmd/glua", LUA)],
+            Part::Actionlint => vec![install("github.com/rhysd/actionlint/cmd/actionlint", ACTIONLINT)],
             Part::Garage => vec![Step::CargoInstall {
                 krate: "garage",
                 version: GARAGE,
@@ -381,45 +293,6 @@ impl Part {
                     "sqlite,bundled-libs",
                 ],
             }],
-        }
-    }
-}
-
-impl Step {
-    /// The step as text, for the key.
-    pub(super) fn text(&self) -> String {
-        match self {
-            Step::GoBuild {
-                packages,
-                ldflags,
-                rename,
-            } => {
-                format!("go build {packages:?} {ldflags} {rename:?}\n")
-            }
-            Step::GoInstall {
-                package,
-                version,
-                tags,
-                ldflags,
-                cgo,
-            } => {
-                format!("go install {package}@{version} {tags} {ldflags} {cgo}\n")
-            }
-            Step::GoTest { package, output } => format!("go test -c {package} {output}\n"),
-            Step::Prebuilt { package, program } => format!("{package:?} {program}\n"),
-            Step::Cc { source, output } => format!("cc {source} {output}\n"),
-            Step::CargoInstall { krate, version, args } => {
-                format!("cargo install {krate} {version} {args:?}\n")
-            }
-            Step::Wheel {
-                name,
-                version,
-                hashes,
-                member,
-                output,
-            } => {
-                format!("wheel {name} {version} {hashes:?} {member} {output}\n")
-            }
         }
     }
 }

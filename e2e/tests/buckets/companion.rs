@@ -62,6 +62,7 @@ impl Script {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn beside_a_script_an_ingress_is_exposed_and_nobody_loses_a_field() {
     scenario(
         "beside_a_script_an_ingress_is_exposed_and_nobody_loses_a_field",
@@ -71,6 +72,7 @@ async fn beside_a_script_an_ingress_is_exposed_and_nobody_loses_a_field() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn beside_a_script_a_route_is_exposed_and_nobody_loses_a_field() {
     scenario(
         "beside_a_script_a_route_is_exposed_and_nobody_loses_a_field",

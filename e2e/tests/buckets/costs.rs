@@ -35,6 +35,7 @@ fn check_cost(cost: &PhaseCost, writes: &[&str]) {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn buckets_and_keys_cost_bounded_requests_and_no_write_while_idle() {
     scenario(
         "buckets_and_keys_cost_bounded_requests_and_no_write_while_idle",

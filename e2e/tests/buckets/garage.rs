@@ -36,6 +36,7 @@ async fn buckets(garage: &Garage) -> Result<usize> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_bucket_of_another_namespace_lives_by_a_grant_and_dies_without_one() {
     scenario("a_bucket_of_another_namespace_lives_by_a_grant_and_dies_without_one", async |s| {
         // Given a Garage, a handle of it, and a second handle that refers to the first

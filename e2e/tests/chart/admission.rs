@@ -9,8 +9,8 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::release::{Release, SOON, apply_crds, crds, schema, without_crds};
+use crate::chart::TURN;
+use crate::chart::release::{Release, SOON, apply_crds, crds, schema, without_crds};
 
 /// A release without Pods: only what the API server itself does.
 fn quiet(more: &Value) -> Value {
@@ -74,6 +74,7 @@ fn across() -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn every_rule_of_the_webhook_list_accepts_and_refuses() {
     scenario("every_rule_of_the_webhook_list_accepts_and_refuses", async |s| {
         let _turn = TURN.lock().await;
@@ -186,6 +187,7 @@ fn theirs() -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn beside_another_operator_the_policy_carries_every_rule_of_exposure() {
     scenario(
         "beside_another_operator_the_policy_carries_every_rule_of_exposure",
@@ -282,6 +284,7 @@ fn replacing(old: &Value, new: &Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn what_became_invalid_can_still_be_finished() {
     scenario("what_became_invalid_can_still_be_finished", async |s| {
         let _turn = TURN.lock().await;

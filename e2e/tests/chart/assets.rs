@@ -9,7 +9,6 @@ use std::process::Command;
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
 use routewright_e2e::install::operator::chart;
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Need, Part, Tools, require};
 use serde_json::{Value, json};
 
@@ -76,10 +75,8 @@ fn parse(text: &str) -> Value {
 }
 
 #[test]
+#[ignore = "needs actionlint and ShellCheck"]
 fn workflows_and_the_release_script_pass_their_linters() {
-    if !switched_on("workflows_and_the_release_script_pass_their_linters") {
-        return;
-    }
     require_programs(&["shellcheck"]);
     let actionlint = Tools::open()
         .unwrap()
@@ -89,11 +86,9 @@ fn workflows_and_the_release_script_pass_their_linters() {
     let mut lint = sh::command(actionlint, ["-oneline", "-pyflakes="]);
     lint.args(workflows.map(|entry| entry.unwrap().path()));
     sh::run(lint).unwrap();
-    sh::run(sh::command(
-        "shellcheck",
-        ["release", "run", "promtool"].map(|name| repository().join(".ci").join(name)),
-    ))
-    .unwrap();
+    let mut scripts = sh::command("sh", ["-c", "shellcheck .ci/* e2e/tools/*/*.sh"]);
+    scripts.current_dir(repository());
+    sh::run(scripts).unwrap();
     // The workflow builds a binary for each platform of the script, and publishes only after all of them
     let read = |path: &str| parse(&fs::read_to_string(repository().join(".github").join(path)).unwrap());
     let jobs = &read("workflows/release.yaml")["jobs"];
@@ -114,7 +109,7 @@ fn workflows_and_the_release_script_pass_their_linters() {
     assert_eq!(built.collect::<Vec<_>>(), PLATFORMS);
     // Lints, proofs and releases use the compiler of the image
     let dockerfile = fs::read_to_string(repository().join("Dockerfile")).unwrap();
-    for workflow in ["ci", "proof", "release"] {
+    for workflow in ["ci", "proof", "release", "suite"] {
         let pinned = &read(&format!("workflows/{workflow}.yaml"))["env"]["RUSTUP_TOOLCHAIN"];
         let base = format!("FROM rust:{}-", pinned.as_str().unwrap());
         assert!(
@@ -137,10 +132,8 @@ fn workflows_and_the_release_script_pass_their_linters() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_dry_run_builds_files_that_verify() {
-    if !switched_on("a_dry_run_builds_files_that_verify") {
-        return;
-    }
     // Given a binary for each platform, without the mode that an artifact loses, and a signing key
     require_programs(&["gpg", "gpg-agent"]);
     let folder = Folder::new("dry-run");
@@ -279,10 +272,8 @@ fn check_chart(folder: &Folder, package: &str) {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_tag_needs_its_version_and_its_section_of_the_changelog() {
-    if !switched_on("a_tag_needs_its_version_and_its_section_of_the_changelog") {
-        return;
-    }
     let folder = Folder::new("notes");
     let run = |changelog: &str, words: &[&str]| {
         let file = folder.0.join("CHANGELOG.md");

@@ -11,8 +11,8 @@ use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage, squatter};
 use routewright_e2e::{Error, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::release::{Release, SOON, apply_crds, crds, tyk_crds, without_crds};
+use crate::chart::TURN;
+use crate::chart::release::{Release, SOON, apply_crds, crds, tyk_crds, without_crds};
 
 /// Which controllers are on.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +68,7 @@ impl Toggles {
 const AT_ONCE: usize = 4;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn every_combination_runs_and_uses_exactly_its_rights() {
     scenario("every_combination_runs_and_uses_exactly_its_rights", async |s| {
         let _turn = TURN.lock().await;

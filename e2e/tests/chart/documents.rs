@@ -8,11 +8,10 @@ use std::fs;
 
 use routewright_e2e::base::env::repository;
 use routewright_e2e::install::operator::chart;
-use routewright_e2e::scenario::context::switched_on;
 use serde_json::Value;
 
-use crate::release::rights;
-use crate::text::{HOOKS, render};
+use crate::chart::release::rights;
+use crate::chart::text::{HOOKS, render};
 
 /// Compares the part of a file between two marks with what it should be, or writes it.
 fn same(path: &str, mark: &str, wanted: &str) {
@@ -306,10 +305,8 @@ const NOTHING: &str = "leaderElection.enabled=false";
 const NARROW: &str = "watchNamespaces={team}";
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_page_of_rights_is_the_superset_of_the_chart() {
-    if !switched_on("the_page_of_rights_is_the_superset_of_the_chart") {
-        return;
-    }
     // Given the rights with every switch on, for all namespaces and for one
     let on: Vec<&str> = SWITCHES.iter().map(|(_, set)| *set).collect();
     let all = granted(

@@ -1,5 +1,5 @@
-//! The Dockerfile makes the image that the test cluster runs: the same program at the same place, user, ports and
-//! entrypoint. Neither Docker nor a cluster is needed.
+//! The Dockerfile's image equals the one that the harness packs for a cluster without Docker: the same program at the same
+//! place, user, ports and entrypoint.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -109,7 +109,10 @@ fn the_dockerfile_makes_the_image_that_tests_run() {
     let entrypoint: Value = serde_json::from_str(only(&stage, "ENTRYPOINT")).unwrap();
     assert_eq!(entrypoint, config["Entrypoint"]);
     // And the base has neither shell nor root
-    let (base, _) = only(&stage, "FROM").split_once('@').unwrap();
+    let dockerfile = read("Dockerfile");
+    assert!(only(&stage, "FROM") == "${BASE_IMAGE}" && dockerfile.contains("ARG BASE_IMAGE=default-base\n"));
+    let default = dockerfile.lines().find(|line| line.ends_with(" AS default-base"));
+    let (base, _) = default.unwrap().split_once('@').unwrap();
     assert!(
         base.contains("/distroless/") && base.ends_with(":nonroot"),
         "{base}"
@@ -118,7 +121,7 @@ fn the_dockerfile_makes_the_image_that_tests_run() {
     // And every base is pinned by its digest
     for line in read("Dockerfile")
         .lines()
-        .filter(|line| line.starts_with("FROM "))
+        .filter(|line| line.starts_with("FROM ") && !line.starts_with("FROM $"))
     {
         let digest = line
             .split_once("@sha256:")
@@ -232,6 +235,7 @@ fn a_release_is_built_for_both_platforms_and_signed() {
         .iter()
         .flat_map(|text| text.lines())
         .filter_map(|line| line.trim().trim_start_matches("- ").strip_prefix("uses: "))
+        .filter(|used| !used.starts_with("./"))
     {
         let (_, pin) = used.split(' ').next().unwrap().split_once('@').unwrap();
         assert!(

@@ -7,8 +7,8 @@ use routewright_e2e::scenario::stage::{GARAGE, Kind, Stage};
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::release::{Release, SOON, without_crds};
+use crate::chart::TURN;
+use crate::chart::release::{Release, SOON, without_crds};
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
     let version = if kind == "GarageCluster" {
@@ -42,6 +42,7 @@ async fn await_key(stage: &Stage, name: &str, old: &str) -> Result<Key> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_release_for_keys_uses_exactly_its_rights() {
     scenario("a_release_for_keys_uses_exactly_its_rights", async |s| {
         let _turn = TURN.lock().await;

@@ -13,8 +13,8 @@ use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage};
 use routewright_e2e::{Cluster, Error, Result, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::release::{CRDS, Release, SOON, apply_crds, crds, schema, without_crds};
+use crate::chart::TURN;
+use crate::chart::release::{CRDS, Release, SOON, apply_crds, crds, schema, without_crds};
 
 /// A copy of the chart as a later version: its own number, and CRDs with one more field.
 fn next_chart(cluster: &Cluster) -> Result<PathBuf> {
@@ -55,6 +55,7 @@ fn has_next(cluster: &Cluster) -> Result<bool> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn upgrade_and_rollback_write_nothing_but_the_crds() {
     scenario("upgrade_and_rollback_write_nothing_but_the_crds", async |s| {
         let _turn = TURN.lock().await;
@@ -171,6 +172,7 @@ fn older() -> Vec<Value> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_newer_and_an_older_crd_do_not_stop_the_operator() {
     scenario("a_newer_and_an_older_crd_do_not_stop_the_operator", async |s| {
         let _turn = TURN.lock().await;
@@ -221,6 +223,7 @@ fn owner(cluster: &Cluster, crd: &str) -> Result<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn crds_belong_to_the_release_that_installed_them() {
     scenario("crds_belong_to_the_release_that_installed_them", async |s| {
         let _turn = TURN.lock().await;
@@ -296,6 +299,7 @@ async fn crds_belong_to_the_release_that_installed_them() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_chart_installs_its_crds_and_leaves_those_of_others_alone() {
     scenario(
         "the_chart_installs_its_crds_and_leaves_those_of_others_alone",
@@ -366,6 +370,7 @@ fn left(release: &Release) -> Result<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn uninstall_leaves_nothing_stuck() {
     scenario("uninstall_leaves_nothing_stuck", async |s| {
         let _turn = TURN.lock().await;
@@ -469,6 +474,7 @@ async fn uninstall_leaves_nothing_stuck() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_namespace_that_loses_its_role_first_can_still_go() {
     scenario(
         "a_namespace_that_loses_its_role_first_can_still_go",

@@ -11,10 +11,10 @@ use routewright_e2e::tools::image;
 use routewright_e2e::{Cluster, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::assets::script;
-use crate::life::monitoring_crds;
-use crate::release::{SOON, blocking, load, without_crds};
+use crate::chart::TURN;
+use crate::chart::assets::script;
+use crate::chart::life::monitoring_crds;
+use crate::chart::release::{SOON, blocking, load, without_crds};
 
 /// One installation, with a namespace, a folder and a controller name of its own.
 #[derive(Clone)]
@@ -115,6 +115,7 @@ impl Installation {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn every_way_to_install_leaves_an_operator_that_works() {
     scenario("every_way_to_install_leaves_an_operator_that_works", async |s| {
         let _turn = TURN.lock().await;

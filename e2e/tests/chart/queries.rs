@@ -2,10 +2,9 @@
 
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
-use routewright_e2e::scenario::context::switched_on;
 use serde_json::{Value, json};
 
-use crate::signals::{read_panels, render_rules};
+use crate::chart::signals::{read_panels, render_rules};
 
 /// The target labels of a ServiceMonitor, and those of a scraper that sets only the two that every scraper sets.
 const SCRAPERS: [&str; 2] = [
@@ -68,10 +67,8 @@ fn list_series(scraper: &str, broken: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
-    if !switched_on("each_alert_fires_for_its_own_fault_and_each_panel_evaluates") {
-        return;
-    }
     let promtool = sh::run(sh::command(repository().join(".ci/promtool"), [""; 0])).unwrap();
     let mut rules = render_rules(&[]);
     let alerts: Vec<&str> = rules.iter().map(|rule| rule["alert"].as_str().unwrap()).collect();

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use routewright_e2e::base::audit::Mark;
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::{sh, wait};
-use routewright_e2e::install::operator::{binary, chart};
-use routewright_e2e::tools::image;
+use routewright_e2e::install::operator::chart;
 use routewright_e2e::{Cluster, Error, Result, Scenario};
 use serde_json::{Value, json};
 
@@ -279,16 +278,7 @@ pub(crate) fn rights(role: &Value, separator: &str) -> BTreeSet<String> {
 
 /// Makes the operator's image under a tag and loads it, once.
 pub(crate) async fn load(cluster: &'static Cluster, tag: &'static str) -> Result<()> {
-    cluster
-        .once(&format!("image {tag}"), async {
-            blocking(move || {
-                let archive = cluster.scratch().join(format!("operator-{tag}.tar"));
-                image::of_operator(&binary()?, &format!("{REPOSITORY}:{tag}"), &archive)?;
-                cluster.load(&archive)
-            })
-            .await
-        })
-        .await
+    routewright_e2e::install::operator_image::load(cluster, &format!("{REPOSITORY}:{tag}")).await
 }
 
 /// Resets the cluster to its state before any release. Removes the product's CRDs, all their objects regardless of

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use routewright_e2e::base::env::repository;
-use routewright_e2e::scenario::context::switched_on;
 use serde_json::{Value, json};
 
-use crate::documents::value_paths;
-use crate::text::{render, render_values};
+use crate::chart::documents::value_paths;
+use crate::chart::text::{render, render_values};
 
 fn read_cases() -> Vec<Value> {
     serde_saphyr::from_str(include_str!("value-cases.yaml")).unwrap()
@@ -59,10 +58,8 @@ fn title(object: &Value) -> String {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_value_has_its_effect() {
-    if !switched_on("each_value_has_its_effect") {
-        return;
-    }
     for group in read_cases() {
         let (mut values, cases) = (group["base"].clone(), group["values"].as_object().unwrap());
         let before = render_values(&values).unwrap();
@@ -133,10 +130,8 @@ fn everything() -> Value {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn common_settings_and_the_namespace_reach_every_object() {
-    if !switched_on("common_settings_and_the_namespace_reach_every_object") {
-        return;
-    }
     let mut wide = everything();
     wide["commonLabels"] = json!({"cost": "42"});
     wide["commonAnnotations"] = json!({"owner": "web"});
@@ -167,10 +162,8 @@ fn common_settings_and_the_namespace_reach_every_object() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn every_pod_may_work_in_a_namespace_that_denies_all_traffic() {
-    if !switched_on("every_pod_may_work_in_a_namespace_that_denies_all_traffic") {
-        return;
-    }
     // The test cluster does not enforce NetworkPolicies, so this test evaluates them.
     let mut values = everything();
     values["proxy"] = json!({"url": "http://proxy.test:3128"});
@@ -232,10 +225,8 @@ fn every_pod_may_work_in_a_namespace_that_denies_all_traffic() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_jobs_inherit_nothing_that_keeps_them_from_running() {
-    if !switched_on("the_jobs_inherit_nothing_that_keeps_them_from_running") {
-        return;
-    }
     let mut values = everything();
     values["affinity"] = json!({"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": []}});
     values["extraContainers"] = json!([{"name": "sidecar"}]);
@@ -266,10 +257,8 @@ fn the_jobs_inherit_nothing_that_keeps_them_from_running() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_release_for_tyk_alone_has_no_object_of_garage() {
-    if !switched_on("a_release_for_tyk_alone_has_no_object_of_garage") {
-        return;
-    }
     let of_garage = |sets: &[&str]| -> Vec<String> {
         let objects = render(sets).unwrap();
         let named = objects
@@ -299,10 +288,8 @@ fn a_release_for_tyk_alone_has_no_object_of_garage() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn duplicates_and_contradictions_are_resolved_or_refused_by_name() {
-    if !switched_on("duplicates_and_contradictions_are_resolved_or_refused_by_name") {
-        return;
-    }
     let twice = json!([{"name": "a"}, {"name": "a"}]);
     for (values, message) in [
         (json!({"ingress": {"enabled": "true"}}), "/ingress/enabled"),

@@ -6,10 +6,9 @@ use std::fmt::Write as _;
 use std::fs;
 
 use routewright_e2e::base::env::repository;
-use routewright_e2e::scenario::context::switched_on;
 use serde_json::{Value, json};
 
-use crate::text::render;
+use crate::chart::text::render;
 
 const DASHBOARDS: [&str; 3] = ["operator", "garage", "tyk"];
 
@@ -45,10 +44,8 @@ pub(crate) fn render_rules(sets: &[&str]) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn every_alert_links_to_its_runbook_and_every_runbook_has_its_alert() {
-    if !switched_on("every_alert_links_to_its_runbook_and_every_runbook_has_its_alert") {
-        return;
-    }
     let page = read("docs/src/runbooks.md");
     let sections: Vec<&str> = page.lines().filter_map(|line| line.strip_prefix("## ")).collect();
     let rules = render_rules(&[]);
@@ -65,10 +62,8 @@ fn every_alert_links_to_its_runbook_and_every_runbook_has_its_alert() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn an_alert_can_be_changed_or_disabled() {
-    if !switched_on("an_alert_can_be_changed_or_disabled") {
-        return;
-    }
     let defaults = render_rules(&[]);
     let rules = render_rules(&[
         "prometheusRule.runbookUrl=https://wiki.example.com/operator",
@@ -112,10 +107,8 @@ fn an_alert_can_be_changed_or_disabled() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_release_has_the_dashboards_of_its_features() {
-    if !switched_on("a_release_has_the_dashboards_of_its_features") {
-        return;
-    }
     let on = "grafanaDashboard.enabled=true";
     for (features, names) in [
         ("ingress.enabled=true", &["garage", "operator"][..]),

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
 use routewright_e2e::install::operator::chart;
-use routewright_e2e::scenario::context::switched_on;
 use routewright_e2e::tools::{Part, Tools};
 use serde_json::{Value, json};
 
@@ -60,14 +59,14 @@ pub(crate) const HOOKS: &str = "hooksRunBy=argocd";
 fn rights(objects: &[Value], kind: &str) -> BTreeSet<String> {
     let cleanup = |role: &Value| role["metadata"]["name"].as_str().unwrap().ends_with("-cleanup");
     let roles = objects.iter().filter(|o| o["kind"] == kind && !cleanup(o));
-    roles.flat_map(|role| crate::release::rights(role, "/")).collect()
+    roles
+        .flat_map(|role| crate::chart::release::rights(role, "/"))
+        .collect()
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_toggle_brings_its_rights_and_nothing_else() {
-    if !switched_on("each_toggle_brings_its_rights_and_nothing_else") {
-        return;
-    }
     // Given the rights of the chart with every controller off
     let base = rights(&render(&[]).unwrap(), "ClusterRole");
     let more = |set: &str| -> BTreeSet<String> {
@@ -192,10 +191,8 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn watched_namespaces_are_the_only_ones_with_rights() {
-    if !switched_on("watched_namespaces_are_the_only_ones_with_rights") {
-        return;
-    }
     let objects = render(&["ingress.enabled=true", "watchNamespaces={a,b}"]).unwrap();
     // Then cluster-wide there is only what has no namespace
     let wide = rights(&objects, "ClusterRole");
@@ -248,10 +245,8 @@ fn watched_namespaces_are_the_only_ones_with_rights() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_pod_meets_the_restricted_standard_and_is_told_its_flags() {
-    if !switched_on("the_pod_meets_the_restricted_standard_and_is_told_its_flags") {
-        return;
-    }
     let objects = render(&["gatewayAPI.enabled=true", "metrics.port=9000"]).unwrap();
     let deployment = objects.iter().find(|o| o["kind"] == "Deployment").unwrap();
     let pod = &deployment["spec"]["template"]["spec"];
@@ -274,10 +269,8 @@ fn the_pod_meets_the_restricted_standard_and_is_told_its_flags() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn wrong_values_are_refused_by_name() {
-    if !switched_on("wrong_values_are_refused_by_name") {
-        return;
-    }
     for (sets, word) in [
         (&["ingres.enabled=true"][..], "ingres"),
         (&["logFormat=xml"][..], "logFormat"),
@@ -372,10 +365,8 @@ fn added(sets: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn what_is_optional_comes_with_its_switch() {
-    if !switched_on("what_is_optional_comes_with_its_switch") {
-        return;
-    }
     // Given each switch, then exactly its objects are added
     for (sets, expected) in [
         (&["replicaCount=2"][..], &["PodDisruptionBudget routewright"][..]),
@@ -427,10 +418,8 @@ fn what_is_optional_comes_with_its_switch() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn alerts_are_those_of_the_release() {
-    if !switched_on("alerts_are_those_of_the_release") {
-        return;
-    }
     let on = [
         "serviceMonitor.enabled=true",
         "prometheusRule.enabled=true",
@@ -460,10 +449,8 @@ fn alerts_are_those_of_the_release() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_crd_of_another_group_needs_its_file_and_nothing_else() {
-    if !switched_on("a_crd_of_another_group_needs_its_file_and_nothing_else") {
-        return;
-    }
     // Given the chart with one more file
     let folder = std::env::temp_dir().join(format!("routewright-group-{}", std::process::id()));
     sh::run(sh::command(
@@ -516,10 +503,8 @@ fn environment(sets: &[&str]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn settings_become_variables_and_files() {
-    if !switched_on("settings_become_variables_and_files") {
-        return;
-    }
     let more = |sets: &[&str]| -> BTreeSet<String> {
         environment(sets).difference(&environment(&[])).cloned().collect()
     };
@@ -632,10 +617,8 @@ fn settings_become_variables_and_files() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_clean_up_has_its_moment_and_its_rights() {
-    if !switched_on("each_clean_up_has_its_moment_and_its_rights") {
-        return;
-    }
     // Given everything on, then each Job comes at its time with its account, and one that fails stays to be read
     let job = |sets: &[&str], name: &str| -> Option<Value> {
         let objects = render(sets).unwrap();
@@ -692,7 +675,7 @@ fn each_clean_up_has_its_moment_and_its_rights() {
         .unwrap()
         .iter()
         .filter(|o| o["kind"] == "ClusterRole" && o["metadata"]["name"] == "routewright.ns1-tyk-cleanup")
-        .flat_map(|role| crate::release::rights(role, "/"))
+        .flat_map(|role| crate::chart::release::rights(role, "/"))
         .collect();
     let expected = ["gatewayclasses", "httproutes", "grpcroutes"]
         .iter()
@@ -726,10 +709,8 @@ fn each_clean_up_has_its_moment_and_its_rights() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_rendering_that_is_applied_has_no_hook() {
-    if !switched_on("a_rendering_that_is_applied_has_no_hook") {
-        return;
-    }
     // Given both controllers with a clean-up on, and a rendering without a cluster, as kubectl and kustomize apply it
     let on = ["garageBuckets.enabled=true", "tyk.enabled=true"];
     let hooks = |sets: &[&str]| {
@@ -761,10 +742,8 @@ fn a_rendering_that_is_applied_has_no_hook() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn null_is_the_default_and_each_key_is_there_once() {
-    if !switched_on("null_is_the_default_and_each_key_is_there_once") {
-        return;
-    }
     let read = |name: &str| std::fs::read_to_string(chart().join(name)).unwrap();
     // Given the defaults as templates see them, then they are those of values.yaml
     assert_eq!(
@@ -831,10 +810,8 @@ fn null_is_the_default_and_each_key_is_there_once() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn a_parent_chart_switches_it_by_a_condition_and_by_null() {
-    if !switched_on("a_parent_chart_switches_it_by_a_condition_and_by_null") {
-        return;
-    }
     // Given a chart that has this one as a part, on by a condition
     let folder = std::env::temp_dir().join(format!("routewright-parent-{}", std::process::id()));
     let _ = std::fs::remove_dir_all(&folder);
@@ -861,10 +838,8 @@ fn a_parent_chart_switches_it_by_a_condition_and_by_null() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn each_half_has_no_right_of_the_other() {
-    if !switched_on("each_half_has_no_right_of_the_other") {
-        return;
-    }
     let everything = |sets: &[&str]| -> (BTreeSet<String>, BTreeSet<String>) {
         let objects = render(sets).unwrap();
         let rights = ["ClusterRole", "Role"]
@@ -933,10 +908,8 @@ fn each_half_has_no_right_of_the_other() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn leader_election_can_be_switched_off_on_a_live_release() {
-    if !switched_on("leader_election_can_be_switched_off_on_a_live_release") {
-        return;
-    }
     let strategy = |sets: &[&str]| {
         let objects = render(sets).unwrap();
         let deployment = objects.iter().find(|o| o["kind"] == "Deployment").unwrap();
@@ -956,10 +929,8 @@ fn leader_election_can_be_switched_off_on_a_live_release() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_policy_is_the_releases_own() {
-    if !switched_on("the_policy_is_the_releases_own") {
-        return;
-    }
     let policy = |sets: &[&str]| -> (Value, Value) {
         let objects = render(sets).unwrap();
         let find = |kind: &str| objects.iter().find(|o| o["kind"] == kind).unwrap().clone();
@@ -1053,7 +1024,7 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
     // When alerts and panels are read
     let alerts = read("charts/routewright/files/alerts.yaml").replace("$release", "routewright_build_info");
     let alerts: Value = serde_saphyr::from_str(&alerts).unwrap();
-    let panels = crate::signals::read_panels();
+    let panels = crate::chart::signals::read_panels();
     let panels = panels.iter().flat_map(|p| p["targets"].as_array().unwrap());
     let expressions: Vec<&str> = alerts
         .as_array()

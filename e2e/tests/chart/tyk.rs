@@ -10,8 +10,8 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
-use crate::TURN;
-use crate::release::{Release, SOON, without_crds};
+use crate::chart::TURN;
+use crate::chart::release::{Release, SOON, without_crds};
 
 const FINALIZER: &str = "routewright.dev/tyk-httproute";
 const MEMORY: &str = "routewright.dev/tyk-apis";
@@ -93,6 +93,7 @@ fn scale(cluster: &Cluster, ns: &str, replicas: u8) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn what_was_made_in_tyk_goes_with_the_release() {
     scenario("what_was_made_in_tyk_goes_with_the_release", async |s| {
         let _turn = TURN.lock().await;

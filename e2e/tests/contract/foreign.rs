@@ -10,6 +10,7 @@ use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::json;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_foreign_ingress_is_left_alone_and_ours_follows() {
     scenario("a_foreign_ingress_is_left_alone_and_ours_follows", async |s| {
         foreign(&s, Kind::Ingress).await
@@ -18,6 +19,7 @@ async fn a_foreign_ingress_is_left_alone_and_ours_follows() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_foreign_route_is_left_alone_and_ours_follows() {
     scenario("a_foreign_route_is_left_alone_and_ours_follows", async |s| {
         foreign(&s, Kind::Route).await

@@ -28,6 +28,7 @@ async fn page(s: &Scenario, address: IpAddr, host: &str, wanted: &str) -> Result
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn default_backends_and_hosts_serve_the_pages_of_their_tiers() {
     scenario("default_backends_and_hosts_serve_the_pages_of_their_tiers", async |s| {
         // Given a gateway and two Garages: one has the Services of storage alone, one those of both tiers
@@ -81,6 +82,7 @@ async fn default_backends_and_hosts_serve_the_pages_of_their_tiers() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_handle_brings_buckets_into_a_real_garage_and_out_again() {
     scenario("a_handle_brings_buckets_into_a_real_garage_and_out_again", async |s| {
         // Given a Garage, and the operator that looks after buckets

@@ -93,7 +93,7 @@ const TABLE: &str = "routewright-e2e-cut";
 /// Drops the packets between a Pod and the API server; `None` restores them. Drops both directions: otherwise watch events
 /// would make the Pod start writes while its lease is valid, and those writes would arrive once packets flow again.
 fn cut(s: &Scenario, ip: Option<IpAddr>) -> Result<()> {
-    let node = s.cluster.own_node()?;
+    let node = s.cluster.kind()?;
     let nft = |words: &[&str]| {
         let words = ["nft"].iter().chain(words);
         node.exec(words).map(drop)
@@ -124,10 +124,12 @@ fn writes(request: &&Request) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn whatever_happens_to_the_leader_the_other_one_goes_on_and_nobody_writes_without_the_lease() {
     scenario(
         "whatever_happens_to_the_leader_the_other_one_goes_on_and_nobody_writes_without_the_lease",
         async |s| {
+            s.cluster.own_node()?;
             s.cluster.gateway_crds("standard").await?;
             let stage = Stage::new(&s).await?;
             // Given two replicas that have exposed a bucket of each kind

@@ -6,6 +6,7 @@ use routewright_e2e::scenario::stage::{Kind, Stage, both, restart};
 use serde_json::json;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn hostile_buckets_stop_neither_the_watch_nor_the_list() {
     scenario("hostile_buckets_stop_neither_the_watch_nor_the_list", async |s| {
         s.cluster.gateway_crds("standard").await?;

@@ -14,6 +14,7 @@ use serde_json::json;
 const TAKEOVER: Duration = Duration::from_secs(60);
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_follower_takes_over_and_who_was_paused_does_not_write() {
     scenario(
         "a_follower_takes_over_and_who_was_paused_does_not_write",
@@ -144,6 +145,7 @@ async fn a_follower_takes_over_and_who_was_paused_does_not_write() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_rolling_restart_of_two_replicas_writes_nothing() {
     scenario("a_rolling_restart_of_two_replicas_writes_nothing", async |s| {
         s.cluster.gateway_crds("standard").await?;

@@ -6,6 +6,7 @@ use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn each_situation_of_an_ingress_costs_what_the_table_says() {
     scenario(
         "each_situation_of_an_ingress_costs_what_the_table_says",
@@ -15,6 +16,7 @@ async fn each_situation_of_an_ingress_costs_what_the_table_says() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn each_situation_of_a_route_costs_what_the_table_says() {
     scenario("each_situation_of_a_route_costs_what_the_table_says", async |s| {
         table(&s, Kind::Route).await

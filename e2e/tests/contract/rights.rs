@@ -10,6 +10,7 @@ use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn without_ingress_nothing_is_asked_about_ingresses() {
     scenario("without_ingress_nothing_is_asked_about_ingresses", async |s| {
         without(&s, Kind::Ingress).await
@@ -18,6 +19,7 @@ async fn without_ingress_nothing_is_asked_about_ingresses() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn without_gateway_api_nothing_is_asked_about_routes() {
     scenario("without_gateway_api_nothing_is_asked_about_routes", async |s| {
         without(&s, Kind::Route).await

@@ -8,6 +8,7 @@ use routewright_e2e::scenario::stage::{Kind, Stage, both};
 use serde_json::{Value, json};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_alias_is_waited_for() {
     scenario("an_alias_is_waited_for", async |s| {
         let stage = Stage::new(&s).await?;
@@ -42,6 +43,7 @@ async fn an_alias_is_waited_for() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_route_says_what_its_gateway_says() {
     scenario("a_route_says_what_its_gateway_says", async |s| {
         // Given a real gateway, and a bucket whose backend is in another namespace
@@ -102,6 +104,7 @@ async fn a_route_says_what_its_gateway_says() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn what_admission_lets_through_is_refused_with_the_field() {
     scenario("what_admission_lets_through_is_refused_with_the_field", async |s| {
         s.cluster.gateway_crds("standard").await?;

@@ -9,7 +9,7 @@ use routewright_e2e::base::env::repository;
 use routewright_e2e::scenario::stage::Stage;
 use serde_json::{Value, json};
 
-use crate::{User, apply, causes::Site};
+use crate::diagnose::{User, apply, causes::Site};
 
 /// A condition's type, status and reason.
 type Row = [String; 3];

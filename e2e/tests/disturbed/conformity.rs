@@ -1,22 +1,24 @@
 //! The suite that the in-process API server passes, against the real one.
 
 use fake_apiserver::conformity;
-use routewright_e2e::backend::node::Service;
 use routewright_e2e::base::sh::say;
 use routewright_e2e::scenario;
 
-use crate::ALONE;
+use crate::disturbed::ALONE;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_real_api_server_behaves_as_the_test_server_is_made_to() {
     let _alone = ALONE.lock().await;
     scenario(
         "the_real_api_server_behaves_as_the_test_server_is_made_to",
         async |s| {
             // Given an API server that serves what the suite asks for
-            crate::kinds::route_served(&s).await?;
+            crate::disturbed::kinds::route_served(&s).await?;
             // One that knows its first versions no more, as a server of some age.
-            s.cluster.own_node()?.restart(Service::Apiserver)?;
+            s.cluster
+                .kind()?
+                .restart_as_newest_api_server(s.cluster.tools())?;
             // When the suite runs against it
             let results = conformity::run(s.client().await?, s.ns()).await;
             // Then every check gives the notes that the test server gives

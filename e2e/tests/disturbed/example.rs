@@ -7,13 +7,14 @@ use routewright_e2e::scenario;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use crate::ALONE;
+use crate::disturbed::ALONE;
 
 #[path = "../../../framework/examples/operator.rs"]
 #[allow(dead_code, unreachable_pub)]
 mod operator;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_example_operator_leads_publishes_and_answers_probes() {
     let _alone = ALONE.lock().await;
     scenario("the_example_operator_leads_publishes_and_answers_probes", async |s| {

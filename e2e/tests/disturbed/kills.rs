@@ -11,7 +11,7 @@ use routewright_e2e::scenario::stage::{Kind, SOON, Stage, both, exposed, looked,
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::ALONE;
+use crate::disturbed::ALONE;
 
 /// The steps in the life of a bucket, for one kind.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -144,10 +144,11 @@ fn writes(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a cluster"]
 async fn a_kill_between_any_two_writes_ends_the_same() {
     let _alone = ALONE.lock().await;
     scenario("a_kill_between_any_two_writes_ends_the_same", async |s| {
-        crate::kinds::route_served(&s).await?;
+        crate::disturbed::kinds::route_served(&s).await?;
         let stage = Stage::new(&s).await?;
         // A killed leader does not give its lease back; without one the sweep takes seconds instead of minutes.
         let mut values = both(s.ns());

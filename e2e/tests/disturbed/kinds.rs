@@ -10,7 +10,7 @@ use routewright_e2e::scenario::stage::{Kind, SOON, Stage, both, exposed, tally};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::ALONE;
+use crate::disturbed::ALONE;
 
 const ROUTES: &str = "httproutes.gateway.networking.k8s.io";
 
@@ -64,6 +64,7 @@ fn gauge(text: &str, name: &str, part: &str) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_gateway_api_comes_after_the_start_and_goes_again() {
     let _alone = ALONE.lock().await;
     scenario(
@@ -206,6 +207,7 @@ async fn the_gateway_api_comes_after_the_start_and_goes_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_route_that_nobody_can_read_hurts_nobody() {
     let _alone = ALONE.lock().await;
     scenario("a_route_that_nobody_can_read_hurts_nobody", async |s| {
@@ -275,6 +277,7 @@ async fn a_route_that_nobody_can_read_hurts_nobody() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_older_bucket_crd_costs_a_field_and_not_the_condition() {
     let _alone = ALONE.lock().await;
     scenario(
@@ -353,6 +356,7 @@ fn replace(s: &Scenario, crd: &Value) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_operator_for_all_namespaces_is_refused_nothing_and_knows_the_classes() {
     let _alone = ALONE.lock().await;
     scenario(

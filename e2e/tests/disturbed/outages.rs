@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use routewright_e2e::backend::node::Service;
+use routewright_e2e::backend::services::Service;
 use routewright_e2e::base::audit::Mark;
 use routewright_e2e::base::sh::say;
 use routewright_e2e::base::wait;
@@ -11,11 +11,11 @@ use routewright_e2e::scenario::stage::{Kind, Stage, both, exposed, tally};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-use crate::ALONE;
+use crate::disturbed::ALONE;
 
 /// An operator that has exposed a bucket of each kind.
 async fn given(s: &Scenario) -> Result<(Stage, Operator)> {
-    crate::kinds::route_served(s).await?;
+    crate::disturbed::kinds::route_served(s).await?;
     let stage = Stage::new(s).await?;
     let operator = Operator::process(s.cluster, both(s.ns())).await?;
     stage.usual_garage().await?;
@@ -90,6 +90,7 @@ fn few(what: &str, stage: &Stage, operator: &Operator, mark: Mark, limit: usize)
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_api_server_that_restarts_loses_nothing() {
     let _alone = ALONE.lock().await;
     scenario("an_api_server_that_restarts_loses_nothing", async |s| {
@@ -125,6 +126,7 @@ async fn an_api_server_that_restarts_loses_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_api_server_that_hangs_is_waited_for() {
     let _alone = ALONE.lock().await;
     scenario("an_api_server_that_hangs_is_waited_for", async |s| {
@@ -152,11 +154,12 @@ async fn an_api_server_that_hangs_is_waited_for() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn an_api_server_without_its_store_is_not_hammered() {
     let _alone = ALONE.lock().await;
     scenario("an_api_server_without_its_store_is_not_hammered", async |s| {
         let (stage, operator) = given(&s).await?;
-        let node = s.cluster.own_node()?;
+        let kind = s.cluster.kind()?;
         let mark = stage.mark()?;
         // When etcd is frozen, so that every write and many reads end with a 5xx or a time-out, and there is work to do
         stage
@@ -166,7 +169,7 @@ async fn an_api_server_without_its_store_is_not_hammered() {
                 json!({"metadata": {"labels": {"app.kubernetes.io/component": "x"}}}),
             )
             .await?;
-        node.pause(Service::Etcd)?;
+        kind.set_frozen(Service::Etcd, true)?;
         let lived = wait::throughout("the operator lives", Duration::from_secs(25), || async {
             match operator.pid() {
                 Ok(pid) if pid.alive() => Ok(()),
@@ -174,9 +177,9 @@ async fn an_api_server_without_its_store_is_not_hammered() {
             }
         })
         .await;
-        node.resume(Service::Etcd)?;
+        kind.set_frozen(Service::Etcd, false)?;
         lived?;
-        node.wait_api()?;
+        kind.wait_api()?;
         // Then all goes on, and the errors were few
         goes_on(&stage, &operator, "late").await?;
         few("etcd frozen for 25 s", &stage, &operator, mark, 150)

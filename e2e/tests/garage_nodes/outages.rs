@@ -6,7 +6,7 @@ use routewright_e2e::base::s3::Key;
 use routewright_e2e::{Result, scenario};
 use serde_json::json;
 
-use crate::site::{Site, await_reason};
+use crate::garage_nodes::site::{Site, await_reason};
 
 /// Creates a bucket and a key of this name.
 async fn create_pair(site: &Site, name: &str) -> Result<()> {
@@ -55,6 +55,7 @@ async fn check_pair(site: &Site, name: &str, node: usize) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn with_one_node_down_no_bucket_and_no_key_is_deleted() {
     scenario("with_one_node_down_no_bucket_and_no_key_is_deleted", async |s| {
         let mut site = Site::start(&s, "consistent", &[]).await?;
@@ -97,6 +98,7 @@ async fn with_one_node_down_no_bucket_and_no_key_is_deleted() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_node_that_is_behind_does_not_end_a_deletion() {
     scenario("a_node_that_is_behind_does_not_end_a_deletion", async |s| {
         // Given a bucket that one node has never seen, and only that node runs

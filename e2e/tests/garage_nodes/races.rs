@@ -5,7 +5,7 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
-use crate::site::{Site, await_reason, read_reason};
+use crate::garage_nodes::site::{Site, await_reason, read_reason};
 
 const RACES: usize = 100;
 /// Races at once. Both objects of each race get a worker.
@@ -29,6 +29,7 @@ async fn judge(site: &Site, tenants: [&Stage; 2], alias: &str, node: usize) -> R
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn of_two_buckets_that_race_for_an_alias_exactly_one_is_ready() {
     scenario(
         "of_two_buckets_that_race_for_an_alias_exactly_one_is_ready",

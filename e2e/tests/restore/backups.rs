@@ -7,7 +7,7 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
-use crate::objects::*;
+use crate::restore::objects::*;
 
 /// What a backup brings back besides the specs.
 #[derive(Clone, Copy)]
@@ -180,6 +180,7 @@ impl Backup {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn after_each_kind_of_restore_a_client_keeps_working_until_it_is_revoked() {
     let _turn = TURN.lock().await;
     scenario("after_each_kind_of_restore_a_client_keeps_working_until_it_is_revoked", async |s| {

@@ -6,11 +6,12 @@ use routewright_e2e::scenario;
 use routewright_e2e::scenario::stage::Stage;
 use serde_json::json;
 
-use crate::objects::*;
+use crate::restore::objects::*;
 
 const NAMESPACES: usize = 20;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn twenty_deleted_namespaces_leave_no_valid_key_and_no_finalizer() {
     let _turn = TURN.lock().await;
     scenario("twenty_deleted_namespaces_leave_no_valid_key_and_no_finalizer", async |s| {

@@ -6,8 +6,8 @@ use routewright_e2e::tools::{Part, image};
 use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::json;
 
-use crate::gateway::{gateway_as, gateway_with};
-use crate::world::{GATEWAY, World, by_ingress};
+use crate::traffic::gateway::{gateway_as, gateway_with};
+use crate::traffic::world::{GATEWAY, World, by_ingress};
 
 /// Creates a Secret with a certificate that no client verifies.
 async fn certificate(stage: &Stage, name: &str) -> Result<()> {
@@ -47,6 +47,7 @@ async fn solver(s: &Scenario) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn cert_managers_solver_edit_is_tolerated() {
     scenario("cert_managers_solver_edit_is_tolerated", async |s| {
         let _alone = GATEWAY.write().await;

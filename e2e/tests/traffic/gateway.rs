@@ -7,7 +7,7 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
-use crate::world::{GATEWAY, World};
+use crate::traffic::world::{GATEWAY, World};
 
 /// The Gateway of Contour as it was, with one more listener.
 pub(crate) async fn gateway_with(gateways: &Stage, was: &Value, listener: Value) -> Result<()> {
@@ -25,6 +25,7 @@ pub(crate) async fn gateway_as(gateways: &Stage, was: &Value, listeners: Value) 
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn readiness_is_the_gateways_own_word() {
     scenario("readiness_is_the_gateways_own_word", async |s| {
         let _alone = GATEWAY.write().await;

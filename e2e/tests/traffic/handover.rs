@@ -5,7 +5,7 @@ use routewright_e2e::install::contour;
 use routewright_e2e::scenario;
 use serde_json::{Value, json};
 
-use crate::world::{GATEWAY, Visitor, World, by_ingress};
+use crate::traffic::world::{GATEWAY, Visitor, World, by_ingress};
 
 /// Anything but the page.
 fn not_the_page(answer: Option<&Answer>) -> Option<String> {
@@ -29,6 +29,7 @@ fn by_hand(name: &str, host: &str) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_hand_written_ingress_is_handed_over_while_its_page_is_served() {
     scenario(
         "a_hand_written_ingress_is_handed_over_while_its_page_is_served",

@@ -3,9 +3,10 @@
 use routewright_e2e::scenario;
 use serde_json::Value;
 
-use crate::world::{GATEWAY, World, by_ingress, by_route};
+use crate::traffic::world::{GATEWAY, World, by_ingress, by_route};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn rewritten_and_bare_names_serve_index_and_error_documents() {
     scenario(
         "rewritten_and_bare_names_serve_index_and_error_documents",

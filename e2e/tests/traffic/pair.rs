@@ -5,9 +5,10 @@ use routewright_e2e::base::wait;
 use routewright_e2e::scenario;
 use serde_json::Value;
 
-use crate::world::{GATEWAY, STABLE, Visitor, World, by_ingress, by_route};
+use crate::traffic::world::{GATEWAY, STABLE, Visitor, World, by_ingress, by_route};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_second_bucket_is_never_served_under_the_first_ones_name() {
     scenario(
         "a_second_bucket_is_never_served_under_the_first_ones_name",

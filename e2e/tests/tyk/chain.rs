@@ -6,7 +6,7 @@ use routewright_e2e::scenario;
 use routewright_e2e::scenario::stage::Stage;
 use serde_json::{Value, json};
 
-use crate::world::{GATEWAY, World};
+use crate::tyk::world::{GATEWAY, World};
 
 const ROOT: &str = "chain.test";
 
@@ -22,6 +22,7 @@ fn bucket(hostnames: &[&str]) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_buckets_page_is_served_through_tyk() {
     scenario("a_buckets_page_is_served_through_tyk", async |s| {
         // Given a Garage with a page, and both halves of Routewright in one process: exposure, and Gateway API on Tyk

@@ -8,7 +8,7 @@ use routewright_e2e::base::wait;
 use routewright_e2e::scenario::stage::CALM;
 use routewright_e2e::{Result, scenario};
 
-use crate::world::{World, controller, entry, route};
+use crate::tyk::world::{World, controller, entry, route};
 
 const ROUTES: usize = 12;
 
@@ -34,6 +34,7 @@ fn writes(world: &World, mark: Mark) -> Result<Vec<Request>> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_route_costs_one_status_and_a_restart_costs_nothing() {
     scenario(
         "a_route_costs_one_status_and_a_restart_costs_nothing",

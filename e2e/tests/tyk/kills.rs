@@ -6,7 +6,7 @@ use routewright_e2e::base::wait;
 use routewright_e2e::scenario::stage::SOON;
 use routewright_e2e::{Error, Result, scenario};
 
-use crate::world::{World, route};
+use crate::tyk::world::{World, route};
 
 const ROUTES: usize = 10;
 const ROUNDS: usize = 6;
@@ -58,6 +58,7 @@ async fn settled(world: &World, name: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn killed_in_a_burst_nothing_is_forgotten_and_nothing_is_left_over() {
     scenario(
         "killed_in_a_burst_nothing_is_forgotten_and_nothing_is_left_over",

@@ -5,9 +5,10 @@ use routewright_e2e::scenario;
 use routewright_e2e::scenario::stage::SOON;
 use serde_json::json;
 
-use crate::world::{GATEWAY, World, route};
+use crate::tyk::world::{GATEWAY, World, route};
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_route_goes_after_its_class_and_gateway() {
     scenario("a_route_goes_after_its_class_and_gateway", async |s| {
         let world = World::new(&s).await?;
@@ -42,6 +43,7 @@ async fn a_route_goes_after_its_class_and_gateway() {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_route_waits_for_the_connection_that_its_apis_were_made_through() {
     scenario(
         "a_route_waits_for_the_connection_that_its_apis_were_made_through",

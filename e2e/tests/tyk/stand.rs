@@ -5,9 +5,10 @@ use routewright_e2e::scenario;
 use routewright_e2e::tools::{Part, image};
 use serde_json::json;
 
-use crate::world::which;
+use crate::tyk::world::which;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_document_posted_by_hand_is_served() {
     scenario("a_document_posted_by_hand_is_served", async |s| {
         // Given a Tyk and an echo server

@@ -6,7 +6,7 @@ use routewright_e2e::scenario::stage::{SOON, Stage};
 use routewright_e2e::{Result, scenario};
 use serde_json::{Value, json};
 
-use crate::world::{GATEWAY, WATCHED, World, condition, controller, entry, route};
+use crate::tyk::world::{GATEWAY, WATCHED, World, condition, controller, entry, route};
 
 const OTHER: &str = "other.test/controller";
 
@@ -14,6 +14,7 @@ const OTHER: &str = "other.test/controller";
 const CONTOUR: &str = "projectcontour.io/gateway-controller";
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn contour_and_tyk_serve_one_route() {
     scenario("contour_and_tyk_serve_one_route", async |s| {
         // Given a real second controller, with a Gateway for routes of all namespaces
@@ -112,6 +113,7 @@ fn theirs(n: usize, generation: &Value) -> Value {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn a_writer_that_never_rests_loses_nothing() {
     scenario("a_writer_that_never_rests_loses_nothing", async |s| {
         let world = World::new(&s).await?;

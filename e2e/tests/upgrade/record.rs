@@ -5,10 +5,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use routewright_e2e::base::env::repository;
+use routewright_e2e::install::garage::is_prebuilt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::state::State;
+use crate::upgrade::state::State;
 
 /// A value that is shorter than this stays on one line.
 const WIDTH: usize = 200;
@@ -42,17 +43,40 @@ pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
     let lines = text
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
+    // That bucket is there for its lifecycle rules.
+    let lines = lines.filter(|line| !(is_prebuilt().unwrap() && line.contains("uploads")));
     lines.map(str::to_owned).collect()
 }
 
 impl Record {
+    /// Reads a record. For the prebuilt Garage, which keeps no lifecycle or CORS rules, the buckets lose those.
     pub(crate) fn read(name: &str) -> Self {
-        serde_json::from_slice(&fs::read(folder().join(format!("{name}.json"))).unwrap()).unwrap()
+        let mut record: Self =
+            serde_json::from_slice(&fs::read(folder().join(format!("{name}.json"))).unwrap()).unwrap();
+        if is_prebuilt().unwrap() {
+            record.stored.values_mut().for_each(remove_rules);
+        }
+        record
     }
 
     pub(crate) fn write(&self, name: &str) {
         let text = format_json(&serde_json::to_value(self).unwrap(), "");
         fs::write(folder().join(format!("{name}.json")), text + "\n").unwrap();
+    }
+}
+
+fn remove_rules(stored: &mut Value) {
+    for (parent, field) in [
+        ("", "lifecycleRules"),
+        ("", "corsRules"),
+        ("/spec", "lifecycle"),
+        ("/spec", "cors"),
+        ("/status", "lifecycleRules"),
+        ("/metadata/annotations", "routewright.dev/bucket-rules"),
+    ] {
+        if let Some(Value::Object(fields)) = stored.pointer_mut(parent) {
+            fields.remove(field);
+        }
     }
 }
 

@@ -4,14 +4,15 @@
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
 use routewright_e2e::install::operator::{self, Operator};
+use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::{Result, tools};
 use serde_json::{Value, json};
 
-use crate::record::Record;
-use crate::site::Site;
-use crate::state;
+use crate::upgrade::record::Record;
+use crate::upgrade::site::Site;
+use crate::upgrade::state;
 
-/// Writes the record `VERSION`, and `VERSION-extensions` if that version has extensions.
+/// Writes the record `VERSION`, and `VERSION-extensions` and `VERSION-managed` if that version has those features.
 pub(crate) async fn record_version(site: &Site, version: &str) -> Result<()> {
     if let Ok(folder) = std::env::var("RECORD_CRDS") {
         site.cluster
@@ -31,6 +32,10 @@ pub(crate) async fn record_version(site: &Site, version: &str) -> Result<()> {
         values["tyk"]["extensions"] = json!(["all"]);
         record(site, &format!("{version}-extensions"), version, values).await?;
     }
+    if help.contains("--enable-tyk-managed") {
+        let values = json!({"tyk": {"enabled": true, "managed": {"enabled": true, "className": ""}}});
+        record(site, &format!("{version}-managed"), version, values).await?;
+    }
     Ok(())
 }
 
@@ -38,8 +43,10 @@ async fn record(site: &Site, name: &str, version: &str, values: Value) -> Result
     let mut operator = Operator::process(site.cluster, values.clone()).await?;
     create_objects(site, &values).await?;
     site.settle(&operator).await?;
-    edit_objects(site, &values).await?;
-    site.settle(&operator).await?;
+    if values["tyk"].get("managed").is_none() {
+        edit_objects(site, &values).await?;
+        site.settle(&operator).await?;
+    }
     operator.terminate()?;
     let about = format!(
         "Routewright {version} with Garage {} and {}. All credentials are throw-away values.",
@@ -72,6 +79,10 @@ async fn create_objects(site: &Site, values: &Value) -> Result<()> {
     let tls = rcgen::generate_simple_self_signed(["shop.example.com".to_owned()]).unwrap();
     let pair = json!({"tls.crt": tls.cert.pem(), "tls.key": tls.signing_key.serialize_pem()});
     apply_secret("tyk", "certificate", "kubernetes.io/tls", pair)?;
+    if values["tyk"].get("managed").is_some() {
+        load_images(site.cluster, site.tyk.which.clone()).await?;
+        return apply("managed.yaml").map(drop);
+    }
     apply("base.yaml")?;
     if values.get("garageKeys").is_some() {
         let key = site.garage.create_key("made by hand").await?;

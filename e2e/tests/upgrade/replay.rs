@@ -10,10 +10,10 @@ use routewright_e2e::install::tyk::Which;
 use routewright_e2e::scenario::stage::{SOON, looked_by};
 use serde_json::{Value, json};
 
-use crate::record::{Record, read_announced};
-use crate::restore::restore;
-use crate::site::Site;
-use crate::state::{self, OPERATOR_NAMESPACE, State, compare, select, text};
+use crate::upgrade::record::{Record, read_announced};
+use crate::upgrade::restore::restore;
+use crate::upgrade::site::Site;
+use crate::upgrade::state::{self, OPERATOR_NAMESPACE, State, compare, select, text};
 
 /// The controllers that every record enables.
 const CONTROLLERS: [&str; 9] = [

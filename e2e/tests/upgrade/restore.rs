@@ -3,16 +3,14 @@
 //! Objects go straight into etcd, because the API server would assign new uids, generations and managedFields, and the operator
 //! stores uids under digests. Only Garage's bucket ids and creation times cannot be restored; the objects get the new values.
 
-use std::net::Ipv4Addr;
-
 use k8s_openapi::ByteString;
 use routewright_e2e::Result;
 use routewright_e2e::install::operator::Operator;
 use routewright_e2e::install::tyk::ORG;
 use serde_json::{Value, json};
 
-use crate::site::Site;
-use crate::state::{KINDS, Kind, OPERATOR_NAMESPACE, State, items, select, text};
+use crate::upgrade::site::Site;
+use crate::upgrade::state::{KINDS, Kind, OPERATOR_NAMESPACE, State, items, select, text};
 
 /// Restores the state, and returns it with the new ids and times of the buckets.
 pub(crate) async fn restore(site: &Site, operator: &Operator, stored: State) -> Result<State> {
@@ -30,7 +28,7 @@ pub(crate) async fn restore(site: &Site, operator: &Operator, stored: State) -> 
         if object["metadata"]["namespace"] == OPERATOR_NAMESPACE {
             object["metadata"]["namespace"] = json!(operator.ns());
         }
-        put_into_etcd(site, kind, &object).await?;
+        put_into_etcd(site, kind, &object)?;
     }
     Ok(stored)
 }
@@ -106,8 +104,11 @@ async fn restore_keys(site: &Site, stored: &State) -> Result<()> {
 }
 
 async fn restore_tyk(site: &Site, stored: &State) -> Result<()> {
+    let has_certificates = select(stored, "certificate").next().is_some();
     // Tyk returns no private key, so each certificate comes from its Secret.
-    for (_, secret) in select(stored, "Secret").filter(|(_, secret)| secret["type"] == "kubernetes.io/tls") {
+    for (_, secret) in select(stored, "Secret")
+        .filter(|(_, secret)| has_certificates && secret["type"] == "kubernetes.io/tls")
+    {
         let decode = |key| {
             serde_json::from_value::<ByteString>(secret["data"][key].clone())
                 .unwrap()
@@ -130,11 +131,13 @@ async fn restore_tyk(site: &Site, stored: &State) -> Result<()> {
 }
 
 /// Writes through etcd's JSON gateway. The API server reads JSON for every kind, also where it writes protobuf.
-async fn put_into_etcd(site: &Site, kind: &Kind, object: &Value) -> Result<()> {
+fn put_into_etcd(site: &Site, kind: &Kind, object: &Value) -> Result<()> {
     let folder = match (kind.name, kind.api_version.split_once('/')) {
         ("Service", _) => "services/specs".to_owned(),
         ("Ingress", _) => "ingress".to_owned(),
-        ("Lease", _) | (_, None) => kind.plural.to_owned(),
+        ("Lease" | "Deployment" | "NetworkPolicy" | "PodDisruptionBudget", _) | (_, None) => {
+            kind.plural.to_owned()
+        }
         (_, Some((group, _))) => format!("{group}/{}", kind.plural),
     };
     let metadata = &object["metadata"];
@@ -144,14 +147,15 @@ async fn put_into_etcd(site: &Site, kind: &Kind, object: &Value) -> Result<()> {
         .collect();
     let key = format!("/registry/{folder}/{}", path.join("/"));
     let body = json!({"key": ByteString(key.into()), "value": ByteString(object.to_string().into())});
-    let (ip, headers) = (
-        Ipv4Addr::LOCALHOST.into(),
-        [("Host".to_owned(), "localhost".to_owned())],
-    );
-    let put = site
-        .cluster
-        .request(ip, 2379, "POST", "/v3/kv/put", &headers, body.to_string().into());
-    let answer = put.await?;
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    Ok(())
+    let curl = r#"cd /etc/kubernetes/pki/etcd && curl -fsS --noproxy '*' --cacert ca.crt --cert peer.crt --key peer.key -d "$0" "$1""#;
+    site.cluster
+        .kind()?
+        .exec([
+            "sh",
+            "-c",
+            curl,
+            &body.to_string(),
+            "https://127.0.0.1:2379/v3/kv/put",
+        ])
+        .map(drop)
 }

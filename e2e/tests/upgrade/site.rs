@@ -11,7 +11,7 @@ use routewright_e2e::scenario::stage::{SOON, Stage};
 use routewright_e2e::{Cluster, Result, Scenario};
 use serde_json::{Value, json};
 
-use crate::state::{self, KINDS, State, text};
+use crate::upgrade::state::{self, KINDS, State, text};
 
 pub(crate) const NAMESPACES: [&str; 3] = ["storage", "tyk", "shop"];
 

@@ -7,7 +7,7 @@ use routewright_e2e::install::operator::Operator;
 use routewright_e2e::install::tyk::ORG;
 use serde_json::{Value, json};
 
-use crate::site::{NAMESPACES, Site};
+use crate::upgrade::site::{NAMESPACES, Site};
 
 /// Stored things by name: `KIND NAMESPACE/NAME` in Kubernetes, `api ID` and `certificate ID` in Tyk, `bucket ALIAS` and `key ID`
 /// in Garage.
@@ -43,11 +43,14 @@ const GARAGE: &str = "garage.rajsingh.info/v1beta1";
 const GATEWAY: &str = "gateway.networking.k8s.io/v1";
 const TYK: &str = "tyk.tyk.io/v1alpha1";
 
-pub(crate) const KINDS: [Kind; 16] = [
+pub(crate) const KINDS: [Kind; 19] = [
     kind("Namespace", "v1", "namespaces", false),
     kind("ConfigMap", "v1", "configmaps", false),
     kind("Secret", "v1", "secrets", false),
     kind("Service", "v1", "services", false),
+    kind("Deployment", "apps/v1", "deployments", false),
+    kind("NetworkPolicy", "networking.k8s.io/v1", "networkpolicies", false),
+    kind("PodDisruptionBudget", "policy/v1", "poddisruptionbudgets", false),
     kind("Lease", "coordination.k8s.io/v1", "leases", false),
     kind("Ingress", "networking.k8s.io/v1", "ingresses", false),
     kind(

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use super::real::{RealGarage, TOKEN, client};
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn a_real_garage_keeps_the_contract_that_the_fake_keeps() {
     let Some(garage) = RealGarage::start(".web.example.com").await else {
         return;
@@ -28,6 +29,7 @@ async fn a_real_garage_keeps_the_contract_that_the_fake_keeps() {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn no_kill_leaks_or_steals_a_bucket_in_a_real_garage() {
     let Some(garage) = RealGarage::start(".web.example.com").await else {
         return;
@@ -99,6 +101,7 @@ impl GarageAdmin for Stalling<'_> {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn a_garage_that_stalls_under_any_call_ends_with_one_bucket_and_then_none() {
     let Some(garage) = RealGarage::start(".web.example.com").await else {
         return;
@@ -151,6 +154,7 @@ async fn a_garage_that_stalls_under_any_call_ends_with_one_bucket_and_then_none(
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn a_bucket_goes_through_its_life() {
     let Some(garage) = RealGarage::start(".web.example.com").await else {
         return;
@@ -225,6 +229,7 @@ async fn a_bucket_goes_through_its_life() {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn an_unfinished_upload_does_not_keep_a_bucket() {
     let Some(garage) = RealGarage::start(".web.example.com").await else {
         return;
@@ -235,6 +240,7 @@ async fn an_unfinished_upload_does_not_keep_a_bucket() {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn the_phase_of_a_handle_follows_its_garage() {
     // Given a Garage that has no layout yet
     let Some(mut garage) = RealGarage::spawn(".web.example.com", false).await else {

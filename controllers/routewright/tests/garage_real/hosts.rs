@@ -10,6 +10,7 @@ use routewright_garage::testing::GarageWorld;
 use super::real::RealGarage;
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn hosts_resolve_as_the_exposure_rules_assume() {
     // Given the observations that the rules rest on, by root domain and by aliases of the one bucket,
     let mut roots: BTreeMap<&str, BTreeMap<&[&str], Vec<ResolutionRow>>> = BTreeMap::new();
@@ -90,6 +91,7 @@ fn generated_hosts() -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn generated_hosts_resolve_as_the_exposure_rules_say() {
     // Given a bucket with aliases beside, under and equal to the root domain,
     const ROOT: &str = ".example.com";

@@ -116,6 +116,7 @@ async fn transcribe(admin: &dyn GarageAdmin) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn the_fake_answers_requests_about_keys_as_garage_does() {
     let Some(garage) = RealGarage::spawn(".site.test", true).await else {
         return;
@@ -366,6 +367,7 @@ impl std::io::Write for Log {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn curl_works_with_the_secret_through_rotations_and_no_secret_key_is_shown() {
     let Some(stand) = Stand::new().await else { return };
     let log = Log::default();
@@ -593,6 +595,7 @@ async fn sweep_access(is_wide: bool) -> usize {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn a_kill_at_any_call_leaves_exactly_the_requested_permissions_and_aliases() {
     let (widen, withdraw) = tokio::join!(sweep_access(true), sweep_access(false));
     println!("Widen: killed at {widen} points; Withdraw: killed at {withdraw} points");
@@ -600,6 +603,7 @@ async fn a_kill_at_any_call_leaves_exactly_the_requested_permissions_and_aliases
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn a_kill_at_any_call_leaks_no_key_and_touches_no_other() {
     // The least number of calls of each act.
     let acts = [

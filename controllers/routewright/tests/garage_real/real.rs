@@ -30,10 +30,7 @@ fn program() -> Option<PathBuf> {
             .filter(|v| !v.is_empty())
             .map(PathBuf::from)
     };
-    let cache = var("ROUTEWRIGHT_TOOLS")
-        .or_else(|| var("XDG_CACHE_HOME").map(|c| c.join("routewright/tools")))
-        .or_else(|| var("HOME").map(|h| h.join(".cache/routewright/tools")));
-    if let Some(program) = var("GARAGE_BIN").or_else(|| cache.as_deref().and_then(|c| find(c, 4))) {
+    if let Some(program) = var("GARAGE_BIN") {
         return Some(program);
     }
     if var("ROUTEWRIGHT_SKIP_REAL_GARAGE").is_some_and(|v| v.as_os_str() == "1") {
@@ -42,26 +39,8 @@ fn program() -> Option<PathBuf> {
     }
     panic!(
         "no Garage program: set GARAGE_BIN (made by `cargo install garage --version 2.5.0 --locked`), run \
-         `cargo e2e tools --all` once, or set ROUTEWRIGHT_SKIP_REAL_GARAGE=1 to leave these tests out"
+         `cargo test-all storage`, or set ROUTEWRIGHT_SKIP_REAL_GARAGE=1 to leave these tests out"
     );
-}
-
-/// The youngest file named `garage` below a folder.
-fn find(folder: &Path, depth: usize) -> Option<PathBuf> {
-    let mut found: Vec<(std::time::SystemTime, PathBuf)> = Vec::new();
-    for entry in fs::read_dir(folder).ok()?.flatten() {
-        let path = entry.path();
-        let Ok(meta) = fs::metadata(&path) else {
-            continue;
-        };
-        if meta.is_file() && path.file_name().is_some_and(|n| n == "garage") {
-            found.extend(meta.modified().ok().map(|at| (at, path)));
-        } else if meta.is_dir() && depth > 0 {
-            let deeper = find(&path, depth - 1);
-            found.extend(deeper.and_then(|p| Some((fs::metadata(&p).ok()?.modified().ok()?, p))));
-        }
-    }
-    found.into_iter().max().map(|(_, path)| path)
 }
 
 /// Returns four ports on a loopback address that only this Garage uses.

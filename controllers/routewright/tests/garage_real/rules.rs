@@ -56,6 +56,7 @@ async fn ask_preflight(garage: &RealGarage, origin: &str) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "needs Garage 2.5"]
 async fn rules_of_a_spec_reach_a_browser_and_rules_of_an_s3_client_stay() {
     const ORIGIN: &str = "https://app.example.org";
     let Some(garage) = RealGarage::start(".web.example.com").await else {

@@ -348,6 +348,7 @@ async fn sweep(tale: &Tale) -> Option<(usize, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Garage 2.5"]
 async fn cut_off_or_killed_at_any_call_the_operator_leaks_and_steals_no_bucket_of_a_real_garage() {
     let begun = Instant::now();
     let swept = futures::future::join_all(TALES.iter().map(sweep)).await;
@@ -364,6 +365,7 @@ async fn cut_off_or_killed_at_any_call_the_operator_leaks_and_steals_no_bucket_o
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Garage 2.5"]
 async fn a_creation_that_arrives_after_its_object_was_deleted_leaves_no_bucket_in_a_real_garage() {
     // Given a creation that is on its way to Garage while its connection is gone already
     let Some(garage) = RealGarage::start(".site.test").await else {

@@ -1,11 +1,5 @@
 //! The chart: as text, and installed by the real Helm on a cluster of this process alone. Scenarios that install CRDs or
 //! releases take turns.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 mod admission;
 mod assets;
@@ -16,7 +10,7 @@ mod keys;
 mod life;
 mod pipelines;
 mod queries;
-mod release;
+pub(crate) mod release;
 mod settings;
 mod signals;
 mod text;

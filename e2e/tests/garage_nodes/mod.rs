@@ -1,10 +1,4 @@
 //! Buckets and keys on three real Garage nodes behind one address: races for an alias, a node that is down, and a node that is behind.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 mod outages;
 mod races;

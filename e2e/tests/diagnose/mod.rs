@@ -1,12 +1,5 @@
 //! `kubectl routewright` on a real cluster, with one installation for both halves: each command before a good and a broken
 //! set-up, and the next step of each cause. Bad input and large clusters are in controllers/routewright/tests/commands/diagnose.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout
-)]
 
 mod causes;
 mod reasons;
@@ -27,7 +20,7 @@ use routewright_e2e::tools::Part;
 use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
-use crate::causes::{Cause, DOMAIN, Site, Step};
+use crate::diagnose::causes::{Cause, DOMAIN, Site, Step};
 
 /// A user inside the cluster's network, with the plugin in `PATH`.
 struct User {
@@ -134,12 +127,13 @@ fn build_why(cause: &Cause) -> String {
 }
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn every_command_explains_a_good_and_a_broken_cluster() {
     scenario("every_command_explains_a_good_and_a_broken_cluster", async |s| {
         s.cluster.require_disposable()?;
         let (cluster, shop, other) = (s.cluster, s.cluster.namespace("shop").await?, s.cluster.namespace("other").await?);
         let ns = shop.name();
-        let (plugin, kubectl) = (operator::binary()?, cluster.tools().program(Part::Kubernetes, "kubectl")?);
+        let (plugin, kubectl) = (operator::binary()?, cluster.tools().program(Part::Kubectl, "kubectl")?);
         let workbench = Workbench::start(cluster, s.ns(), vec![plugin.clone(), kubectl.clone()]).await?;
         for (program, name) in [(plugin, "kubectl-routewright"), (kubectl, "kubectl")] {
             sh::run(workbench.command([Path::new("ln"), Path::new("-s"), &program, &cluster.scratch().join(name)])?)?;

@@ -1,11 +1,5 @@
 //! The contract of exposure on a real cluster: one cluster for all of it, one namespace and one operator per scenario.
 //! Scenarios that disturb the whole cluster are in `disturbed`.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 mod foreign;
 mod garage;

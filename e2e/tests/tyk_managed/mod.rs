@@ -1,15 +1,6 @@
 //! Managed data planes on a cluster that has only the CRDs of Gateway API, installed by the real Helm. The Pods run the
 //! stand-in, or the Tyk Gateway that `TYK_GATEWAY_BIN` gives.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
-#[allow(dead_code, reason = "shared with the program chart")]
-#[path = "../chart/release.rs"]
-mod release;
 mod traffic;
 
 use std::collections::BTreeSet;
@@ -25,7 +16,7 @@ use routewright_e2e::tools::{Part, image};
 use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
-use release::{Release, rights};
+use crate::chart::release::{self, Release, rights};
 use traffic::{HOST, Visitor};
 
 const KINDS: &str = "deployments,pods,services,secrets,networkpolicies,poddisruptionbudgets,operatorcontexts";
@@ -38,6 +29,7 @@ struct Site {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a cluster"]
 async fn a_gateway_and_a_route_are_enough_to_be_served() {
     scenario("a_gateway_and_a_route_are_enough_to_be_served", async |s| {
         // Given a release with the one toggle, and local images
@@ -116,7 +108,7 @@ impl Site {
     }
 
     /// Starts the backend, and restricts the Pods that follow. Returns the certificate.
-    async fn prepare_namespace(&mut self) -> Result<String> {
+    async fn prepare_namespace(&self) -> Result<String> {
         self.cluster.load_part(Part::TestApp).await?;
         self.kubectl(&format!("run echo --image={} --labels=app=echo", image::TESTAPP))?;
         let service = json!({"selector": {"app": "echo"}, "ports": [{"port": 80, "targetPort": 8080}]});
@@ -131,12 +123,6 @@ impl Site {
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"},
             "type": "kubernetes.io/tls", "stringData": data});
         self.stage.apply(secret).await?;
-        let settings = &mut self.values["tyk"]["managed"]["settings"];
-        if settings.get("redis").is_none() {
-            say("no redis-server in PATH: the data plane gets a Secret in place of its own Redis");
-            settings["redis"] = json!({"secretName": "redis"});
-            self.kubectl("create secret generic redis --from-literal=DATABASE=1")?;
-        }
         Ok(made.cert.pem())
     }
 
@@ -219,9 +205,7 @@ impl Site {
     async fn replace_redis(&self) -> Result<()> {
         let before = self.list_pods()?;
         let deleted = self.kubectl("delete pods -l routewright.dev/data-plane=public-tyk-redis -o name")?;
-        if deleted.trim().is_empty() {
-            return Ok(());
-        }
+        assert_ne!(deleted.trim(), "");
         wait::eventually("a new Pod of Tyk", SOON, || async {
             let pods = self.list_pods().map_err(|e| e.to_string())?;
             (pods != before).then_some(()).ok_or(format!("{pods:?}"))

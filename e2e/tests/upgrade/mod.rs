@@ -2,13 +2,8 @@
 //! in Kubernetes, Tyk and Garage; `records/NAME.announced` lists what an upgrade from there may write.
 //!
 //! `RECORD=VERSION cargo e2e test upgrade` adds the records of a version instead (see `recorder`).
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
+mod managed;
 mod record;
 mod recorder;
 mod replay;
@@ -19,6 +14,7 @@ mod state;
 use routewright_e2e::scenario;
 
 #[tokio::test]
+#[ignore = "needs a cluster"]
 async fn the_operator_keeps_what_every_released_version_stored() {
     scenario(
         "the_operator_keeps_what_every_released_version_stored",
@@ -30,9 +26,13 @@ async fn the_operator_keeps_what_every_released_version_stored() {
             }
             // The records share their names and the cluster's id, so they take turns.
             let names = record::list_names();
-            assert!(names.len() >= 3, "a released record is missing: {names:?}");
+            assert!(names.len() >= 6, "a released record is missing: {names:?}");
             for name in names {
-                replay::upgrade_from(&site, &name).await?;
+                if name.ends_with("-managed") {
+                    managed::upgrade_from(&site, &name).await?;
+                } else {
+                    replay::upgrade_from(&site, &name).await?;
+                }
             }
             Ok(())
         },

@@ -1,11 +1,5 @@
 //! Scenarios that disturb the whole cluster: kinds that come and go, an API server that stops, an operator that is
 //! killed. One scenario at a time, on a cluster of this process alone.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 mod conformity;
 mod example;

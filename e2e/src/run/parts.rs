@@ -1,0 +1,191 @@
+//! The named parts of the full suite. `unit` and `fake-api` have every test without `#[ignore]`, and the rows of the other
+//! parts select the rest. docs/src/testing.md says what each part needs.
+
+use crate::tools::prebuilt::VERSION_VARIABLE;
+
+/// The program of `e2e/tests`.
+pub(super) const SCENARIOS: &str = "scenarios";
+/// Stands for every part with real programs, except that with a Tyk Gateway.
+pub(super) const CLUSTER: &str = "cluster";
+pub(super) const REAL_TYK: &str = "real-tyk";
+/// Also takes the ignored scenarios that no row selects.
+pub(super) const REMAINDER: &str = "outages";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct SuitePart {
+    pub(super) name: &'static str,
+    pub(super) about: &'static str,
+    pub(super) members: Members,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Members {
+    /// The tests in `src`, the doc tests, and [`UNIT_PROGRAMS`].
+    Unit,
+    /// All other programs.
+    FakeApi,
+    /// The optimised simulator.
+    Simulator,
+    /// The longest row comes first.
+    Rows(&'static [Row]),
+}
+
+pub(super) const UNIT_PROGRAMS: [&str; 4] = ["pure", "tyk_size", "crds", SCENARIOS];
+
+/// One process of a test program, and so one cluster.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Row {
+    pub(super) program: &'static str,
+    /// The beginnings of the tests' names, with spaces between them. Empty selects the whole program.
+    pub(super) prefixes: &'static str,
+    pub(super) variables: &'static [(&'static str, &'static str)],
+}
+
+impl Row {
+    pub(super) fn selects(&self, test: &str) -> bool {
+        self.prefixes.split(' ').any(|prefix| test.starts_with(prefix))
+    }
+
+    const fn with(self, variables: &'static [(&'static str, &'static str)]) -> Self {
+        Self { variables, ..self }
+    }
+}
+
+const fn tests(program: &'static str, prefixes: &'static str) -> Row {
+    Row {
+        program,
+        prefixes,
+        variables: &[],
+    }
+}
+
+const fn scenarios(prefixes: &'static str) -> Row {
+    tests(SCENARIOS, prefixes)
+}
+
+const WITHOUT_PODS: &str =
+    "contract::foreign contract::hostile contract::requests contract::rights contract::rows";
+const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
+
+/// From cheap to dear.
+#[rustfmt::skip]
+pub(super) static PARTS: [SuitePart; 15] = [
+    SuitePart { name: "unit", about: "pure functions, and what the manual says", members: Members::Unit },
+    SuitePart { name: "fake-api", about: "controllers and commands on servers inside the process", members: Members::FakeApi },
+    SuitePart { name: "local", about: "a bucket becomes a page through a real API server, Garage and Traefik", members: Members::Rows(&[
+        scenarios(WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.34")]),
+        scenarios("prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_34 prebuilt::the_demo prebuilt::an_interrupted"),
+    ]) },
+    SuitePart { name: "render", about: "the chart's renderings, the alerts, the release script and the book", members: Members::Rows(&[
+        scenarios("chart::assets chart::documents chart::queries chart::settings chart::signals chart::text"),
+        scenarios("prebuilt::helm samples::the_health_check tyk_quick_start::the_notes"),
+        tests("crds", "book::"),
+    ]) },
+    SuitePart { name: "histories", about: "some simulated histories of each family", members: Members::Rows(&[
+        tests("replay", "histories_with"),
+    ]) },
+    SuitePart { name: "smoke", about: "the chart, a website, a managed Gateway and the upgrade records on kind", members: Members::Rows(&[
+        scenarios("upgrade::").with(PREBUILT_GARAGE),
+        scenarios("tyk_managed::"),
+        scenarios("website:: operator:: cluster::admission cluster::the_audit").with(PREBUILT_GARAGE),
+    ]) },
+    SuitePart { name: "sim", about: "hundreds of simulated histories", members: Members::Simulator },
+    SuitePart { name: "storage", about: "buckets, keys, restores and upgrades on Garage 2.5", members: Members::Rows(&[
+        tests("garage_real", ""),
+        scenarios("restore::"),
+        scenarios("upgrade::"),
+        scenarios("garage_nodes::"),
+        scenarios("buckets:: cluster::garage"),
+        scenarios("garage_operator::"),
+    ]) },
+    SuitePart { name: "websites", about: "exposure with Contour, and on Kubernetes 1.33", members: Members::Rows(&[
+        scenarios("contract::"),
+        scenarios("traffic::"),
+        scenarios("exposure::"),
+        scenarios(WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.33")]),
+        scenarios("prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_33"),
+    ]) },
+    SuitePart { name: "install", about: "installs, upgrades and uninstalls by Helm", members: Members::Rows(&[
+        scenarios("chart::combinations"),
+        scenarios("chart::life"),
+        scenarios("chart::admission chart::pipelines chart::tyk chart::keys"),
+    ]) },
+    SuitePart { name: "guides", about: "the quick starts, the samples and the kubectl plugin", members: Members::Rows(&[
+        scenarios("samples::the_quick_starts"),
+        scenarios("diagnose::"),
+        scenarios("tyk_quick_start::the_tyk"),
+        scenarios("samples::every_sample"),
+    ]) },
+    SuitePart { name: "gateways", about: "routes, replicas and the conformance suite on the stand-in for Tyk", members: Members::Rows(&[
+        scenarios("tyk_fleet::"),
+        scenarios("conformance_extensions::"),
+        scenarios("tyk::"),
+        scenarios("conformance::"),
+    ]) },
+    SuitePart { name: REMAINDER, about: "lost nodes, a frozen API server and a killed operator", members: Members::Rows(&[
+        scenarios("disturbed::kills disturbed::outages"),
+        scenarios("disturbed::kinds disturbed::example"),
+    ]) },
+    SuitePart { name: "api-server", about: "the in-process API server against Kubernetes 1.36", members: Members::Rows(&[
+        scenarios("disturbed::conformity"),
+    ]) },
+    SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
+        tests("tyk", ""),
+        tests("gateway_contract", ""),
+        scenarios("tyk_managed::"),
+    ]) },
+];
+
+impl SuitePart {
+    pub(super) fn rows(&self) -> &'static [Row] {
+        match self.members {
+            Members::Rows(rows) => rows,
+            _ => &[],
+        }
+    }
+
+    /// Whether a word of the command line asks for this part.
+    pub(super) fn is_named(&self, word: &str) -> bool {
+        word == self.name
+            || word == CLUSTER
+                && self.name != REAL_TYK
+                && self.rows().iter().any(|row| row.program == SCENARIOS)
+    }
+}
+
+/// Returns the parts with a row that selects a scenario.
+pub(super) fn find_parts(scenario: &str) -> Vec<&'static str> {
+    let selects = |row: &Row| row.program == SCENARIOS && row.selects(scenario);
+    PARTS
+        .iter()
+        .filter(|part| part.rows().iter().any(selects))
+        .map(|part| part.name)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::base::env::repository;
+
+    #[test]
+    fn a_release_needs_every_part() {
+        let read =
+            |name: &str| std::fs::read_to_string(repository().join(".github/workflows").join(name)).unwrap();
+        let suite: Value = serde_saphyr::from_str(&read("suite.yaml")).unwrap();
+        let names: Vec<_> = PARTS.iter().map(|part| part.name).collect();
+        assert_eq!(suite["jobs"]["part"]["strategy"]["matrix"]["part"], json!(names));
+        let release: Value = serde_saphyr::from_str(&read("release.yaml")).unwrap();
+        assert_eq!(release["jobs"]["suite"]["uses"], "./.github/workflows/suite.yaml");
+        assert_eq!(release["jobs"]["gates"]["needs"], json!(["suite"]));
+    }
+
+    #[test]
+    fn a_row_selects_by_the_beginning_of_a_name() {
+        assert_eq!(find_parts("chart::tyk::goes"), ["install"]);
+        assert_eq!(find_parts("contract::rows::waits"), ["local", "websites"]);
+        assert_eq!(find_parts("new::tyk::serves"), [""; 0]);
+    }
+}

@@ -1,0 +1,32 @@
+//! The tests on real programs. Each module expects a cluster of its own, so run them by `cargo e2e test NAME`, which starts
+//! one process for each module.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing
+)]
+
+mod buckets;
+mod chart;
+mod cluster;
+mod conformance;
+mod conformance_extensions;
+mod contract;
+mod diagnose;
+mod disturbed;
+mod exposure;
+mod garage_nodes;
+mod garage_operator;
+mod node;
+mod operator;
+mod prebuilt;
+mod restore;
+mod samples;
+mod traffic;
+mod tyk;
+mod tyk_fleet;
+mod tyk_managed;
+mod tyk_quick_start;
+mod upgrade;
+mod website;

@@ -17,7 +17,7 @@ env:
 jobs:
   gates:
     runs-on: ubuntu-24.04
-    timeout-minutes: 200
+    timeout-minutes: 100
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -34,12 +34,12 @@ jobs:
             ~/.cargo/registry
             ~/.cache/routewright
             target
-          key: gates-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
+          key: gates-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools/**') }}
           restore-keys: gates-${{ env.RUSTUP_TOOLCHAIN }}-
-      # The test cluster lives in namespaces of its own, and making them needs root.
+      # Some scenarios enter the network of kind's node, which needs root.
       - run: sudo --preserve-env=HOME,CARGO_TERM_COLOR,RUSTUP_TOOLCHAIN env "PATH=$PATH" .ci/run
-        # A cold run builds every tool. The limit is below the job's, so that the next steps still run.
-        timeout-minutes: 180
+        # The limit is below the job's, so that the next steps still run.
+        timeout-minutes: 80
       - if: always()
         run: sudo chown -R "$(id -u):$(id -g)" . ~/.cargo ~/.cache
       - name: Pack the evidence, and keep it out of the cache
@@ -64,69 +64,18 @@ jobs:
             ~/.cache/routewright
             target
           key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}-{1}', github.run_id, github.run_attempt) || '' }}
-  kind:
-    # The scenarios that `cargo e2e scenarios` lists and the demos, on a cluster that the repository does not build.
-    runs-on: ubuntu-24.04
-    timeout-minutes: 170
-    # This job has never run. Until it has passed once, its failure must not block a release.
-    continue-on-error: true
-    env:
-      E2E_CLUSTER: kind
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
-        with:
-          go-version: "1.26"
-          cache: false
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - id: cache
-        uses: actions/cache/restore@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        with:
-          path: |
-            ~/.cargo/registry
-            ~/.cache/routewright
-            target
-          key: kind-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock', 'e2e/tools/**', 'e2e/src/tools.rs') }}
-          restore-keys: kind-${{ env.RUSTUP_TOOLCHAIN }}-
-      # Go verifies the module's checksum. This version pins a node image with Kubernetes 1.36 by digest.
-      - run: |
-          GOBIN="$RUNNER_TEMP/bin" go install sigs.k8s.io/kind@v0.32.0
-          echo "$RUNNER_TEMP/bin" >>"$GITHUB_PATH"
-      - run: cargo e2e test scenarios
-        timeout-minutes: 120
-      - run: cargo demo && cargo demo tyk
-        timeout-minutes: 30
-      - name: Pack the evidence, and keep it out of the cache
-        if: failure()
-        run: |
-          [ ! -d target/e2e-evidence ] || tar -czf "$RUNNER_TEMP/evidence.tar.gz" --remove-files -C target e2e-evidence
-      - if: failure()
-        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
-        with:
-          name: evidence-kind-${{ github.run_attempt }}
-          path: ${{ runner.temp }}/evidence.tar.gz
-          if-no-files-found: ignore
-          retention-days: 14
-      - if: ${{ !cancelled() && steps.cache.outcome == 'success' && steps.cache.outputs.cache-hit != 'true' }}
-        uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
-        with:
-          path: |
-            ~/.cargo/registry
-            ~/.cache/routewright
-            target
-          key: ${{ steps.cache.outputs.cache-primary-key }}${{ job.status != 'success' && format('-partial-{0}-{1}', github.run_id, github.run_attempt) || '' }}
   image:
     # Finds a broken Dockerfile before a tag starts the release workflow.
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: docker build -t routewright:ci .
       - run: docker run --rm routewright:ci version
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - run: ROUTEWRIGHT_IMAGE=routewright:ci E2E_GARAGE=2.2 cargo e2e test website
   msrv:
     # The oldest compiler that Cargo.toml promises.
     runs-on: ubuntu-24.04

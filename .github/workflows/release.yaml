@@ -38,7 +38,11 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           HAS_KEY: ${{ secrets.CHART_SIGNING_KEY != '' }}
+  suite:
+    needs: [version]
+    uses: ./.github/workflows/suite.yaml
   gates:
+    needs: [suite]
     # The workflow ci has passed for this very commit, on main. A pull request from a fork's main does not count: it brings its own gates.
     runs-on: ubuntu-24.04
     permissions:

@@ -1,0 +1,53 @@
+# The full suite, one job for each part: docs/src/testing.md. The release workflow needs all of them.
+name: suite
+on:
+  schedule:
+    - cron: "17 3 * * 3"
+  workflow_dispatch:
+  workflow_call:
+permissions:
+  contents: read
+env:
+  RUSTUP_TOOLCHAIN: "1.95"
+jobs:
+  part:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [unit, fake-api, local, render, histories, smoke, sim, storage, websites, install, guides, gateways, outages, api-server, real-tyk]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 100
+    env:
+      E2E_CLUSTER: kind
+      PART: ${{ matrix.part }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@4a3601121dd01d1626a1e23e37211e3254c1c06c # v6.4.0
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      # The managed data plane then runs the official images of Tyk and Valkey, and the other tests run this image's program.
+      - if: matrix.part == 'real-tyk'
+        run: |
+          image=docker.io/tykio/tyk-gateway:v5.14.0
+          docker cp "$(docker create "$image"):/opt/tyk-gateway" "$RUNNER_TEMP/tyk"
+          sudo apt-get update && sudo apt-get install -y redis-server
+          printf '%s\n' "TYK_GATEWAY_IMAGE=$image" "TYK_GATEWAY_BIN=$RUNNER_TEMP/tyk/tyk" \
+            "TYK_GATEWAY_TEMPLATES=$RUNNER_TEMP/tyk/templates" >>"$GITHUB_ENV"
+      # Some scenarios enter the network of kind's node, which needs root.
+      - run: sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART"
+      - if: matrix.part == 'guides'
+        run: sudo --preserve-env env "PATH=$PATH" sh -c 'cargo demo --pods && cargo demo tyk --pods'
+      - if: failure()
+        run: |
+          [ ! -d target/e2e-evidence ] || sudo tar -czf "$RUNNER_TEMP/evidence.tar.gz" -C target e2e-evidence
+      - if: failure()
+        uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: evidence-${{ matrix.part }}-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/evidence.tar.gz
+          if-no-files-found: ignore
+          retention-days: 14

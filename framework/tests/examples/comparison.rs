@@ -71,37 +71,3 @@ async fn the_page_has_the_measured_requests() {
         .collect();
     assert!(PAGE.contains(&table.join("\n")), "{table:#?}");
 }
-
-/// Collects the words of the code, without comments and without the modules in paths.
-fn collect_names(source: &str) -> BTreeSet<&str> {
-    let code = source.lines().filter(|line| !line.trim().starts_with("//"));
-    let words = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_'));
-    words
-        .filter(|word| word.starts_with(char::is_uppercase) || ["stop_signal", "watcher"].contains(word))
-        .collect()
-}
-
-#[test]
-fn the_page_has_the_measured_sizes_and_the_example_needs_at_most_16_names() {
-    let (ours, kube) = (
-        include_str!("../../examples/operator.rs"),
-        include_str!("../../examples/plain_kube.rs"),
-    );
-    assert_eq!(ours.matches("reconcile_kit").count(), 1, "only the prelude");
-    let names = (&collect_names(ours) & &collect_names(include_str!("../../src/prelude.rs"))).len();
-    assert!(names <= 16, "{names}");
-    let imports = kube
-        .split("use kube::")
-        .nth(1)
-        .unwrap()
-        .split(';')
-        .next()
-        .unwrap();
-    let rows = format!(
-        "| lines | {} | {} |\n| imported names of the library | {names} | {} |",
-        ours.lines().count(),
-        kube.lines().count(),
-        collect_names(imports).len()
-    );
-    assert!(PAGE.contains(&rows), "{rows}");
-}

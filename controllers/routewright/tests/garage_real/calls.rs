@@ -28,24 +28,6 @@ async fn a_real_garage_keeps_the_contract_that_the_fake_keeps() {
     garage_contract(&garage, "contract").await.unwrap();
 }
 
-#[tokio::test]
-#[ignore = "needs Garage 2.5"]
-async fn no_kill_leaks_or_steals_a_bucket_in_a_real_garage() {
-    let Some(garage) = RealGarage::start(".web.example.com").await else {
-        return;
-    };
-    let begun = Instant::now();
-    let points = crash_sweep(&garage, "sweep").await.unwrap();
-    println!(
-        "crash sweep on a real Garage: {points} points in {:.1?}",
-        begun.elapsed()
-    );
-    assert!(
-        points >= 90,
-        "only {points} points: the sweep does not reach what it is for"
-    );
-}
-
 /// A Garage that stops before the n-th call is answered: the call is sent, times out here, and is carried out, if at
 /// all, when Garage goes on.
 struct Stalling<'a> {

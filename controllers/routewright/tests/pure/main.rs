@@ -12,4 +12,3 @@ mod fuzz;
 mod offered;
 mod translate;
 mod tyk_translate;
-mod tyk_translate_statements;

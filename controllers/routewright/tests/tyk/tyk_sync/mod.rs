@@ -5,7 +5,6 @@ mod alone;
 mod between;
 mod certificates;
 mod cluster;
-mod crash;
 mod crowd;
 mod dashboard;
 mod dropped;

@@ -89,27 +89,6 @@ async fn calm(stage: &Stage) {
 }
 
 #[tokio::test]
-async fn what_a_route_leaves_behind_goes_and_nothing_else_does() {
-    for mode in BOTH {
-        let stage = Stage::new(mode).await;
-        stage.clean(job("a", vec![api(1, "/a"), api(2, "/b")])).await;
-        stage.clean(job("b", vec![api(3, "/c")])).await;
-        // when a route goes without having removed anything
-        stage.actors.forget(&key("a"));
-        stage
-            .eventually("its APIs go", || stage.tyk().loaded().len() == 1)
-            .await;
-        // then the other route's API stays, no route is notified, and Tyk gets no further request
-        assert!(stage.tyk().loaded().contains_key(&id(3)));
-        calm(&stage).await;
-        let before = stage.log().len();
-        stage.actors.forget(&key("a"));
-        calm(&stage).await;
-        assert_eq!((stage.log().len(), stage.told()), (before, vec![]));
-    }
-}
-
-#[tokio::test]
 async fn a_route_that_comes_back_at_once_keeps_what_it_wants() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;

@@ -1,11 +1,5 @@
 //! The built book: every link of every page leads to a file and a place that are there. The source's links are checked
 //! by `docs`; between the two lies a renderer with ideas of its own. `.ci/run` builds the book and names its folder.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::{
     fs,
@@ -68,6 +62,7 @@ fn find_book() -> Option<PathBuf> {
 }
 
 #[test]
+#[ignore = "needs the built book in ROUTEWRIGHT_BOOK"]
 fn every_link_of_the_built_book_leads_somewhere() {
     let Some(folder) = find_book() else { return };
     // Given the pages of the book, but those that only gather others
@@ -95,6 +90,7 @@ fn every_link_of_the_built_book_leads_somewhere() {
 }
 
 #[test]
+#[ignore = "needs the built book in ROUTEWRIGHT_BOOK"]
 fn the_built_book_shows_no_raw_entity_and_each_edit_link_names_a_file() {
     let Some(folder) = find_book() else { return };
     let mut all = Vec::new();

@@ -1,11 +1,5 @@
 //! The documentation is whole: links lead somewhere, every page is in the summary, every library has its reason, and
 //! nothing names a machine. Lives here because this crate builds fastest; what the text *says* is checked elsewhere.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::{
     collections::BTreeSet,

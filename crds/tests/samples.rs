@@ -1,12 +1,6 @@
 //! Every object of this project's groups that is shown to a user, in `samples/` and in the YAML blocks of README and
 //! docs, decodes with the API types and holds only fields that the CRD of its kind declares, with values that fit.
 //! Rules in CEL are not run here: a real API server does that.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing
-)]
 
 use std::{
     fs,

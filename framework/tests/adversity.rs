@@ -1,14 +1,7 @@
 //! Failures around an operator, told by whole operators on the in-process API server: another client that undoes
 //! what it does, remedies that come late, values that the schema does not take, missing rights and watches.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use std::{
     sync::{

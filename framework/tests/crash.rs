@@ -1,15 +1,7 @@
 //! A process may die between any two writes, and an API server may refuse, break or fall silent at any time: what
 //! stands in the end is the same, and the way there is counted.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use std::{
     collections::BTreeMap,

@@ -1,14 +1,7 @@
 //! An operator and an API server in trouble: flow control, dead connections, slow lists, a Role that goes and comes back,
 //! and a CRD that is upgraded.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use std::{
     io::{PipeReader, Read as _},

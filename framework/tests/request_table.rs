@@ -1,14 +1,7 @@
 //! The cost of each situation, request by request. The log of the in-process API server is compared line by line, so a
 //! request too many fails a row as well as one too few.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use common::{Operator, USER, eventually, lines, of_operator, quiet, ready, server, site, until_ready};
 use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb, schema};

@@ -2,14 +2,6 @@
 //! that a layer can be left out and two neighbours can change places; the properties say what breaks then.
 //!
 //! An order whose types do not fit is refused here as the compiler refuses it (`layers::order` proves that).
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    missing_docs
-)]
 
 use std::{
     collections::BTreeSet,

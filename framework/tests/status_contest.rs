@@ -1,15 +1,8 @@
 //! Two operators watch one object on the in-process API server and disagree about its status. In every write mode, each
 //! operator backs off and reports the problem once. An operator still corrects one-off mistakes immediately and keeps up
 //! with rapid real changes.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use std::{
     sync::{Arc, Mutex},

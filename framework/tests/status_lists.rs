@@ -1,14 +1,7 @@
 //! Status lists that other controllers also write, in all three write modes, against the in-process API server: no entry is
 //! lost, nothing is written twice, and bursts are paced.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
-mod common;
+use crate::common;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

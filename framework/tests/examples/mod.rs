@@ -1,18 +1,10 @@
 //! Runs each example as it is written, and the builder that the examples use.
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    missing_docs
-)]
 
 #[path = "../../examples/bare_layers.rs"]
 #[allow(dead_code, unreachable_pub)]
 mod bare_layers;
 mod builder;
-#[path = "../common/mod.rs"]
-mod common;
+use crate::common;
 mod comparison;
 #[path = "../../examples/effects.rs"]
 #[allow(dead_code, unreachable_pub)]

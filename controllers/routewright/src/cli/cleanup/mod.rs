@@ -1,6 +1,7 @@
 //! `routewright cleanup`: removes everything that would block deletions once the operator is gone. The chart runs it on
 //! uninstall. It deletes APIs in Tyk, but never buckets in Garage.
 
+mod confirmation;
 mod garage;
 mod objects;
 mod other_installations;
@@ -62,7 +63,7 @@ pub struct CleanupArgs {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Do not ask for confirmation. Without a terminal on standard input, the command never asks.
+    /// Do not ask for confirmation, and do not read standard input.
     #[arg(short, long)]
     pub yes: bool,
 
@@ -167,7 +168,8 @@ impl CleanupArgs {
 }
 
 const AFTER_HELP: &str = "\
-On a terminal, names the cluster, counts what would change, and asks before it acts, unless you pass --yes. With --tyk it also speaks \
+On a terminal, names the cluster, counts what would change, and asks before it acts, unless you pass --yes. Without a \
+terminal, a piped answer other than yes cancels, and the command acts if no input comes within two seconds. With --tyk it also speaks \
 to each Tyk, under the url of its OperatorContext: run it where that name resolves. An operator that still runs puts \
 everything back.
 
@@ -258,22 +260,17 @@ fn explain_namespace(args: &CleanupArgs) {
     }
 }
 
-fn ask_for_confirmation() -> Result<(), Failure> {
-    print("Continue? [y/N] ");
-    let mut answer = String::new();
-    if !std::io::stdin()
-        .read_line(&mut answer)
-        .is_ok_and(|length| length > 0)
-    {
-        print("\n");
-        return Err(Failure::usage(
-            "cleanup: nothing was changed, because standard input gave no answer; pass --yes to confirm",
-        ));
+/// Prints the preview, and fails unless the user or the script lets the cleanup go on.
+async fn confirm(args: &CleanupArgs, cluster: &str) -> Result<(), Failure> {
+    let preview = print_preview(args).await;
+    if std::io::stdin().is_terminal() {
+        return preview.and_then(|()| confirmation::ask_on_terminal());
     }
-    match answer.trim().to_ascii_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ => Err(Failure::other("cleanup: cancelled; nothing was changed")),
+    // A script needs no right that only the preview uses.
+    if preview.is_err() {
+        print(&format!("Cluster: {cluster}\n"));
     }
+    confirmation::obey_piped_answer()
 }
 
 /// Runs the command and prints the counts.
@@ -286,11 +283,10 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         print_preview(&args).await?;
         println!("Dry run: nothing was changed.");
         return Ok(());
-    } else if args.yes || !std::io::stdin().is_terminal() {
+    } else if args.yes {
         println!("Cluster: {cluster}");
     } else {
-        print_preview(&args).await?;
-        ask_for_confirmation()?;
+        confirm(&args, &cluster).await?;
     }
     let client = Client::try_from(config).map_err(failed)?;
     let operator = args.namespace.as_deref().unwrap_or_default();

@@ -545,6 +545,38 @@ async fn cleanup_changes_nothing_until_it_is_confirmed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cleanup_obeys_a_piped_answer_and_does_not_wait_for_a_silent_pipe() {
+    let terminal = Terminal::new().await;
+    accept_platform(&terminal);
+    add_route(&terminal, 1, condition("Accepted", "True", "Accepted", ""));
+    let cleanup = || terminal.command("cleanup --tyk --keep-apis");
+    let mark = terminal.server.mark();
+    for refusal in ["n\n", "no", "\n", "yep\n", "n\ny\n"] {
+        run_command(cleanup(), refusal)
+            .await
+            .has(1, &["The cleanup would:"]);
+    }
+    assert!(terminal.server.writes_since(mark).is_empty());
+    run_command(cleanup(), "Yes\r\nmore\n")
+        .await
+        .has(0, &["HTTPRoutes freed of their finalizer: 1"]);
+
+    add_route(&terminal, 2, condition("Accepted", "True", "Accepted", ""));
+    let mut child = cleanup()
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let _open_pipe = child.stdin.take();
+    let ended = tokio::task::spawn_blocking(|| child.wait_with_output().unwrap());
+    let output = tokio::time::timeout(crate::process::LIMIT, ended)
+        .await
+        .unwrap()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("HTTPRoutes freed of their finalizer: 1"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cleanup_does_not_ask_a_script() {
     let terminal = Terminal::new().await;
     accept_platform(&terminal);

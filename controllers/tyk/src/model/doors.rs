@@ -103,7 +103,9 @@ fn is_stood_in_for(
     is_attached: impl Fn(usize) -> bool,
 ) -> bool {
     let is_claiming = broken.set.is_none() || broken.is_accepted;
-    let Some(hostname) = broken.hostname.as_ref().filter(|_| is_claiming) else {
+    // The field that is not understood might protect the host.
+    let is_understood = !matches!(broken.broken, Some(("UnsupportedValue", _)));
+    let Some(hostname) = broken.hostname.as_ref().filter(|_| is_claiming && is_understood) else {
         return false;
     };
     let is_wider = |other: &ListenerFacts| {

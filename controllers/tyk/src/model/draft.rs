@@ -41,6 +41,8 @@ pub(super) struct DraftGateway {
     pub(super) taken: BTreeSet<TakenHost>,
     /// Planned with extensions: a claim is a match, which may have several APIs.
     pub(super) is_ranked: bool,
+    /// Every API stands for a dropped rule and answers 500. They are written, although the route is not accepted.
+    pub(super) is_closed: bool,
     /// Why a claim has no document, by the claim's path.
     pub(super) failed: BTreeMap<String, String>,
     /// Rules by path, for messages.

@@ -25,7 +25,7 @@ use crate::{
 /// How many dropped rules are listed: as many as a route has.
 const RULES: usize = 16;
 
-/// The conditions of an accepted parent: Accepted, and PartiallyInvalid if rules are dropped.
+/// The conditions of a parent whose APIs are written: Accepted, and PartiallyInvalid if rules are dropped.
 type Acceptance = (Condition, Option<Condition>);
 
 /// Turns a draft into the route's verdict, now that the claims are settled. Also returns the offers that the route makes.
@@ -222,14 +222,26 @@ fn judge(
     notes.extend(to_own);
     let mut dropped = gateway.dropped.clone();
     dropped.extend(to_others);
+    Ok(report_rules(gateway, notes, dropped))
+}
+
+/// Builds the conditions of a parent whose APIs are written.
+fn report_rules(gateway: &DraftGateway, notes: Vec<String>, mut dropped: Vec<(usize, String)>) -> Acceptance {
     dropped.sort();
+    if gateway.is_closed {
+        let message = text::list(dropped.into_iter().map(|(_, why)| why));
+        return (
+            Condition::new("Accepted", false, "UnsupportedValue", message),
+            None,
+        );
+    }
     let partially = (!dropped.is_empty()).then(|| {
         let describe = |(rule, why)| format!("Dropped Rule {rule}: {why}");
         let message = text::list_of(RULES, dropped.into_iter().map(describe));
         Condition::new("PartiallyInvalid", true, "UnsupportedValue", message)
     });
     let accepted = Condition::new("Accepted", true, "Accepted", text::list(notes));
-    Ok((accepted, partially))
+    (accepted, partially)
 }
 
 /// Describes a claim that was lost to another route.

@@ -26,7 +26,7 @@ use super::{
     place::Place,
     rules,
     sessions::SessionPods,
-    sharing, text,
+    sharing,
     view::View,
 };
 use crate::{
@@ -89,9 +89,11 @@ impl<'a> Matching<'a> {
         for (index, (rule, resolved)) in route.rules.iter().zip(resolved).enumerate() {
             let refusals = rule.list_refusals(view.settings.extensions);
             if !refusals.is_empty() {
-                dropped.push((index, text::list(refusals.iter().map(ToString::to_string))));
-                continue;
+                dropped.push((index, rules::describe_refusals(rule, &refusals)));
             }
+            let Some(rule) = rule.closed.as_deref().or(refusals.is_empty().then_some(rule)) else {
+                continue;
+            };
             let by_port = doors.iter().map(|(port, door)| {
                 let port = *port;
                 let actions = ActionPlanner { view, route, gateway, port, door }.plan_actions(rule, resolved)?;
@@ -135,6 +137,11 @@ impl<'a> Matching<'a> {
         !self.actions.is_empty()
     }
 
+    /// Lists the indices of the rules that get APIs.
+    pub(super) fn list_rules(&self) -> impl Iterator<Item = &usize> {
+        self.actions.keys()
+    }
+
     /// Lists the matches on one port. Of two equal matches, the first one counts.
     fn list_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
         let (mut choices, mut seen) = (Vec::new(), BTreeSet::new());
@@ -142,6 +149,7 @@ impl<'a> Matching<'a> {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
                 continue;
             };
+            let rule = rule.closed.as_deref().unwrap_or(rule);
             for (at, matched) in rule.matches.iter().enumerate() {
                 let choice = Choice {
                     position: (*index, at),

@@ -38,6 +38,21 @@ enum Arranged<'a> {
     ByMatch(Matching<'a>),
 }
 
+impl Arranged<'_> {
+    /// Whether no rule gets an API, except to answer 500 in place of a refused filter.
+    fn is_closed(&self, route: &HttpRoute) -> bool {
+        let is_closed = |index: &usize| route.rules.get(*index).is_some_and(|rule| rule.closed.is_some());
+        match self {
+            Self::ByPath(rules) => rules
+                .groups
+                .values()
+                .flat_map(|group| &group.rules)
+                .all(is_closed),
+            Self::ByMatch(matching) => matching.list_rules().all(is_closed),
+        }
+    }
+}
+
 /// Drafts the answer for a route; `None` if no parent is ours.
 pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let own = &route.meta.key;
@@ -92,14 +107,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
     let mut notices = std::mem::take(&mut planner.notices);
     for (key, facts, rules, base) in wanted {
-        let mut draft = match (planner.unsupported(&rules), rules) {
-            (Some(why), _) => DraftGateway {
-                refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
-                ..DraftGateway::default()
-            },
-            (None, Arranged::ByPath(rules)) => planner.plan_gateway(facts, rules, base),
-            (None, Arranged::ByMatch(matching)) => matching.plan_gateway(base),
-        };
+        let mut draft = planner.draft_gateway(facts, rules, base);
         draft.forbid_keeping(policies.first());
         add_warnings(facts, &draft, &mut notices);
         gateways.insert(key, draft);
@@ -260,6 +268,21 @@ impl<'a> RoutePlanner<'a> {
         self.size
             .add_gateway(reach.len(), &rules, self.resolved, document);
         Arranged::ByPath(rules)
+    }
+
+    fn draft_gateway(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+        if let Some(why) = self.unsupported(&rules) {
+            return DraftGateway {
+                refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
+                ..DraftGateway::default()
+            };
+        }
+        let is_closed = rules.is_closed(self.route);
+        let draft = match rules {
+            Arranged::ByPath(rules) => self.plan_gateway(gateway, rules, base),
+            Arranged::ByMatch(matching) => matching.plan_gateway(base),
+        };
+        DraftGateway { is_closed, ..draft }
     }
 
     /// Why nothing of the route can be served.

@@ -7,7 +7,7 @@ use super::redirect::{Entrances, Origin};
 use crate::{
     extension::Extensions,
     objects::{
-        HttpRoute,
+        HttpRoute, Problem,
         route::{BackendRef, Filters, HeaderEdit, Match, Method, PathRewrite, Redirect, Rule},
     },
     translate,
@@ -128,8 +128,7 @@ pub(super) fn group<'a>(
     for (index, rule) in route.rules.iter().enumerate() {
         let refusals = rule.list_refusals(Extensions::default());
         if !refusals.is_empty() {
-            let why = super::text::list(refusals.iter().map(ToString::to_string));
-            all.dropped.push((index, why));
+            all.dropped.push((index, describe_refusals(rule, &refusals)));
             continue;
         }
         match admit(&all.groups, route, namespace, rule, entrances, back) {
@@ -137,7 +136,56 @@ pub(super) fn group<'a>(
             Err(why) => all.dropped.push((index, format!("spec.rules[{index}].{why}"))),
         }
     }
+    for (index, rule) in route.rules.iter().enumerate() {
+        for matched in rule.closed.iter().flat_map(|closed| &closed.matches) {
+            close_path(&mut all, route, index, matched);
+        }
+    }
     all
+}
+
+/// Explains why a rule is dropped.
+pub(super) fn describe_refusals(rule: &Rule, refusals: &[Problem]) -> String {
+    let why = super::text::list(refusals.iter().map(ToString::to_string));
+    match rule.closed {
+        Some(_) => format!("{why}; until then, requests for the rule's valid matches get an error"),
+        None => why,
+    }
+}
+
+/// Keeps the requests of a protected match from every backend. One API serves a path, so the whole path answers 500, unless
+/// its API already answers 404 to those requests.
+fn close_path<'a>(all: &mut Rules<'a>, route: &HttpRoute, index: usize, matched: &'a Match) {
+    let path = match matched.path.trim_end_matches('/') {
+        "" => "/",
+        path => path,
+    };
+    if let Some(group) = all.groups.get(path) {
+        let is_open = |rule: &usize| route.rules.get(*rule).is_some_and(|rule| rule.closed.is_none());
+        let takes_requests = match matched.method {
+            Some(method) => group.operations.contains_key(&method),
+            // A match with a method comes before a plain prefix.
+            None => matched.refinement.is_some() || group.operations.len() == Method::ALL.len(),
+        };
+        if !takes_requests || !group.rules.iter().any(is_open) {
+            return;
+        }
+        all.dropped.extend(group.rules.iter().map(|other| {
+            let why = format!(
+                "spec.rules[{other}].matches: path {path} answers 500, because a filter of spec.rules[{index}] might \
+                 protect a part of it; remove that filter, or enable the extension precedence"
+            );
+            (*other, why)
+        }));
+    }
+    let closed = Group {
+        rules: vec![index],
+        operations: Method::ALL
+            .map(|method| (method, OperationPlan::default()))
+            .into(),
+        ..Group::default()
+    };
+    all.groups.insert(path, closed);
 }
 
 /// Returns the operation of a rule, or why the rule conflicts with earlier ones.

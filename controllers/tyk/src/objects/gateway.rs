@@ -100,7 +100,8 @@ pub struct LabelSelector {
 }
 
 impl Gateway {
-    /// Reads a Gateway. Unknown fields are ignored, except those that would make it stricter.
+    /// Reads a Gateway. Unknown fields are ignored, except where they might restrict access: in a listener, an address or
+    /// `spec.tls.frontend`.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let meta = Meta::decode(value, Scope::Namespaced)?;
         let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec));
@@ -118,7 +119,7 @@ impl Gateway {
         let listeners = Listener::read_list(spec.field("listeners"));
         let (set_namespaces, set_problems) = spec.field("allowedListeners").collect(read_allowed_listeners);
         let parameters: Option<_> = spec.field("infrastructure").field("parametersRef").decode();
-        let addresses: Vec<api::GatewayAddresses> = spec.field("addresses").decode();
+        let addresses: Vec<api::GatewayAddresses> = spec.field("addresses").decode_strict();
         let addresses = addresses.into_iter().map(|address| {
             let type_ = non_empty(address.r#type).unwrap_or_else(|| "IPAddress".into());
             (type_, address.value.unwrap_or_default())
@@ -171,7 +172,7 @@ impl Listener {
     }
 
     fn read(at: Field<'_>) -> Self {
-        let listener: api::GatewayListeners = at.decode();
+        let listener: api::GatewayListeners = at.decode_strict();
         let (allowed, allowed_at) = (
             listener.allowed_routes.unwrap_or_default(),
             at.field("allowedRoutes"),

@@ -99,6 +99,8 @@ pub struct Rule {
     pub needs: Vec<Need>,
     /// Why the rule cannot be served with any extensions.
     pub problems: Vec<Problem>,
+    /// Takes the place of a rule whose refused filter might protect it: the same matches without a backend, which answers 500.
+    pub closed: Option<Box<Rule>>,
 }
 
 impl Rule {

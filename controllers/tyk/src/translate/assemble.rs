@@ -139,6 +139,9 @@ fn set_routing(extension: &mut Map<String, Value>, plan: &ApiPlan, id: &str) -> 
     }
 
     let server = object(extension, "server")?;
+    // An attached definition must not open a port, or change the protocol of a port that other routes use.
+    server.remove("port");
+    server.remove("protocol");
     server.insert(
         "listenPath".to_owned(),
         json!({"value": plan.path, "strip": true}),

@@ -7,7 +7,7 @@
 use serde_json::{Map, Value};
 
 use super::{
-    api::{EVERY_PATH, EVERY_PATH_TEMPLATE, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
+    api::{EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
     base,
     middleware::{self, Middleware},
 };
@@ -29,6 +29,7 @@ pub fn conflict(plan: &ApiPlan) -> Result<Option<String>, Refusal> {
         return Ok(None);
     };
     let mut found = collisions(plan, &theirs)?;
+    found.extend(find_port_collision(plan, &theirs));
     if found.is_empty() {
         return Ok(None);
     }
@@ -43,6 +44,17 @@ pub fn conflict(plan: &ApiPlan) -> Result<Option<String>, Refusal> {
         message.push_str(&format!("; and {more} more"));
     }
     Ok(Some(message))
+}
+
+/// A definition's port may be Tyk's control port, or that of another team. Without extensions, Tyk may hold the API on that
+/// port, and dropping the field would move a private API to the main port.
+fn find_port_collision(plan: &ApiPlan, theirs: &Map<String, Value>) -> Option<String> {
+    let port = base::pointer(theirs, &[EXTENSION, "server", "port"])?;
+    (plan.ranked.is_none() && !port.is_null() && *port != 0).then(|| {
+        format!(
+            "{EXTENSION}.server.port comes from the listener; remove it, and use the extension data-planes for a separate port"
+        )
+    })
 }
 
 fn collisions(plan: &ApiPlan, theirs: &Map<String, Value>) -> Result<Vec<String>, Refusal> {

@@ -30,9 +30,6 @@ const PER_LABEL: usize = PER_SEGMENT * (MAX_SEGMENTS + 1) + 1;
 
 /// Adjusts the `server` that the plan would have without extensions.
 pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, ranked: &RankedApi, id: &str) {
-    // An attached definition must not open a port, or change the protocol of another Gateway's port.
-    server.remove("port");
-    server.remove("protocol");
     let mut set = |key: &str, value: Value| server.insert(key.to_owned(), value);
     let verbatim = |path: String| json!({"value": path, "strip": false});
     match ranked.entrance {

@@ -6,6 +6,7 @@ mod attached;
 mod backend_tls;
 mod client_certificates;
 mod differential;
+mod fail_closed;
 mod filters;
 mod grpc;
 mod grpc_peers;

@@ -218,3 +218,25 @@ async fn the_owner_of_a_gateway_ends_every_pause() {
     assert_eq!(bench.tyk.writes(), [format!("POST {}", id("/a"))]);
     assert_eq!(bench.event("PauseIgnored").len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_is_refused_for_a_custom_filter_keeps_an_api_without_its_backend() {
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    let mut guarded = rule("/a");
+    let reference = json!({"group": "example.com", "kind": "Login", "name": "staff"});
+    guarded["filters"] = json!([{"type": "ExtensionRef", "extensionRef": reference}]);
+    bench.edit(json!({"spec": {"rules": [guarded]}}));
+    bench.settle().await;
+    assert!(bench.accepted().starts_with("False/UnsupportedValue"));
+    assert_eq!(bench.tyk.writes(), [format!("POST {}", id("/a"))]);
+    bench.restart();
+    assert_eq!(bench.settle().await, NOTHING);
+    assert!(
+        bench.tyk.at(URL)[&id("/a")]
+            .to_string()
+            .contains("unresolved.backend.invalid")
+    );
+    bench.server.delete("HTTPRoute", "shop", "r");
+    bench.settle().await;
+    assert_eq!(bench.tyk.ids(URL), ids(&[]));
+}

@@ -76,6 +76,16 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
     (filters, places)
 }
 
+/// Whether a list has a filter that may decide who gets access: ExternalAuth, ExtensionRef, or one of an unknown type.
+pub(super) fn might_protect(list: Field<'_>) -> bool {
+    // The caller has reported the refusals already.
+    let (is_found, _) = list.collect(|list| {
+        list.items()
+            .any(|at| find_settings(&at.field("type").decode::<String>(), at).is_none())
+    });
+    is_found
+}
+
 /// Returns the field that configures a supported filter, and refuses any other filter. The type is a string, because the
 /// crate's enum lacks the experimental types.
 fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {

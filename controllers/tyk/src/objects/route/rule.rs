@@ -3,8 +3,13 @@
 use gateway_api::httproutes as api;
 
 use super::{
-    BackendRef, Filters, Match, PathRewrite, Rule, backend::check_namespace, filters::read_filters, grpc,
-    matches::read_match, needs::Needs, session::read_session,
+    BackendRef, Filters, Match, PathRewrite, Rule,
+    backend::check_namespace,
+    filters::{might_protect, read_filters},
+    grpc,
+    matches::read_match,
+    needs::Needs,
+    session::read_session,
 };
 use crate::{
     extension::Extension,
@@ -71,6 +76,14 @@ pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
         at.limit("backendRefs", MAX_BACKENDS);
         check_combination(&rule, matches, backends);
         check_session(&rule, at.field("sessionPersistence"));
+        let mut owners = backends.items().chain([at]);
+        if !rule.matches.is_empty() && owners.any(|owner| might_protect(owner.field("filters"))) {
+            let matches = rule.matches.clone();
+            rule.closed = Some(Box::new(Rule {
+                matches,
+                ..Rule::default()
+            }));
+        }
     });
     rule.needs = needs.into_list();
     rule

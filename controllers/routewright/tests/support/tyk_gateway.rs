@@ -150,6 +150,17 @@ impl TykGateway {
 
     /// Like [`Self::start`]. `adjust` edits the configuration of a gateway that is started.
     pub fn start_with(given: &Given, switches: Switches, secret: &str, adjust: &dyn Fn(&mut Value)) -> Self {
+        Self::start_with_variables(given, switches, secret, adjust, &BTreeMap::new())
+    }
+
+    /// Like [`Self::start_with`]. The environment variables override the configuration.
+    pub fn start_with_variables(
+        given: &Given,
+        switches: Switches,
+        secret: &str,
+        adjust: &dyn Fn(&mut Value),
+        variables: &BTreeMap<String, String>,
+    ) -> Self {
         match given {
             Given::Url { address, secret } => Self {
                 address: *address,
@@ -157,7 +168,9 @@ impl TykGateway {
                 children: Vec::new(),
                 folder: None,
             },
-            Given::Program { program, templates } => Self::run(program, templates, switches, secret, adjust),
+            Given::Program { program, templates } => {
+                Self::run(program, templates, switches, secret, adjust, variables)
+            }
         }
     }
 
@@ -167,6 +180,7 @@ impl TykGateway {
         switches: Switches,
         secret: &str,
         adjust: &dyn Fn(&mut Value),
+        variables: &BTreeMap<String, String>,
     ) -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let unique = format!("{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
@@ -246,6 +260,7 @@ impl TykGateway {
             .current_dir(&folder)
             // Variables of the gateway that surround the test must not change it.
             .env_clear()
+            .envs(variables)
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("SSL_CERT_FILE", folder.join(AUTHORITIES))
             // This secret must not leak: `$secret_env.of_the_test`.

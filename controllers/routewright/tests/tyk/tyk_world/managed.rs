@@ -70,7 +70,7 @@ async fn start_pods(story: &mut Story) {
     story.settle().await;
 }
 
-async fn serving() -> Story {
+pub(super) async fn serving() -> Story {
     let mut story = Story::on(cluster(), managing()).await;
     start_pods(&mut story).await;
     story
@@ -213,4 +213,28 @@ async fn without_the_flag_nothing_is_deployed_or_watched() {
     let kinds = ["deployments", "pods", "networkpolicies", "poddisruptionbudgets"];
     let calls = story.server.calls();
     assert!(!calls.iter().any(|call| kinds.contains(&call.resource.as_str())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limiter_or_policy_file_of_the_context_replaces_the_default_and_leaves_redis_alone() {
+    let mut story = serving().await;
+    let redis = story.get("Deployment", "public-tyk-redis");
+    let has_defaults = |story: &Story| {
+        let spec = story.get("Deployment", "public-tyk")["spec"].to_string();
+        ["POLICYPATH", "FIXEDWINDOW"].map(|name| spec.contains(name))
+    };
+    assert_eq!(has_defaults(&story), [true; 2]);
+    let env = json!([
+        {"name": "TYK_GW_POLICIES_POLICYRECORDNAME", "value": "/opt/policies.json"},
+        {"name": "TYK_GW_ENABLEREDISROLLINGLIMITER", "value": "true"},
+    ]);
+    story.server.edit(
+        "OperatorContext",
+        "web",
+        "tyk",
+        json!({"spec": {"managed": {"env": env}}}),
+    );
+    story.settle().await;
+    assert_eq!(has_defaults(&story), [false; 2]);
+    assert_eq!(story.get("Deployment", "public-tyk-redis"), redis);
 }

@@ -10,6 +10,7 @@ mod feed;
 mod gateways;
 mod listener_sets;
 mod managed;
+mod managed_access;
 mod presence;
 mod protocols;
 mod statuses;

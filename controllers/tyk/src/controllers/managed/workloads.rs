@@ -27,7 +27,7 @@ const PORT_WHITELIST: &str =
     r#"{"http":{"ranges":[{"from":1024,"to":65535}]},"https":{"ranges":[{"from":1024,"to":65535}]}}"#;
 
 /// Tyk's settings that are the same for every Gateway, without the prefix `TYK_GW_`.
-const TYK_SETTINGS: [(&str, &str); 14] = [
+const TYK_SETTINGS: [(&str, &str); 19] = [
     ("APPPATH", "/var/lib/tyk/apps"),
     ("TEMPLATEPATH", "/opt/tyk-gateway/templates"),
     ("PIDFILELOCATION", "/tmp/tyk.pid"),
@@ -40,9 +40,33 @@ const TYK_SETTINGS: [(&str, &str); 14] = [
     ("HTTPSERVEROPTIONS_ENABLEWEBSOCKETS", "true"),
     ("HTTPSERVEROPTIONS_MINVERSION", "771"),
     ("HASHKEYS", "true"),
+    // Tyk's default has 32 bits. A key names its own function, so older keys stay valid.
+    ("HASHKEYFUNCTION", "sha256"),
+    ("ENABLEHASHEDKEYSLISTING", "true"),
+    ("POLICIES_POLICYPATH", POLICIES_PATH),
+    // With several Pods, the default limiter counts rejected requests too, and so locks a busy client out.
+    ("ENABLEFIXEDWINDOWRATELIMITER", "true"),
+    // Tyk 5.14 writes a cached key with a quota back to Redis after its deletion.
+    ("LOCALSESSIONCACHE_DISABLECACHESESSIONSTATE", "true"),
     ("MAXIDLECONNSPERHOST", "500"),
     ("STORAGE_TYPE", "redis"),
 ];
+
+/// Variables of the context, each with the default that Tyk would prefer to it.
+const DISPLACING: [(&str, &str); 3] = [
+    ("TYK_GW_POLICIES_POLICYRECORDNAME", "TYK_GW_POLICIES_POLICYPATH"),
+    (
+        "TYK_GW_ENABLEREDISROLLINGLIMITER",
+        "TYK_GW_ENABLEFIXEDWINDOWRATELIMITER",
+    ),
+    (
+        "TYK_GW_ENABLESENTINELRATELIMITER",
+        "TYK_GW_ENABLEFIXEDWINDOWRATELIMITER",
+    ),
+];
+
+/// Tyk stores policies only in a folder that exists.
+const POLICIES_PATH: &str = "/var/lib/tyk/policies";
 
 /// What GRPCRoutes need. The timeouts limit the life of a stream; Tyk's default is two minutes.
 const GRPC_SETTINGS: [(&str, &str); 4] = [
@@ -66,11 +90,13 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, credentia
     let mut mounts = vec![
         json!({"name": "config", "mountPath": "/etc/tyk", "readOnly": true}),
         json!({"name": "apps", "mountPath": "/var/lib/tyk/apps"}),
+        json!({"name": "policies", "mountPath": POLICIES_PATH}),
         json!({"name": "tmp", "mountPath": "/tmp"}),
     ];
     let mut volumes = vec![
         json!({"name": "config", "secret": {"secretName": name, "items": [{"key": CONFIG_KEY, "path": CONFIG_KEY}]}}),
         json!({"name": "apps", "emptyDir": {}}),
+        json!({"name": "policies", "emptyDir": {}}),
         json!({"name": "tmp", "emptyDir": {}}),
     ];
     if let Some(config_map) = &settings.authorities {
@@ -146,7 +172,7 @@ fn refer_to_secret(variable: &str, names: &Names, key: &str) -> Value {
     json!({"name": variable, "valueFrom": {"secretKeyRef": {"name": names.tyk.name, "key": key}}})
 }
 
-/// Lists Tyk's variables. Those of the context come last, and replace a default of the same name.
+/// Lists Tyk's variables. Those of the context come last, and replace a default of the same name or purpose.
 fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> {
     let settings = &*plane.settings;
     let set = |name: &str, value: &str| json!({"name": format!("TYK_GW_{name}"), "value": value});
@@ -170,8 +196,11 @@ fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> {
         variables.push(refer_to_secret("TYK_GW_STORAGE_PASSWORD", names, REDIS_KEY));
     }
     variables.retain(|default| {
-        let name = default.get("name").and_then(Value::as_str);
-        !settings.env.iter().any(|(given, _)| Some(given.as_str()) == name)
+        let name = default.get("name").and_then(Value::as_str).unwrap_or_default();
+        !settings
+            .env
+            .iter()
+            .any(|(given, _)| given == name || DISPLACING.contains(&(given.as_str(), name)))
     });
     variables.extend(settings.env.iter().map(|(_, variable)| variable.clone()));
     variables

@@ -1,7 +1,7 @@
 //! `GarageReferenceGrant`: consent, in the namespace of the target, to be referred to from another namespace.
 //!
 //! The entries are open. The API server would drop a misspelt `name` or `matchLabels` from a closed one, and the grant would
-//! cover more than its author meant. The operator sees the field instead, and the grant permits nothing.
+//! cover more than its author meant. The operator sees the field instead, and the entry permits nothing.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::common::{Open, add_field};
 
-/// The references that may lead into the namespace of this grant. A grant with an unknown field permits nothing.
+/// The references that may lead into the namespace of this grant. An entry with an unknown field permits nothing.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
 #[kube(
     group = "garage.rajsingh.info",

@@ -32,7 +32,7 @@ spec:
         properties:
           spec:
             description: >-
-              The references that may lead into the namespace of this grant. A grant with an
+              The references that may lead into the namespace of this grant. An entry with an
               unknown field permits nothing.
             properties:
               from:

@@ -6,7 +6,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt};
 use routewright_crds::GrantFrom;
 
-use super::{Grant, grant_object::GrantTarget, lookup::Unseen};
+use super::{
+    Grant,
+    grant_object::{GrantPart, GrantSpec, GrantTarget},
+    lookup::Unseen,
+};
 
 /// Kinds that an empty `spec.to` covers. A GarageKey must always be listed.
 const COVERED_BY_EMPTY_TO: [&str; 2] = ["GarageCluster", "GarageBucket"];
@@ -84,12 +88,12 @@ pub(crate) fn check<'a>(
         return Ok(());
     }
     let (mut labels_unknown, mut flawed) = (false, Vec::new());
-    for (grant, from) in find_sources(reference, grants) {
+    for GrantSource { grant, from, flaw } in find_sources(reference, grants) {
         let is_listed = match (&from.namespace, &from.namespace_selector, namespace_labels) {
             (Some(namespace), None, _) => namespace == reference.from_namespace,
             (None, Some(selector), Some(labels)) => selects(selector, labels),
             // `None` also stands for labels that were not looked up, so a flawed grant is named without them.
-            (None, Some(_), None) if grant.spec.flaw.is_some() => true,
+            (None, Some(_), None) if flaw.is_some() => true,
             (None, Some(_), None) => {
                 labels_unknown = true;
                 false
@@ -97,7 +101,7 @@ pub(crate) fn check<'a>(
             // Both or neither.
             _ => false,
         };
-        match &grant.spec.flaw {
+        match flaw {
             None if is_listed => return Ok(()),
             Some(flaw) if is_listed => {
                 flawed.push((grant.metadata.name.as_deref().unwrap_or_default(), flaw))
@@ -106,16 +110,21 @@ pub(crate) fn check<'a>(
         }
     }
     let mut denied = Denied::new(reference, labels_unknown);
-    if let Some((name, flaw)) = flawed.into_iter().min() {
-        denied.message += &format!(" (GarageReferenceGrant {name} there permits nothing, because {flaw})");
+    if let Some((name, (part, flaw))) = flawed.into_iter().min() {
+        let entry = match part {
+            GrantPart::Whole => String::new(),
+            entry => format!("{entry} of "),
+        };
+        denied.message +=
+            &format!(" ({entry}GarageReferenceGrant {name} there permits nothing, because {flaw})");
     }
     Err(denied)
 }
 
 /// Whether the grant has an entry for the referenced cluster that consents to the adoption of this bucket.
 pub(crate) fn covers_adoption(grant: &Grant, reference: Reference<'_>, id: &str) -> bool {
-    let mut targets = grant.spec.to.iter().flatten();
-    targets.any(|to| names_target(to, reference) && to.permits_adoption(id))
+    let mut targets = grant.spec.list_sound_targets();
+    targets.any(|(_, to)| names_target(to, reference) && to.permits_adoption(id))
 }
 
 /// Whether the answer of [`check`] depends on the labels of the source's namespace: a grant for it selects by label and
@@ -136,26 +145,48 @@ pub(crate) fn has_selector(grant: &Grant) -> bool {
         .any(|from| from.namespace_selector.is_some())
 }
 
-/// Sources of the right kind in grants that cover the target.
+/// An entry of `spec.from` in a grant that lists the target.
+struct GrantSource<'a> {
+    grant: &'a Grant,
+    from: &'a GrantFrom,
+    /// The flaw for which the entry does not permit this reference.
+    flaw: Option<(&'a GrantPart, &'a String)>,
+}
+
+/// Sources of the right kind in grants that list the target.
 fn find_sources<'a>(
     reference: Reference<'_>,
     grants: impl IntoIterator<Item = &'a Grant>,
-) -> impl Iterator<Item = (&'a Grant, &'a GrantFrom)> {
+) -> impl Iterator<Item = GrantSource<'a>> {
     grants
         .into_iter()
-        .filter(move |grant| {
-            grant.metadata.namespace.as_deref() == Some(reference.to_namespace)
-                && covers(grant.spec.to.as_deref().unwrap_or_default(), reference)
+        .filter(move |grant| grant.metadata.namespace.as_deref() == Some(reference.to_namespace))
+        .filter_map(move |grant| Some((grant, find_cover(&grant.spec, reference)?)))
+        .flat_map(|(grant, cover)| {
+            grant.spec.from.iter().enumerate().map(move |(index, from)| {
+                let parts = [GrantPart::Whole, GrantPart::From(index), cover];
+                let flaw = parts.iter().find_map(|part| grant.spec.flaws.get_key_value(part));
+                GrantSource { grant, from, flaw }
+            })
         })
-        .flat_map(|grant| grant.spec.from.iter().map(move |from| (grant, from)))
-        .filter(move |(_, from)| from.kind == reference.from_kind)
+        .filter(move |source| source.from.kind == reference.from_kind)
 }
 
-fn covers(to: &[GrantTarget], reference: Reference<'_>) -> bool {
-    if to.is_empty() {
-        return COVERED_BY_EMPTY_TO.contains(&reference.to_kind);
+/// Returns the part of a grant that lists the target, and prefers one without a flaw.
+fn find_cover(spec: &GrantSpec, reference: Reference<'_>) -> Option<GrantPart> {
+    if spec.targets().is_empty() {
+        return COVERED_BY_EMPTY_TO
+            .contains(&reference.to_kind)
+            .then_some(GrantPart::Whole);
     }
-    to.iter().any(|to| names_target(to, reference))
+    let naming = spec
+        .targets()
+        .iter()
+        .enumerate()
+        .filter(|(_, to)| names_target(to, reference));
+    naming
+        .map(|(index, _)| GrantPart::To(index))
+        .min_by_key(|part| spec.flaws.contains_key(part))
 }
 
 fn names_target(to: &GrantTarget, reference: Reference<'_>) -> bool {
@@ -335,9 +366,9 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_not_understood_voids_the_grant_and_the_message_names_it() {
+    fn a_field_that_is_not_understood_voids_its_part_and_the_message_names_it() {
         let from = json!({ "kind": "GarageBucket", "namespace": "sites" });
-        let to = |to: Value| json!({ "from": [from], "to": [{ "kind": "GarageCluster" }, to] });
+        let to = |to: Value| json!({ "from": [from], "to": [{ "kind": "GarageKey" }, to] });
         let selector =
             json!({ "kind": "GarageBucket", "namespaceSelector": { "matchLabel": { "team": "data" } } });
         for (spec, flaw) in [
@@ -346,16 +377,12 @@ mod tests {
                 "spec.too is unknown (nearest known field: to)",
             ),
             (
-                to(json!({ "kind": "GarageBucket", "nmae": "x" })),
+                to(json!({ "kind": "GarageCluster", "nmae": "x" })),
                 "spec.to[1].nmae is unknown (nearest known field: name)",
             ),
             (
                 json!({ "from": [selector] }),
                 "spec.from[0].namespaceSelector.matchLabel is unknown (nearest known field: matchLabels)",
-            ),
-            (
-                to(json!({ "kind": "GarageBucket", "bucketIds": ["a"] })),
-                "spec.to[1] has bucketScope or bucketIds",
             ),
             (
                 to(json!({ "kind": "GarageCluster", "bucketScope": "Cluster", "bucketIds": [] })),
@@ -372,6 +399,48 @@ mod tests {
             }
             let sound = grant("storage", json!({ "from": [from] }));
             assert_eq!(check(REFERENCE, [&flawed, &sound], None), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_void_entry_leaves_the_other_entries_and_widens_nothing() {
+        let from = json!({ "kind": "GarageBucket", "namespace": "sites" });
+        let stray = json!({ "kind": "GarageBucket", "namespace": "sites", "group": "g" });
+        assert!(allowed(json!({ "from": [stray, from] })));
+        assert!(!allowed(json!({ "from": vec![&stray; 128] })));
+        let adopting = json!({ "kind": "GarageCluster", "bucketScope": "Cluster", "nmae": "other" });
+        assert!(!allowed(json!({ "from": [from], "to": [adopting] })));
+        let to =
+            json!([adopting, { "kind": "GarageBucket", "bucketIds": ["a"] }, { "kind": "GarageCluster" }]);
+        let mixed = grant("storage", json!({ "from": [from], "to": to }));
+        assert_eq!(check(REFERENCE, [&mixed], None), Ok(()));
+        assert!(!covers_adoption(&mixed, REFERENCE, "a"));
+        let denied = check(
+            Reference {
+                to_kind: "GarageBucket",
+                ..REFERENCE
+            },
+            [&mixed],
+            None,
+        )
+        .unwrap_err();
+        assert!(denied.message.contains("spec.to[1] has bucketScope or bucketIds"));
+    }
+
+    #[test]
+    fn only_a_remark_in_the_spec_voids_nothing() {
+        let from = json!([{ "kind": "GarageBucket", "namespace": "sites" }]);
+        for (name, value, with_and_without_to) in [
+            ("description", json!("for the sites"), [true, true]),
+            ("ticket", json!("OPS-1"), [true, false]),
+            ("name", json!("other"), [false, false]),
+            ("To", json!("other"), [false, false]),
+            ("targets", json!([{ "kind": "GarageKey" }]), [false, false]),
+            ("enabled", json!(false), [false, false]),
+        ] {
+            let found = [json!([{ "kind": "GarageCluster" }]), Value::Null]
+                .map(|to| allowed(json!({ "from": from, "to": to, name: value })));
+            assert_eq!(found, with_and_without_to, "{name}");
         }
     }
 

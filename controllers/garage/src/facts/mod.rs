@@ -9,6 +9,7 @@ pub(crate) mod dns_name;
 pub(crate) mod foreign_key;
 pub(crate) mod grant;
 mod grant_object;
+pub mod grant_review;
 pub mod guards;
 pub mod hostname_labels;
 pub(crate) mod kind;

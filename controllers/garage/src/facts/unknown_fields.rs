@@ -61,6 +61,25 @@ impl KnownFields {
         found
     }
 
+    /// Finds the unknown fields of one entry of the list `spec.NAME`.
+    pub(crate) fn find_unknown_in_entry(&self, name: &str, index: usize, spec: &Value) -> Vec<UnknownField> {
+        let mut found = Vec::new();
+        if let Some((known, entry)) = self
+            .0
+            .get(name)
+            .zip(spec.get(name).and_then(|list| list.get(index)))
+        {
+            known.walk(entry, &format!("spec.{name}[{index}]"), &mut found);
+        }
+        found
+    }
+
+    /// Whether a field at any depth has this name or a similar one.
+    pub(crate) fn resembles(&self, name: &str) -> bool {
+        self.compare("", name).is_some_and(|field| field.is_misspelt)
+            || self.0.values().any(|below| below.resembles(name))
+    }
+
     fn walk(&self, value: &Value, path: &str, found: &mut Vec<UnknownField>) {
         match value {
             _ if self.0.is_empty() => {}
@@ -82,7 +101,8 @@ impl KnownFields {
         }
     }
 
-    fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
+    /// Describes an unknown field of the object at `path`.
+    pub(crate) fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
         let name: String = name.chars().take(LONGEST_NAME).collect();
         let measure = |known: &str| strsim::osa_distance(&name.to_lowercase(), &known.to_lowercase());
         let (distance, nearest) = self.0.keys().map(|known| (measure(known), known)).min()?;

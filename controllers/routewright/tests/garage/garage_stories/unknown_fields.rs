@@ -121,11 +121,18 @@ async fn a_misspelt_grant_permits_nothing_and_says_so_until_it_is_corrected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_grant_with_an_empty_list_of_targets_gets_a_warning() {
+async fn a_grant_that_may_cover_more_than_was_meant_gets_a_warning() {
+    let keys = json!([{"kind": "GarageKey", "namespace": "storage"}]);
     let from = json!([{"kind": "GarageBucket", "namespace": "storage"}]);
     let grants = [
         ("empty", json!({"from": from, "to": []})),
         ("all", json!({"from": from})),
+        (
+            "named",
+            json!({"from": keys, "to": [{"kind": "GarageBucket", "name": "blog"}]}),
+        ),
+        ("no-name", json!({"from": keys, "to": [{"kind": "GarageBucket"}]})),
+        ("no-to", json!({"from": keys})),
     ];
     let grants = grants.map(|(name, spec)| object("GarageReferenceGrant", name, spec));
     let mut story = World::new()
@@ -133,11 +140,12 @@ async fn a_grant_with_an_empty_list_of_targets_gets_a_warning() {
         .await;
     after(&mut story, 1000).await;
     let events = story.server.list("Event", "web").into_iter();
-    let warned: Vec<_> = events
+    let mut warned: Vec<_> = events
         .filter(|event| event["reason"] == "GrantCoversAll" && event["type"] == "Warning")
         .map(|event| event["regarding"]["name"].clone())
         .collect();
-    assert_eq!(warned, ["empty"]);
+    warned.sort_by_key(Value::to_string);
+    assert_eq!(warned, ["empty", "no-name", "no-to"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,5 +164,25 @@ async fn the_url_of_a_website_has_the_scheme_of_the_cluster() {
     assert_eq!(
         warnings(&story, "GarageCluster"),
         ["Routewright ignores a part of the spec: spec.webApi.scheme is neither http nor https"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stray_field_in_one_entry_of_a_grant_cuts_off_no_other_tenant() {
+    let mut bucket = blog_with(json!({"clusterRef": {"name": "garage", "namespace": "web"}}));
+    bucket["metadata"]["namespace"] = json!("storage");
+    let spec = json!({"description": "all teams", "from": [
+        {"kind": "GarageBucket", "namespace": "storage"},
+        {"kind": "GarageBucket", "namespace": "new", "group": "garage.rajsingh.info"},
+    ]});
+    let grant = object("GarageReferenceGrant", "teams", spec);
+    let mut story = World::new().story([token(TOKEN), handle(), grant, bucket]).await;
+    after(&mut story, 30).await;
+    let ready = ready_of(story.server.get("GarageBucket", "storage", "blog").as_ref());
+    assert!(ready.starts_with("True/"), "{ready}");
+    let warned = warnings(&story, "GarageReferenceGrant").concat();
+    assert!(
+        warned.contains("spec.from[1] permits nothing, because spec.from[1].group is unknown"),
+        "{warned}"
     );
 }

@@ -2,7 +2,9 @@
 
 mod cluster;
 mod connections;
+mod grants;
 mod permissions;
+mod tyk_access;
 mod tyk_settings;
 
 use clap::Args;
@@ -43,7 +45,7 @@ pub struct CheckArgs {
 }
 
 const AFTER_HELP: &str = "\
-With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters.
+With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters and grants.
 The token of a GarageCluster without conditions is tried only in the namespace that you name.
 
 Marks: ✓ passed, ✗ failed, ! warning, ? not checked
@@ -171,6 +173,10 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
                 scope.namespace,
                 scope.allows_probes,
             ),
+        ),
+        (
+            "Grants",
+            grants::check_grants(snapshot, namespace.unwrap_or_default()),
         ),
         ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
     ];

@@ -3,6 +3,7 @@
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
+use super::tyk_access::check_access;
 use crate::cli::{
     diagnosis::{
         link::Link,
@@ -139,6 +140,7 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
             .or_else(|| read_switch(pod, variable));
         links.push(judge_switch(switch, value, &service, is_open_source));
     }
+    links.extend(check_access(configuration, pod, &service, is_open_source));
     links.extend(judge_configuration(
         configuration,
         spec.at("gateway.hopPort").as_u64(),

@@ -126,6 +126,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
             ));
         }
     }
+    answer.notes.extend(input.buckets.review_grants());
     answer.events.sort();
     answer.missing.sort();
     for (kind, count) in &input.unhandled {

@@ -21,7 +21,7 @@ use routewright_garage::{
         selection::Selection,
         status,
     },
-    facts::{Facts, FoundCluster, Grant, NotReady, reference::cluster_of},
+    facts::{Facts, FoundCluster, Grant, NotReady, grant_review::list_warnings, reference::cluster_of},
 };
 use routewright_tyk::objects::Key;
 
@@ -105,6 +105,16 @@ impl Buckets {
             _ => return None,
         };
         Some(taken.map(|key| key.to_string()))
+    }
+
+    /// Describes the parts of the grants that permit less or more than they seem to.
+    pub(super) fn review_grants(&self) -> impl Iterator<Item = String> {
+        self.manifests.grants.values().flatten().flat_map(|grant| {
+            let key = Key::new(grant.namespace().unwrap_or_default(), grant.name_any());
+            list_warnings(grant)
+                .into_iter()
+                .map(move |one| format!("GarageReferenceGrant {key}: {}", one.message))
+        })
     }
 
     fn add_bucket(&mut self, mut value: Value) -> Result<Key, String> {

@@ -183,6 +183,82 @@ async fn check_reads_the_configuration_of_tyk_only_if_every_pod_shows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_warns_of_settings_that_weaken_keys_limits_and_paths() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let selector = json!({"spec": {"selector": {"app.kubernetes.io/name": "gateway"}}});
+    terminal.server.edit("Service", "tyk", "gateway", selector);
+    let settings = [
+        ("hash_key_function", "HASHKEYFUNCTION", ["", "murmur128"]),
+        ("policy_path", "POLICIES_POLICYPATH", ["", "/policies"]),
+        (
+            "enable_fixed_window_rate_limiter",
+            "ENABLEFIXEDWINDOWRATELIMITER",
+            ["false", "true"],
+        ),
+        (
+            "enable_hashed_keys_listing",
+            "ENABLEHASHEDKEYSLISTING",
+            ["false", "true"],
+        ),
+        (
+            "disable_cached_session_state",
+            "LOCALSESSIONCACHE_DISABLECACHESESSIONSTATE",
+            ["false", "true"],
+        ),
+        (
+            "skip_url_cleaning",
+            "HTTPSERVEROPTIONS_SKIPURLCLEANING",
+            ["true", "false"],
+        ),
+    ];
+    for (index, mark) in ["!", "✓"].into_iter().enumerate() {
+        let env = settings
+            .map(|(_, name, values)| json!({"name": format!("TYK_GW_{name}"), "value": values[index]}));
+        terminal.add_pod("gateway-1", "gateway", json!(env));
+        let printed = terminal.run("check --pre").await;
+        for (setting, ..) in settings {
+            printed.has(0, &[&format!("{mark} {setting} of tyk/gateway")]);
+        }
+        terminal.server.delete("Pod", "tyk", "gateway-1");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_and_translate_name_each_void_or_wide_entry_of_a_grant() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let grant = json!({
+        "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageReferenceGrant",
+        "metadata": {"namespace": "shop", "name": "teams"},
+        "spec": {
+            "from": [{"kind": "GarageKey", "namespace": "a"}, {"kind": "GarageKey", "namespace": "b", "group": "g"}],
+            "to": [{"kind": "GarageCluster", "group": "g"}, {"kind": "GarageBucket", "name": ""}],
+        },
+    });
+    std::fs::write(terminal.folder.0.join("grant.json"), grant.to_string()).unwrap();
+    terminal.server.create(grant);
+    for line in [
+        "check --pre",
+        "translate -f grant.json",
+        "translate --from-cluster",
+    ] {
+        let printed = terminal.run(line).await;
+        let text = format!("{}{}", printed.has(0, &[]).out, printed.error);
+        for part in [
+            "shop/teams",
+            "spec.from[1] permits nothing",
+            "spec.to[0] permits nothing",
+            "spec.to[1] has no name",
+        ] {
+            assert!(text.contains(part), "{line}: no {part:?} in {text}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_asks_no_tyk_for_a_managed_class() {
     let terminal = Terminal::new().await;
     add_front(&terminal, "v1.36.3").await;

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use reconcile_kit::{Context, ErrorClass, Operator, ReconcileError, cache::Origin};
+use reconcile_kit::{
+    Context, ErrorClass, Operator, ReconcileError, cache::Origin, operator::ControllerBuilder,
+};
 use tokio::sync::Notify;
 
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket::{self, BucketController, BucketEffects, KeyCheck, ownership::Rivals},
+    bucket::{self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, ownership::Rivals},
     connect_only::{self, ClusterController, Probe, on_target},
     exposure,
     facts::{
@@ -94,17 +96,32 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let events = Arc::new(operator.context().events::<BucketController>());
     let rivals = Rivals::new(caches, &options.cluster_domain);
-    let keys = options.keys.then(|| KeyCheck::new(&operator.context(), caches));
-    let controller = BucketController::new(caches.clone(), rivals.clone(), keys.clone());
-    let builder = KeyCheck::watch_keys(keys.as_ref(), operator.controller(controller));
+    let builder = add_bucket_controller(operator, caches, &rivals, options);
     let queue = builder.queue();
     watch_facts(watch_remainders(builder, caches), caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(|old, new| has_lost_ready(old, new) || is_edited_in_pause(old, new))
         .listens(&caches.buckets, rivals.on_bucket(&queue))
+        .listens(&caches.buckets, on_alias_move(queue.clone()))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .effects(BucketEffects::new(options.access.clone(), rivals, events))
         .status(bucket::CONTRACT)
+}
+
+fn add_bucket_controller(
+    operator: Operator,
+    caches: &Caches,
+    rivals: &Rivals,
+    options: &Options,
+) -> ControllerBuilder<BucketController> {
+    let context = operator.context();
+    let keys = options.keys.then(|| KeyCheck::new(&context, caches));
+    let old_aliases = OldAliases {
+        users: exposure::controllers::view_children(&context, caches),
+        unused_since: context.per_object::<BucketController, _>(),
+    };
+    let controller = BucketController::new(caches.clone(), rivals.clone(), keys.clone(), old_aliases);
+    KeyCheck::watch_keys(keys.as_ref(), operator.controller(controller))
 }
 
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {

@@ -367,6 +367,7 @@ impl World {
             self.hooks.clone(),
         );
         let (sites, judge, lease_net) = (self.sites.clone(), self.judge.clone(), net.clone());
+        let ears_server = self.server.clone();
         let (client_net, ears_net) = (net.clone(), net.clone());
         let (app, leadership) = host.run(async move {
             let metrics = Metrics::new("routewright");
@@ -388,6 +389,7 @@ impl World {
                 judge: judge.clone(),
                 who: who.clone(),
                 net: ears_net,
+                server: ears_server,
             });
             let may_write = {
                 let leadership = leadership.clone();
@@ -833,11 +835,24 @@ struct Ears {
     judge: Judge,
     who: Who,
     net: Net,
+    server: ApiServer,
 }
 
 impl Ear for Ears {
     fn heard(&self, call: Outside) {
         self.judge.heard(&self.who, &call);
+        if let ("RemoveBucketAlias", Some((id, alias))) = (call.call.as_str(), call.about.split_once(' ')) {
+            let buckets = self.server.list("GarageBucket", "");
+            let children = ["Ingress", "HTTPRoute"]
+                .map(|kind| self.server.list(kind, ""))
+                .concat();
+            if let Some(child) = crate::oracle::aliases::find_dependent(&buckets, &children, id, alias) {
+                self.judge.violated(
+                    "an alias is freed while a host leads to it",
+                    format!("{}: {alias} of {child}", self.who),
+                );
+            }
+        }
     }
 
     fn disturbed(&self, call: &str, fault: &'static str) {

@@ -3,7 +3,10 @@
 use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Request};
 use routewright_crds::GarageBucket;
 
-use super::{BucketPlan, BucketState, KeyCheck, ownership::Rivals, plan, report, report_error};
+use super::{
+    BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, old_aliases::RECHECK, ownership::Rivals, plan,
+    report, report_error,
+};
 use crate::facts::caches::Caches;
 
 /// Reconciles GarageBuckets with the buckets in Garage.
@@ -11,11 +14,22 @@ pub struct BucketController {
     caches: Caches,
     rivals: Rivals,
     keys: Option<KeyCheck>,
+    old_aliases: OldAliases,
 }
 
 impl BucketController {
-    pub(crate) fn new(caches: Caches, rivals: Rivals, keys: Option<KeyCheck>) -> Self {
-        Self { caches, rivals, keys }
+    pub(crate) fn new(
+        caches: Caches,
+        rivals: Rivals,
+        keys: Option<KeyCheck>,
+        old_aliases: OldAliases,
+    ) -> Self {
+        Self {
+            caches,
+            rivals,
+            keys,
+            old_aliases,
+        }
     }
 }
 
@@ -35,11 +49,18 @@ impl Controller for BucketController {
             work.wanted.unsupported = None;
             work.unserved = keys.find_unserved(&request.object)?;
         }
+        if let BucketPlan::Work(work) = &mut planned {
+            work.known.held_aliases = self.old_aliases.list_held(&request.object, work);
+        }
         Ok(Plan::new(planned))
     }
 
     fn report(&self, bucket: &GarageBucket, end: End<'_, Self>) -> Report {
-        let report = match end {
+        let holds_alias = matches!(
+            &end,
+            End::Settled { plan: BucketPlan::Work(work), done: BucketState::Ready(_), .. } if !work.known.held_aliases.is_empty()
+        );
+        let mut report = match end {
             // A problem with the rules comes before a key's, because the old rules may still delete objects.
             End::Settled {
                 plan: BucketPlan::Work(work),
@@ -53,6 +74,9 @@ impl Controller for BucketController {
             End::Held(_) => Report::untouched(Outcome::Done),
             End::Failed(error) => report_error(bucket, error),
         };
+        if holds_alias && report.outcome == Outcome::RequeueAfter(DRIFT) {
+            report.outcome = Outcome::RequeueAfter(RECHECK);
+        }
         self.caches.bucket_remainders.amend_report(bucket, report)
     }
 }

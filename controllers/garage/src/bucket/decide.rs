@@ -209,7 +209,7 @@ fn next_recorded(
     }))))
 }
 
-/// Returns `None` once the wanted alias leads to the bucket, and the object's earlier aliases do not.
+/// Returns `None` once the wanted alias leads to the bucket, and the object's earlier aliases do not, unless they are held.
 fn pick_alias_step(
     wanted: &WantedBucket,
     known: &Known,
@@ -249,7 +249,10 @@ fn pick_alias_step(
     {
         return Ok(Some(Step::DropReservation(id, earlier.clone())));
     }
-    if let Some(old) = kept.iter().find(|a| *a != alias && is_removable(a)) {
+    if let Some(old) = kept
+        .iter()
+        .find(|a| *a != alias && is_removable(a) && !known.held_aliases.contains(a))
+    {
         return Ok(Some(Step::RemoveOldAlias(id, old.clone())));
     }
     Ok((kept != known.aliases).then_some(Step::PersistAliases(kept)))

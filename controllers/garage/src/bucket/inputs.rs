@@ -97,6 +97,8 @@ pub struct Known {
     pub reservation: Option<String>,
     /// [`ALIASES_ANNOTATION`]
     pub aliases: Vec<String>,
+    /// The earlier aliases that the website may still need.
+    pub held_aliases: Vec<String>,
     /// The managed kinds of rules.
     pub rules: RuleRecord,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.

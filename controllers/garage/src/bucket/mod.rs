@@ -5,6 +5,7 @@
 //! Garage is always either recorded in `status.bucketId` or carries the reservation alias that the next run looks for.
 
 mod alias_binds;
+mod alias_moves;
 mod controller;
 mod decide;
 mod departure;
@@ -14,6 +15,7 @@ mod effects;
 mod inputs;
 mod key_check;
 pub(crate) mod key_requests;
+mod old_aliases;
 pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
@@ -25,6 +27,7 @@ mod status;
 mod step;
 mod values;
 
+pub(crate) use alias_moves::on_alias_move;
 pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
 pub use effects::{BucketEffects, FINALIZER};
@@ -34,6 +37,7 @@ pub use inputs::{
 };
 pub(crate) use key_check::KeyCheck;
 pub use key_check::{UnservedEntry, UnservedReason};
+pub(crate) use old_aliases::OldAliases;
 pub use plan::{BlockReason, BucketPlan, FOREIGN_FINALIZER, Work, plan};
 pub use report::{
     BucketState, CONTRACT, DRIFT, FAILED_REASON, READY_REASON, UNAVAILABLE_REASON, report, report_error,

@@ -138,8 +138,9 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
                 _ => DRIFT,
             });
             let report = report_not_ready(bucket, outcome, Some(Phase::Failed), reason.as_str(), message);
-            // Exposure and keys read the alias from the status, and it now leads to another tenant's bucket.
-            match *reason == RefusalReason::AliasTaken && shows_wanted_alias(bucket) {
+            // Exposure and keys read the alias from the status, and it now leads to another tenant's bucket, or is free for one.
+            let is_taken = *reason == RefusalReason::AliasTaken && shows_wanted_alias(bucket);
+            match is_taken || *reason == RefusalReason::BucketLost {
                 true => report
                     .field("globalAlias", StatusField::Clear)
                     .field("websiteUrl", StatusField::Clear),

@@ -73,6 +73,11 @@ pub enum Blocked {
         "status.globalAlias holds no alias of the bucket: another bucket has it, see the condition Ready"
     )]
     AliasTaken,
+    /// The bucket had an alias, which any other bucket can take now.
+    #[error(
+        "status.globalAlias holds no alias of the bucket: the bucket or its alias is lost, see the condition Ready"
+    )]
+    AliasLost,
 }
 
 /// The effect of a block on the condition `WebsiteExposed`.
@@ -132,7 +137,7 @@ impl Blocked {
                 let condition = Condition::False(Reason::WaitingForAlias);
                 (condition, Child::Kept, Status::TypeAndName, Some(SHORT_RETRY))
             }
-            Self::AliasTaken => {
+            Self::AliasTaken | Self::AliasLost => {
                 let condition = Condition::False(Reason::WaitingForAlias);
                 (condition, Child::Removed, Status::TypeAndName, Some(SHORT_RETRY))
             }

@@ -4,13 +4,14 @@ use std::{marker::PhantomData, sync::Arc};
 
 use kube::ResourceExt;
 use reconcile_kit::{
-    Controller, End, Operator, Plan, ReconcileError, Report, Request, Requirements, Verdict,
+    Context, Controller, End, Operator, Plan, ReconcileError, Report, Request, Requirements, Verdict,
     cache::{ApiState, Origin, presence::PresenceSnapshot},
 };
 use routewright_crds::GarageBucket;
 
 use super::{
     ExposureKind,
+    alias_use::is_managed,
     caches::{ExposureCaches, on_class, status_matters},
     child::ChildRef,
     condition::CONTRACT,
@@ -22,7 +23,7 @@ use super::{
     selection::Selection,
     status,
 };
-use crate::facts::{caches::Caches, triggers::watch_facts};
+use crate::facts::{alias::AliasUsers, caches::Caches, triggers::watch_facts};
 
 /// One of the two exposure controllers.
 pub trait Exposer: Send + Sync + 'static {
@@ -161,10 +162,9 @@ pub fn register(mut operator: Operator, caches: &Caches, ingress: bool, gateway_
     register_kind::<HttpRouteExposer>(operator, &own, gateway_api)
 }
 
-/// Whether Routewright manages the bucket. Only on other buckets can the condition have another rightful writer.
-fn is_managed(bucket: &kube::core::ObjectMeta) -> bool {
-    let mut finalizers = bucket.finalizers.iter().flatten();
-    finalizers.any(|name| name == crate::bucket::FINALIZER)
+/// Returns a view of the children for the controller of buckets. It starts no watch.
+pub(crate) fn view_children(context: &Context, caches: &Caches) -> Box<dyn AliasUsers> {
+    Box::new(ExposureCaches::new(context, caches.clone(), false))
 }
 
 fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_enabled: bool) -> Operator {

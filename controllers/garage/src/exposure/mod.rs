@@ -9,6 +9,7 @@
 //!
 //! State lives in `caches`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
 
+mod alias_use;
 mod blocked;
 mod caches;
 mod child;

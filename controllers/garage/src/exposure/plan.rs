@@ -7,6 +7,7 @@ use routewright_crds::GarageBucket;
 
 use super::{
     ExposureKind,
+    alias_use::is_astray,
     blocked::{Blocked, ChildEffect},
     child::{ChildRef, build_desired, hostnames_of},
     class::IngressClasses,
@@ -83,7 +84,7 @@ pub fn plan(
                 child.check_visible(facts)?;
                 Ok(plan_exposed(bucket, resolved, facts))
             }
-            Err(blocked) => plan_blocked(&child, blocked, facts),
+            Err(blocked) => plan_blocked(bucket, &child, blocked, facts),
         },
         Ok(_) | Err(Blocked::Unset) => plan_unwanted(&child, is_reporter, reach, facts),
         Err(blocked @ (Blocked::Paused | Blocked::Ambiguous { .. })) if is_reporter => {
@@ -143,12 +144,19 @@ fn plan_exposed(bucket: &GarageBucket, resolved: Resolved, facts: &dyn ExposureF
 }
 
 fn plan_blocked(
+    bucket: &GarageBucket,
     child: &ChildRef<'_>,
     blocked: Blocked,
     facts: &dyn ExposureFacts,
 ) -> Result<Plan<ExposurePlan>, ReconcileError> {
-    let effect = blocked.effect().child;
-    let kept = child.find_owned(facts).filter(|_| effect == ChildEffect::Kept);
+    let live = child.find_owned(facts);
+    // While the cluster is away, the condition stays as it is, and could not report a removal.
+    let is_judged = !matches!(blocked, Blocked::ClusterUnavailable { .. });
+    let effect = match &live {
+        Some(live) if is_judged && is_astray(child.kind, live, bucket) => ChildEffect::Removed,
+        _ => blocked.effect().child,
+    };
+    let kept = live.filter(|_| effect == ChildEffect::Kept);
     let serving = kept.map_or_else(Vec::new, |live| hostnames_of(child.kind, &live));
     let plan = Plan::new(ExposurePlan::Blocked { blocked, serving });
     Ok(match effect {

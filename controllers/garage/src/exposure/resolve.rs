@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use reconcile_kit::{Object as _, status::condition::find};
 use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
+    alias_use::{check_alias_kept, recorded_alias},
     blocked::{Blocked, blame_bucket, blame_cluster},
     hostname::{self, Hostnames, HostnamesProblem},
     names::{BUCKET_LABEL, child_name, label_value},
@@ -15,7 +15,6 @@ use super::{
 };
 use crate::facts::{
     FoundCluster, Grant, Unseen,
-    alias::{TAKEN_REASON, is_reservation},
     cluster::{self, PortProblem, Shape, WEB_PORT_NAME},
     dns_name::HostnameProblem,
     grant,
@@ -44,6 +43,8 @@ pub(super) struct Inputs<'a> {
 /// (before a message reveals anything about the cluster), then the cluster, then both together.
 pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Result<Resolved, Blocked> {
     let bucket = inputs.bucket;
+    // This comes first, because most other failures keep the child.
+    check_alias_kept(bucket)?;
     check_bucket(bucket, wanted)?;
     check_guards(bucket, wanted, inputs.guards)?;
 
@@ -61,7 +62,7 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
     .map_err(|denied| Blocked::GrantDenied(denied.where_unseen(inputs.unseen_grants.clone())))?;
     let cluster = require_web_cluster(inputs)?;
 
-    let alias = recorded_alias(bucket).ok_or_else(|| explain_missing_alias(bucket))?;
+    let alias = recorded_alias(bucket).ok_or(Blocked::WaitingForAlias)?;
     let hostnames = resolve_hostnames(wanted, bucket, cluster, alias)?;
     if wanted.hostnames.is_empty() {
         check_default_hostname(bucket, &hostnames, inputs.guards)?;
@@ -98,13 +99,6 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
     })
 }
 
-fn explain_missing_alias(bucket: &GarageBucket) -> Blocked {
-    match find(bucket.conditions(), "Ready") {
-        Some(ready) if ready.reason == TAKEN_REASON => Blocked::AliasTaken,
-        _ => Blocked::WaitingForAlias,
-    }
-}
-
 /// The cluster, if it can be used and serves websites.
 fn require_web_cluster<'a>(inputs: &'a Inputs<'_>) -> Result<&'a GarageCluster, Blocked> {
     let (namespace, name) = cluster_of(inputs.bucket);
@@ -122,11 +116,6 @@ fn require_web_cluster<'a>(inputs: &'a Inputs<'_>) -> Result<&'a GarageCluster, 
             name: name.to_owned(),
         })
     }
-}
-
-/// The alias that Garage has recorded for the bucket. A reservation does not count.
-fn recorded_alias(bucket: &GarageBucket) -> Option<&str> {
-    non_empty(&bucket.status.as_ref()?.global_alias).filter(|alias| !is_reservation(alias))
 }
 
 fn resolve_hostnames(

@@ -192,7 +192,7 @@ fn report_blocked(
     }
     let wait_for = |reason, retry| Outcome::Waiting { reason, retry };
     let outcome = effect.retry.map_or(Outcome::Done, |retry| match blocked {
-        Blocked::WaitingForAlias | Blocked::AliasTaken => wait_for("alias", retry),
+        Blocked::WaitingForAlias | Blocked::AliasTaken | Blocked::AliasLost => wait_for("alias", retry),
         Blocked::ClusterUnavailable { .. } => wait_for("cluster", retry),
         _ => Outcome::RequeueAfter(retry),
     });

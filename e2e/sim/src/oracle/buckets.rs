@@ -327,6 +327,7 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
     let Some((place, held)) = place_at(world, flags, &reach) else {
         return judgement.skip("buckets: no Garage answers");
     };
+    super::aliases::judge(world, flags, bucket, held, judgement);
     let mut may = Vec::new();
     garage_faults(world, flags, bucket, (place, held), &mut must, &mut may);
     match must.is_empty() {

@@ -317,7 +317,7 @@ pub(crate) fn child_name(bucket: Object<'_>) -> String {
 }
 
 /// The child of a bucket: right name, and controlled by the bucket.
-fn own_child<'a>(world: &World<'a>, bucket: Object<'_>, kind: Kind) -> Option<Object<'a>> {
+pub(super) fn own_child<'a>(world: &World<'a>, bucket: Object<'_>, kind: Kind) -> Option<Object<'a>> {
     let name = child_name(bucket);
     let found = world.get(kind.group(), kind.name(), bucket.namespace(), &name)?;
     is_controlled(found, bucket).then_some(found)

@@ -10,11 +10,13 @@
 //! exposure   GarageBucket -> condition, block, child  children what the generated Ingress or HTTPRoute must be
 //! buckets    handles and buckets in Garage            tyk      GatewayClass, Gateway, HTTPRoute, documents in Tyk
 //! rules      lifecycle and CORS rules, pauses, labels that allow hostnames
+//! aliases    a host leads to its own bucket, or nowhere
 //! ```
 //!
 //! Where the contract leaves something open, the oracle accepts each reading and marks the place with `Lenient:`.
 //! Where an object's state forbids a judgement, the object is counted in [`Judgement::skipped`].
 
+pub mod aliases;
 pub mod buckets;
 pub mod children;
 pub mod exposure;

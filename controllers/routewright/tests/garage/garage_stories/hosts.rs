@@ -1,0 +1,132 @@
+//! A host leads to its own bucket, or nowhere: through a rename, and after the loss of an alias or a bucket.
+
+use routewright::app::Options;
+use routewright_garage::admin::GarageAdmin as _;
+use serde_json::{Value, json};
+
+use super::world::*;
+use crate::support::*;
+
+/// Starts a story in which the blog is exposed under one hostname.
+async fn expose(world: &World, mut exposure: Value, hostname: &str) -> Story {
+    exposure["hostnames"] = json!([hostname]);
+    exposure["backendRef"] = json!({"name": "garage", "port": 3902});
+    let server = server(true);
+    for object in [
+        token(TOKEN),
+        handle(),
+        blog_with(json!({"websiteExposure": exposure})),
+    ] {
+        put(&server, object);
+    }
+    let mut story = Story::beside(server, &exposing(), Some(world.access())).await;
+    story.settle().await;
+    assert!(story.ingress().or(story.route()).is_some(), "{}", story.says());
+    story
+}
+
+fn exposing() -> Options {
+    Options {
+        enable_garage_buckets: true,
+        ..both()
+    }
+}
+
+async fn rename(story: &mut Story, alias: &str) {
+    story.edit(json!({"spec": {"globalAlias": alias}}));
+    story.settle().await;
+}
+
+/// Lets another object ask for the alias `blog`, and returns its condition.
+async fn add_stranger(story: &mut Story) -> String {
+    let mut stranger = blog_with(json!({"globalAlias": "blog"}));
+    stranger["metadata"]["name"] = json!("stranger");
+    put(&story.server, stranger);
+    story.settle().await;
+    ready_of(story.server.get("GarageBucket", "web", "stranger").as_ref())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_alias_stays_while_an_ingress_depends_on_it() {
+    let world = World::new();
+    let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+    rename(&mut story, "weblog").await;
+    // Without its flag, the operator cannot see the Ingress.
+    for options in [flags(), exposing()] {
+        story.restart(&options).await;
+        assert_eq!(after(&mut story, 1000).await, NOTHING);
+        assert_eq!(world.buckets().await, [["blog", "weblog"]]);
+    }
+    assert_eq!(story.hosts(), ["blog.site.test"]);
+    assert!(add_stranger(&mut story).await.starts_with("False/AliasTaken"));
+
+    story.edit(json!({"spec": {"websiteExposure": {"hostnames": ["weblog.site.test"]}}}));
+    after(&mut story, 450).await;
+    assert_eq!(world.buckets().await, [["blog"], ["weblog"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_alias_outlasts_the_rewrite_of_its_route() {
+    let world = World::new();
+    let mut story = expose(&world, by_route(), "www.example.org").await;
+    rename(&mut story, "weblog").await;
+    assert!(
+        story.route().unwrap()["spec"]
+            .to_string()
+            .contains("weblog.site.test")
+    );
+    after(&mut story, 25).await;
+    assert_eq!(world.buckets().await, [["blog", "weblog"]]);
+    for number in 1..=50 {
+        rename(&mut story, &format!("blog-{number}")).await;
+    }
+    after(&mut story, 400).await;
+    assert_eq!(world.buckets().await, [["blog-50"]]);
+    assert_eq!(phase(&story), "Ready");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_ingress_goes_with_its_old_alias() {
+    let world = World::new();
+    let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+    rename(&mut story, "weblog").await;
+    world
+        .garage
+        .remove_alias(&world.only().await.id, "blog")
+        .await
+        .unwrap();
+    after(&mut story, 60).await;
+    assert_eq!(story.ingress(), None);
+    assert!(!story.says().contains("goes on serving"), "{}", story.says());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_child_of_a_lost_bucket_goes_even_if_a_mistake_would_keep_it() {
+    for hostname in ["blog.site.test", "not-resolved.example.org"] {
+        let world = World::new();
+        let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+        story.edit(json!({"spec": {"websiteExposure": {"hostnames": [hostname]}}}));
+        story.settle().await;
+        world.garage.lose(&world.only().await.id);
+        for is_shut in [false, true] {
+            world.shut(is_shut);
+            after(&mut story, 340).await;
+            assert_eq!(story.ingress(), None);
+            assert!(
+                story.says().starts_with("False/WaitingForAlias"),
+                "{}",
+                story.says()
+            );
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_goes_as_soon_as_another_object_gets_its_alias() {
+    let world = World::new();
+    let mut story = expose(&world, by_route(), "www.example.org").await;
+    after(&mut story, 60).await;
+    world.garage.lose(&world.only().await.id);
+    assert!(add_stranger(&mut story).await.starts_with("True/"));
+    assert_eq!(story.route(), None);
+}

@@ -22,7 +22,14 @@ pub fn run(part: &str, only: Option<&str>) -> Result<bool> {
     let program = &program
         .ok_or_else(|| Error::other("cargo built no test program tyk"))?
         .path;
-    let mut command = sh::command(program, ["--nocapture", &format!("transparency::real::{part}")]);
+    let mut command = sh::command(
+        program,
+        [
+            "--nocapture",
+            "--include-ignored",
+            &format!("transparency::real::{part}"),
+        ],
+    );
     command.envs(only.map(|pattern| ("TRANSPARENCY_ONLY", pattern)));
     let mut child = command.stdout(Stdio::piped()).spawn().at("start", program)?;
     let (mut totals, mut out) = ([0; OUTCOMES.len()], std::io::stdout());

@@ -27,7 +27,7 @@ use crate::tyk_gateway::wire;
 
 /// Declares every test for one kind of gateway.
 macro_rules! tests {
-    ($module:ident, $is_real:literal) => {
+    ($module:ident, $is_real:literal $(, #[$attribute:meta])?) => {
         mod $module {
             use super::{
                 crossing, edits, ports, protocols,
@@ -35,21 +35,25 @@ macro_rules! tests {
             };
 
             #[test]
+            $(#[$attribute])?
             fn requests_without_extensions() {
                 run("requests", $is_real, &[Mode::Default], crossing::play);
             }
 
             #[test]
+            $(#[$attribute])?
             fn requests_with_a_bare_context() {
                 run("requests", $is_real, &[Mode::Bare], crossing::play);
             }
 
             #[test]
+            $(#[$attribute])?
             fn requests_with_all_settings() {
                 run("requests", $is_real, &[Mode::Full], crossing::play);
             }
 
             #[test]
+            $(#[$attribute])?
             fn edits_under_traffic() {
                 let modes = [Mode::Default, Mode::Full, Mode::Bare];
                 run(
@@ -61,6 +65,7 @@ macro_rules! tests {
             }
 
             #[test]
+            $(#[$attribute])?
             fn listeners_with_own_ports() {
                 // The stand-in asks for no client certificate.
                 let modes = [Mode::OwnPorts, Mode::ClientCertificates];
@@ -73,6 +78,7 @@ macro_rules! tests {
             }
 
             #[test]
+            $(#[$attribute])?
             fn grpc_tls_mirrors_and_sessions() {
                 run("protocols", $is_real, &[Mode::Protocols], protocols::play);
             }
@@ -80,5 +86,5 @@ macro_rules! tests {
     };
 }
 
-tests!(real, true);
+tests!(real, true, #[ignore = "needs a Tyk Gateway"]);
 tests!(stand_in, false);

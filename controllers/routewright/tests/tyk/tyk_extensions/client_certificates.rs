@@ -113,6 +113,7 @@ impl Parties {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn only_clients_of_the_ca_pass_and_the_other_port_stays_open() {
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
@@ -141,6 +142,7 @@ fn only_clients_of_the_ca_pass_and_the_other_port_stays_open() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn with_an_insecure_fallback_every_client_is_asked_and_passes() {
     on_a_real_gateway("client-certificates,data-planes", |site| {
         let (parties, mut gateway) = (Parties::set_up(site), build_gateway());
@@ -163,6 +165,7 @@ fn with_an_insecure_fallback_every_client_is_asked_and_passes() {
 
 /// A crash, a new Pod's first fill, and a reload between two writes all leave some subset of the documents.
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn no_subset_of_the_documents_opens_the_port() {
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
@@ -208,6 +211,7 @@ fn no_subset_of_the_documents_opens_the_port() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn the_port_stays_closed_while_routes_and_cas_change() {
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);

@@ -65,6 +65,7 @@ fn mirrored(filters: &[String]) -> Value {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn each_mirror_gets_what_the_backend_gets() {
     on_a_real_gateway("all", |site| {
         let shadows = ["red/m", "red/k"].map(|key| Shadow::start(site, key, Some(OK)));
@@ -122,6 +123,7 @@ fn each_mirror_gets_what_the_backend_gets() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn a_mirror_that_is_slow_dead_or_redirects_changes_no_answer() {
     on_a_real_gateway("mirrors", |site| {
         let (slow, elsewhere) = (
@@ -156,6 +158,7 @@ fn a_mirror_that_is_slow_dead_or_redirects_changes_no_answer() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn the_gateway_does_not_collect_the_answer_of_a_mirror() {
     on_a_real_gateway("mirrors", |site| {
         let endless = Shadow::start(
@@ -174,6 +177,7 @@ fn the_gateway_does_not_collect_the_answer_of_a_mirror() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn a_share_of_the_requests_is_copied() {
     on_a_real_gateway("mirrors", |site| {
         let [some, none, all] = ["red/m", "red/k", "red/o"].map(|key| Shadow::start(site, key, Some(OK)));
@@ -194,6 +198,7 @@ fn a_share_of_the_requests_is_copied() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn a_large_body_reaches_the_backend_and_no_mirror() {
     on_a_real_gateway("mirrors", |site| {
         let shadow = Shadow::start(site, "red/m", Some(OK));
@@ -209,6 +214,7 @@ fn a_large_body_reaches_the_backend_and_no_mirror() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn a_request_that_the_definition_refuses_is_not_copied_and_the_leaf_keeps_its_id() {
     on_a_real_gateway("all", |site| {
         let shadow = Shadow::start(site, "red/m", Some(OK));
@@ -239,6 +245,7 @@ fn a_request_that_the_definition_refuses_is_not_copied_and_the_leaf_keeps_its_id
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn the_page_on_mirrors_does_what_it_says() {
     on_a_real_gateway("mirrors", |site| {
         furnish(site, false);

@@ -76,6 +76,7 @@ fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn the_page_about_tokens_admits_only_a_valid_token() {
     let [key, other_key] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap());
     let page = read_section("authentication", "Verify JSON Web Tokens")
@@ -118,6 +119,7 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
 }
 
 #[test]
+#[ignore = "needs a Tyk Gateway"]
 fn the_page_about_rate_limits_counts_each_api_by_itself() {
     let page = read_section("authentication", "Limit the rate of requests");
     on_a_real_gateway("", |site| {

@@ -610,6 +610,7 @@ async fn killed_at_any_write_on_either_side_a_new_process_comes_to_the_same_end_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a Tyk Gateway"]
 async fn killed_at_any_write_on_either_side_a_new_process_comes_to_the_same_end_in_a_tyk_gateway() {
     if let Some(kind) = Kind::given_or_skip() {
         println!("{}", sweep(&kind, Then::Again, 40).await);
@@ -622,6 +623,7 @@ async fn killed_at_any_write_on_either_side_and_deleted_no_api_is_left_in_a_gate
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a Tyk Gateway"]
 async fn killed_at_any_write_on_either_side_and_deleted_no_api_is_left_in_a_tyk_gateway() {
     if let Some(kind) = Kind::given_or_skip() {
         println!("{}", sweep(&kind, Then::Gone, 30).await);

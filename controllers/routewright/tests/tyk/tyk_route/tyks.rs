@@ -47,6 +47,7 @@ macro_rules! everywhere {
         }
         mod in_a_tyk_gateway {
             $(#[tokio::test]
+            #[ignore = "needs a Tyk Gateway"]
             async fn $story() {
                 if let Some(kind) = $crate::places::Kind::given_or_skip() {
                     super::$story($crate::tyk_route::tyks::Where::Http(kind)).await;

@@ -93,6 +93,7 @@ fn exceed_rate(pods: &[TykGateway]) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "needs a Tyk Gateway"]
 async fn managed_pods_keep_older_keys_and_serve_policies_revocation_and_rate_limits() {
     let Ok(given) = Given::to_start().inspect_err(|why| skip::report(why)) else {
         return;

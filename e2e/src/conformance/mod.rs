@@ -315,6 +315,7 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     cluster.gateway_crds("standard").await?;
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;
+    cluster.load_part(Part::Pause).await?;
     let namespace = cluster.namespace("tyk").await?;
     let setup = crate::install::tyk::Setup {
         has_extensions: options.extensions,

@@ -338,6 +338,8 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
     let program = |p: Part| tools.program(p, p.programs().first().copied().unwrap_or_default());
     let file = program(part)?;
     let image = match part {
+        // The conformance suite waits for this backend of its UDP tests, which do not run.
+        Part::Pause => Image::new("registry.k8s.io/coredns/coredns:v1.12.2").program(&file, "/pause"),
         Part::ApiServer => Image::new(API_SERVER).program(&file, "/kube-apiserver").user(""),
         Part::Valkey => Image::new(VALKEY).program(&file, "/valkey-server"),
         Part::Traefik => Image::new(TRAEFIK).program(&file, "/traefik"),

@@ -8,6 +8,7 @@ use routewright_e2e::base::{sh, wait};
 use routewright_e2e::install::operator::chart;
 use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::tools::image;
+use routewright_e2e::tools::prebuilt::{HELM_3, Prebuilt};
 use routewright_e2e::{Cluster, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
@@ -199,8 +200,13 @@ async fn kubectl(at: Installation, stage: &Stage) -> Result<()> {
 async fn kustomize(at: Installation, stage: &Stage) -> Result<()> {
     let inflated = json!({"name": "routewright", "releaseName": "piped", "namespace": at.ns, "valuesInline": at.values()});
     at.write("kustomization.yaml", &json!({"helmCharts": [inflated]}));
-    let render = "mkdir charts; cp -r $CHART charts/; kubectl kustomize --enable-helm .";
-    at.apply_and_check(stage, render, "--server-side").await
+    // The kustomize of kubectl 1.34 passes a flag that Helm 4 has dropped.
+    let helm = Prebuilt::open()?.program(HELM_3, "helm")?;
+    let render = format!(
+        "mkdir charts; cp -r $CHART charts/; kubectl kustomize --enable-helm --helm-command '{}' .",
+        helm.display()
+    );
+    at.apply_and_check(stage, &render, "--server-side").await
 }
 
 /// A subchart with a condition, in another namespace than its release, with the values that add to a Pod.

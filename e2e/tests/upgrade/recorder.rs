@@ -108,6 +108,7 @@ async fn edit_objects(site: &Site, values: &Value) -> Result<()> {
         json!({"spec": {"hostnames": ["www.example.com"]}}),
     )
     .await?;
+    site.await_free_alias("drafts").await?;
     for (stage, kind) in [(storage, "GarageBucket"), (shop, "HTTPRoute")] {
         stage.delete(kind, "short-lived").await?;
         stage.gone(kind, "short-lived").await?;

@@ -99,6 +99,15 @@ impl Site {
         Ok(())
     }
 
+    /// Waits until the operator has released the old alias of a renamed bucket.
+    pub(crate) async fn await_free_alias(&self, alias: &str) -> Result<()> {
+        wait::eventually(&format!("the alias {alias} is free"), SOON * 2, || async {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            self.garage.bucket_id(alias).await.map_or(Ok(()), Err)
+        })
+        .await
+    }
+
     /// Deletes the objects of these kinds as a user does, and waits until the operator has released them.
     pub(crate) fn delete_all(&self, kinds: &str) -> Result<()> {
         let args = ["delete", kinds, "--all", "--all-namespaces", "--timeout=90s"];

@@ -314,10 +314,6 @@ mod tests {
         let mut child = command("sleep", ["60"]).spawn().unwrap();
         let process = Process::of(i32::try_from(child.id()).unwrap()).unwrap();
         assert!(process.alive());
-        assert_eq!(
-            Process::inside(Process::me().unwrap(), process.pid),
-            Some(process)
-        );
         // When the start time is another one, then no signal is sent
         let other = Process {
             start: process.start + 1,

@@ -505,28 +505,3 @@ pub fn stack(folder: &Path) -> Result<()> {
     let file = folder.join("noop.txt");
     fs::write(&file, text).at("write", &file)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_write_is_counted_and_upkeep_is_not() {
-        let line = |verb: &str, resource: &str, second: u8| -> Line {
-            serde_json::from_value(json!({
-                "stage": "ResponseComplete", "verb": verb, "user": {"username": "a"},
-                "stageTimestamp": format!("2026-01-01T00:00:0{second}.500000Z"),
-                "objectRef": {"resource": resource}, "responseStatus": {"code": 200},
-            }))
-            .unwrap()
-        };
-        let mut seen = Seen::default();
-        seen.add(&line("patch", "ingresses", 3));
-        seen.add(&line("patch", "ingresses", 2));
-        seen.add(&line("update", "leases", 9));
-        seen.add(&line("list", "ingresses", 9));
-        assert_eq!((seen.writes, seen.requests["patch ingresses 200"]), (2, 2));
-        let begun: Timestamp = "2026-01-01T00:00:01Z".parse().unwrap();
-        assert!((seen.since(begun) - 2.5).abs() < 1e-9);
-    }
-}

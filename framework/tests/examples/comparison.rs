@@ -1,6 +1,6 @@
 //! Measures the figures of `COMPARISON.md`: one story on this crate and on `kube::runtime::Controller`.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use futures::{FutureExt, future::BoxFuture};
 use serde_json::json;

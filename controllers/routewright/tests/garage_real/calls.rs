@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use reqwest::Method;
@@ -14,7 +14,7 @@ use routewright_garage::admin::{
 };
 use routewright_garage::bucket::{Deletion, DriveError, End, WantedBucket, drive, website_documents};
 use routewright_garage::connect_only::{HandlePhase, HandleReason, judge_probe};
-use routewright_garage::testing::{FakeOwner, GarageWorld, crash_sweep, drive_until, garage_contract};
+use routewright_garage::testing::{FakeOwner, GarageWorld, drive_until, garage_contract};
 use serde_json::{Value, json};
 
 use super::real::{RealGarage, TOKEN, client};

@@ -49,7 +49,7 @@ pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
 }
 
 impl Record {
-    /// Reads a record. For the prebuilt Garage, which keeps no lifecycle or CORS rules, the buckets lose those.
+    /// Reads a record. For the prebuilt Garage, which keeps no lifecycle, CORS or routing rules, the buckets lose those.
     pub(crate) fn read(name: &str) -> Self {
         let mut record: Self =
             serde_json::from_slice(&fs::read(folder().join(format!("{name}.json"))).unwrap()).unwrap();
@@ -69,6 +69,7 @@ fn remove_rules(stored: &mut Value) {
     for (parent, field) in [
         ("", "lifecycleRules"),
         ("", "corsRules"),
+        ("/websiteConfig", "routingRules"),
         ("/spec", "lifecycle"),
         ("/spec", "cors"),
         ("/status", "lifecycleRules"),

@@ -324,10 +324,12 @@ spec:
 {{/* What the Pods of the operator, and of its clean-up, may reach: `.context`; `.garage` and `.tyk` when they speak to these. */}}
 {{- define "routewright.egress" -}}
 {{- $values := .context.Values -}}
-# DNS.
+# DNS. The DNS Pods of OpenShift listen on 5353.
 - ports:
   - {protocol: UDP, port: 53}
   - {protocol: TCP, port: 53}
+  - {protocol: UDP, port: 5353}
+  - {protocol: TCP, port: 5353}
 # A rule without ports would let everything out, so no ports, no rule.
 {{- with $values.networkPolicy.apiServerPorts }}
 # The API server: its address is no Pod's, so only the port can be named.

@@ -193,10 +193,10 @@ fn every_pod_may_work_in_a_namespace_that_denies_all_traffic() {
     let mut seen = BTreeSet::new();
     for object in objects.iter().filter(|object| pod_of(object).is_some()) {
         let expected: &[i64] = match title(object).as_str() {
-            "Deployment routewright" => &[53, 443, 3000, 3128, 3903, 6443, 8080, 63096],
-            "Job routewright-tyk-cleanup" => &[53, 443, 3000, 3128, 6443, 8080, 63096],
-            "Pod routewright-test" => &[53, 8081],
-            _ => &[53, 443, 6443],
+            "Deployment routewright" => &[53, 443, 3000, 3128, 3903, 5353, 6443, 8080, 63096],
+            "Job routewright-tyk-cleanup" => &[53, 443, 3000, 3128, 5353, 6443, 8080, 63096],
+            "Pod routewright-test" => &[53, 5353, 8081],
+            _ => &[53, 443, 5353, 6443],
         };
         let mut ports = BTreeSet::new();
         for rule in rules(object, "egress") {

@@ -597,22 +597,22 @@ fn settings_become_variables_and_files() {
             .map(|p| p["port"].as_i64().unwrap())
             .collect()
     };
-    assert_eq!(ports(&[]), [53, 443, 6443].into());
+    assert_eq!(ports(&[]), [53, 443, 5353, 6443].into());
     assert_eq!(
         ports(&["garageBuckets.enabled=true", "otel.endpoint=http://c:4318/x"]),
-        [53, 443, 3903, 4318, 6443].into()
+        [53, 443, 3903, 4318, 5353, 6443].into()
     );
     assert_eq!(
         ports(&["tyk.enabled=true", "networkPolicy.tykPorts={3000}"]),
-        [53, 443, 3000, 6443].into()
+        [53, 443, 3000, 5353, 6443].into()
     );
     assert_eq!(
         ports(&["otel.endpoint=https://collector"]),
-        [53, 443, 6443].into()
+        [53, 443, 5353, 6443].into()
     );
     assert_eq!(
         ports(&["otel.endpoint=http://collector"]),
-        [53, 80, 443, 6443].into()
+        [53, 80, 443, 5353, 6443].into()
     );
 }
 

@@ -39,6 +39,8 @@ spec:
   - ports:
     - {protocol: UDP, port: 53}
     - {protocol: TCP, port: 53}
+    - {protocol: UDP, port: 5353}
+    - {protocol: TCP, port: 5353}
   - to:
     - podSelector:
         matchLabels: {{- include "routewright.selectorLabels" . | nindent 10 }}

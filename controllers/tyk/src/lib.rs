@@ -20,6 +20,7 @@ pub mod ranked;
 pub mod sync;
 mod target;
 pub mod translate;
+pub mod tyk_settings;
 pub mod verdict;
 
 /// The flags that affect the model.

@@ -21,6 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use routewright_tyk::tyk_settings::TYK_SETTINGS;
 use serde_json::{Value, json};
 
 #[path = "skip.rs"]
@@ -105,7 +106,7 @@ pub enum Switches {
     On,
     /// All off.
     Off,
-    /// All on, and what the extensions need: raw header names, WebSockets, scripts, HTTP/2, and [`PORTS`] for HTTP and HTTPS.
+    /// Every setting that Routewright ships, and [`PORTS`] for HTTP and HTTPS.
     Extended,
 }
 
@@ -126,6 +127,19 @@ fn find_port(ports: RangeInclusive<u16>) -> u16 {
         .map(|offset| ports.start() + u16::try_from(offset).unwrap())
         .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
         .expect("no port is free")
+}
+
+/// Writes the list of settings into a configuration. It keeps its folders, and the hash function with which Tyk finds the
+/// keys and users whose names a test chooses.
+fn add_shipped_settings(config: &mut Value) {
+    let kept = ["policies.policy_path", "hash_key_function"];
+    for setting in TYK_SETTINGS.iter().filter(|one| !kept.contains(&one.path)) {
+        let field = setting
+            .path
+            .split('.')
+            .fold(&mut *config, |at, name| &mut at[name]);
+        *field = serde_json::from_str(setting.value).unwrap_or_else(|_| json!(setting.value));
+    }
 }
 
 /// The file with the system CAs of a gateway that is started.
@@ -205,7 +219,6 @@ impl TykGateway {
             .spawn()
             .unwrap();
         let on = switches != Switches::Off;
-        let extended = switches == Switches::Extended;
         let mut config = json!({
             "listen_address": "127.0.0.1",
             "listen_port": gateway_port,
@@ -219,18 +232,14 @@ impl TykGateway {
             "policies": {"policy_source": "file", "policy_path": folder.join("policies")},
             "security": {"private_certificate_encoding_secret": "encoding-of-the-test"},
             "enable_custom_domains": on,
-            "ignore_canonical_mime_header_key": extended,
-            "enable_jsvm": extended,
-            "proxy_enable_http2": extended,
             "http_server_options": {
-                "enable_http2": extended,
-                "enable_websockets": extended,
                 "enable_strict_routes": on,
                 "enable_path_prefix_matching": on,
                 "enable_path_suffix_matching": on,
             },
         });
-        if extended {
+        if switches == Switches::Extended {
+            add_shipped_settings(&mut config);
             let allowed = json!({"ranges": [{"from": PORTS.start(), "to": PORTS.end()}]});
             config["ports_whitelist"] = json!({"http": allowed, "https": allowed});
         }
@@ -355,11 +364,14 @@ impl TykGateway {
         }
     }
 
+    /// Returns the log of a gateway that was started.
+    pub fn read_log(&self) -> Option<String> {
+        fs::read_to_string(self.folder.as_ref()?.join("gateway.log")).ok()
+    }
+
     /// The end of its log, on standard error.
     pub fn show_log(&self) {
-        if let Some(folder) = &self.folder
-            && let Ok(log) = fs::read_to_string(folder.join("gateway.log"))
-        {
+        if let Some(log) = self.read_log() {
             let lines: Vec<_> = log.lines().collect();
             let last = lines.len().saturating_sub(60);
             eprintln!("--- end of the gateway's log\n{}", lines[last..].join("\n"));

@@ -3,8 +3,8 @@
 mod cluster;
 mod connections;
 mod grants;
+mod listed_settings;
 mod permissions;
-mod tyk_access;
 mod tyk_settings;
 
 use clap::Args;

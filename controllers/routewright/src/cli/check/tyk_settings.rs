@@ -3,7 +3,7 @@
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
-use super::tyk_access::check_access;
+use super::listed_settings::{INSPECTION, InspectedTyk, read_variable};
 use crate::cli::{
     diagnosis::{
         link::Link,
@@ -14,79 +14,6 @@ use crate::cli::{
 
 /// Bounds the answer of the API server.
 const MAX_PODS: u32 = 50;
-
-/// Makes a gateway show its configuration.
-const INSPECTION: &str = "TYK_GW_ENABLECONFIGINSPECTION";
-
-/// A setting that must be true: its path, its variable, and the consequence if it is not.
-type Switch = (&'static str, &'static str, &'static str);
-
-const REQUIRED: [Switch; 2] = [
-    (
-        "enable_custom_domains",
-        "TYK_GW_ENABLECUSTOMDOMAINS",
-        "Tyk ignores the hostnames of routes",
-    ),
-    (
-        "http_server_options.enable_strict_routes",
-        "TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES",
-        "the path /orders also matches /orders-archive",
-    ),
-];
-
-/// Only attached definitions need these, so a missing one is a warning.
-const ADVISED: [Switch; 2] = [
-    (
-        "http_server_options.enable_path_prefix_matching",
-        "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHPREFIXMATCHING",
-        "a definition's ignoreAuthentication on /public also opens /admin/public",
-    ),
-    (
-        "http_server_options.enable_path_suffix_matching",
-        "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHSUFFIXMATCHING",
-        "a definition's ignoreAuthentication on /public also opens /publicity",
-    ),
-];
-
-/// The switches that a context declares, by their field in `spec.gateway`.
-const DECLARED: [(&str, Switch); 5] = [
-    (
-        "http2",
-        (
-            "http_server_options.enable_http2",
-            "TYK_GW_HTTPSERVEROPTIONS_ENABLEHTTP2",
-            "HTTPS listeners refuse gRPC clients",
-        ),
-    ),
-    (
-        "http2",
-        (
-            "proxy_enable_http2",
-            "TYK_GW_PROXYENABLEHTTP2",
-            "gRPC calls fail at backends with TLS",
-        ),
-    ),
-    (
-        "javascript",
-        ("enable_jsvm", "TYK_GW_ENABLEJSVM", "redirects answer 500"),
-    ),
-    (
-        "rawHeaderNames",
-        (
-            "ignore_canonical_mime_header_key",
-            "TYK_GW_IGNORECANONICALMIMEHEADERKEY",
-            "`add` in a header modifier replaces the header",
-        ),
-    ),
-    (
-        "websockets",
-        (
-            "http_server_options.enable_websockets",
-            "TYK_GW_HTTPSERVEROPTIONS_ENABLEWEBSOCKETS",
-            "Tyk drops the upgrade to a WebSocket",
-        ),
-    ),
-];
 
 /// Reads the configuration of an open-source gateway that shows it, or else the environment of a gateway's Pod.
 /// `gateway_url` is the URL of an open-source gateway that accepts the credential, or empty.
@@ -119,28 +46,24 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
     };
     let is_open_source = !gateway_url.is_empty();
     // Without the variable, a route may serve the path of the configuration, and its backend would get the credential.
-    let is_shown = is_open_source && pods.iter().all(|pod| read_switch(pod, INSPECTION) == Some(true));
+    let is_shown = is_open_source
+        && pods
+            .iter()
+            .all(|pod| read_variable(pod, INSPECTION).is_some_and(is_true));
     let (configuration, mut links) =
         match is_shown.then(|| snapshot.ask(Query::TykConfiguration(context.clone()))) {
             Some(Ok(configuration)) => (configuration, Vec::new()),
             Some(Err(gap)) => (&Value::Null, unknown(format!("from this machine: {gap}"))),
             None => (&Value::Null, Vec::new()),
         };
-    let declared = DECLARED
-        .into_iter()
-        .filter(|(field, _)| *spec.at("gateway").at(field) == true);
-    for switch @ (path, variable, _) in REQUIRED
-        .into_iter()
-        .chain(ADVISED)
-        .chain(declared.map(|(_, switch)| switch))
-    {
-        let value = configuration
-            .at(path)
-            .as_bool()
-            .or_else(|| read_switch(pod, variable));
-        links.push(judge_switch(switch, value, &service, is_open_source));
-    }
-    links.extend(check_access(configuration, pod, &service, is_open_source));
+    let tyk = InspectedTyk {
+        service: &service,
+        configuration,
+        pod,
+        declared: spec.at("gateway"),
+        is_open_source,
+    };
+    links.extend(tyk.check_listed());
     links.extend(judge_configuration(
         configuration,
         spec.at("gateway.hopPort").as_u64(),
@@ -203,40 +126,6 @@ fn judge_replicas(gateway: &Value, url: &str, service: &Key, count: usize) -> Op
             "Set spec.gateway.readinessMarker in the OperatorContext, and give the Pods the marker's probe.",
         )
     })
-}
-
-fn read_switch(pod: &Value, variable: &str) -> Option<bool> {
-    let mut containers = pod.items("spec.containers").iter();
-    containers
-        .find_map(|container| find_variable(container, variable))
-        .map(is_true)
-}
-
-fn judge_switch(
-    switch @ (path, variable, consequence): Switch,
-    value: Option<bool>,
-    service: &Key,
-    can_show: bool,
-) -> Link {
-    let subject = format!("{} of {service}", path.trim_start_matches("http_server_options."));
-    match value {
-        Some(true) => Link::ok(subject, "true"),
-        Some(false) => match ADVISED.contains(&switch) {
-            true => Link::warning(subject, "SettingDisabled", consequence),
-            false => Link::broken(subject, "SettingDisabled", consequence),
-        }
-        .with_remedy(format!("Set {variable}=true on the Tyk gateway.")),
-        None => {
-            let mut remedy =
-                format!("Check that Tyk's configuration file sets it to true. Otherwise {consequence}.");
-            if can_show {
-                remedy.push_str(&format!(
-                    " With {INSPECTION}=true on the gateway, this command reads the value."
-                ));
-            }
-            Link::unknown(subject, format!("the Pod does not set {variable}")).with_remedy(remedy)
-        }
-    }
 }
 
 /// Names the other settings that a gateway's configuration shows to be wrong.

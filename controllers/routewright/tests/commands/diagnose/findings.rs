@@ -212,6 +212,10 @@ async fn check_warns_of_settings_that_weaken_keys_limits_and_paths() {
             "HTTPSERVEROPTIONS_SKIPURLCLEANING",
             ["true", "false"],
         ),
+        ("proxy_default_timeout", "PROXYDEFAULTTIMEOUT", ["30", "3600"]),
+        ("read_timeout", "HTTPSERVEROPTIONS_READTIMEOUT", ["120", "3600"]),
+        ("write_timeout", "HTTPSERVEROPTIONS_WRITETIMEOUT", ["0", "600"]),
+        ("enable_http2", "HTTPSERVEROPTIONS_ENABLEHTTP2", ["false", "true"]),
     ];
     for (index, mark) in ["!", "✓"].into_iter().enumerate() {
         let env = settings

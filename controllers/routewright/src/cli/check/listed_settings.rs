@@ -1,0 +1,155 @@
+//! Compares a Tyk gateway with the list of settings that Routewright wants. Pure.
+
+use routewright_tyk::{
+    objects::Key,
+    tyk_settings::{AcceptedValues, SettingNeed, TYK_SETTINGS, TykSetting},
+};
+use serde_json::Value;
+
+use crate::cli::{
+    diagnosis::{
+        link::Link,
+        operator::{find_variable, is_true},
+    },
+    snapshot::Fields,
+};
+
+/// Makes a gateway show its configuration.
+pub(super) const INSPECTION: &str = "TYK_GW_ENABLECONFIGINSPECTION";
+
+/// The facts about the gateways behind one Service.
+pub(super) struct InspectedTyk<'a> {
+    pub service: &'a Key,
+    /// Null if the gateway does not show it.
+    pub configuration: &'a Value,
+    pub pod: &'a Value,
+    /// `spec.gateway` of the context.
+    pub declared: &'a Value,
+    pub is_open_source: bool,
+}
+
+impl InspectedTyk<'_> {
+    /// Judges each setting by the gateway's configuration, or else by the environment of its Pod.
+    pub(super) fn check_listed(&self) -> Vec<Link> {
+        TYK_SETTINGS
+            .iter()
+            .filter(|setting| setting.is_wanted(|field| self.declares(field)))
+            .filter(|setting| self.is_open_source || setting.need != SettingNeed::AdvisedForOpenSource)
+            .filter_map(|setting| self.judge(setting))
+            .collect()
+    }
+
+    fn declares(&self, field: &str) -> bool {
+        *self.declared.at(field) == true
+    }
+
+    fn read(&self, setting: &TykSetting) -> Option<String> {
+        match self.configuration.at(setting.path) {
+            Value::String(text) => Some(text.clone()),
+            value @ (Value::Bool(_) | Value::Number(_)) => Some(value.to_string()),
+            _ => read_variable(self.pod, setting.variable).map(str::to_owned),
+        }
+    }
+
+    /// Returns `None` for a setting that is not shown and whose default is right.
+    fn judge(&self, setting: &TykSetting) -> Option<Link> {
+        let subject = format!("{} of {}", setting.path.rsplit('.').next()?, self.service);
+        let value = self.read(setting);
+        if is_accepted(setting.accepts, value.as_deref().unwrap_or_default()) {
+            return value.map(|value| Link::ok(subject, value));
+        }
+        let variable = setting.variable;
+        let consequence = setting.consequence;
+        let advice = match setting.accepts {
+            AcceptedValues::Folder => "AN_EXISTING_FOLDER",
+            _ => setting.value,
+        };
+        if value.is_none() {
+            let mut remedy =
+                format!("Check that Tyk's configuration file sets it to {advice}. Otherwise {consequence}.");
+            if self.is_open_source {
+                remedy.push_str(&format!(
+                    " With {INSPECTION}=true on the gateway, this command reads the value."
+                ));
+            }
+            return Some(
+                Link::unknown(subject, format!("the Pod does not set {variable}")).with_remedy(remedy),
+            );
+        }
+        let reason = match setting.accepts {
+            AcceptedValues::True => "SettingDisabled",
+            _ => "SettingNotAdvised",
+        };
+        let is_promised = setting.declared_by.is_some_and(|field| self.declares(field));
+        let link = match is_promised || setting.need == SettingNeed::Required {
+            true => Link::broken(subject, reason, consequence),
+            false => Link::warning(subject, reason, consequence),
+        };
+        Some(link.with_remedy(format!("Set {variable}={advice} on the Tyk gateway.")))
+    }
+}
+
+/// Returns the literal value of a variable in any container of a Pod.
+pub(super) fn read_variable<'a>(pod: &'a Value, variable: &str) -> Option<&'a str> {
+    let mut containers = pod.items("spec.containers").iter();
+    containers.find_map(|container| find_variable(container, variable))
+}
+
+fn is_accepted(accepts: AcceptedValues, value: &str) -> bool {
+    match accepts {
+        AcceptedValues::True => is_true(value),
+        AcceptedValues::False => !is_true(value),
+        AcceptedValues::SecondsAbove(default) => value
+            .parse()
+            .is_ok_and(|seconds: f64| seconds > f64::from(default)),
+        AcceptedValues::OneOf(words) => words.contains(&value),
+        AcceptedValues::Folder => !value.is_empty(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::cli::diagnosis::link::Health;
+
+    fn find_faults(configuration: &Value, declared: &Value) -> Vec<(String, Health)> {
+        let shipped = TYK_SETTINGS
+            .iter()
+            .map(|setting| json!({"name": setting.variable, "value": setting.value}));
+        let tyk = InspectedTyk {
+            service: &Key::new("tyk", "gw"),
+            configuration,
+            pod: &json!({"spec": {"containers": [{"env": shipped.collect::<Vec<_>>()}]}}),
+            declared,
+            is_open_source: true,
+        };
+        let faults = tyk
+            .check_listed()
+            .into_iter()
+            .filter(|link| link.state != Health::Ok);
+        faults.map(|link| (link.subject, link.state)).collect()
+    }
+
+    #[test]
+    fn the_shipped_values_pass_and_a_short_timeout_only_warns() {
+        assert_eq!(find_faults(&Value::Null, &json!({"http2": true})), []);
+        let shown = json!({"proxy_default_timeout": 0, "http_server_options": {"read_timeout": 600}});
+        assert_eq!(
+            find_faults(&shown, &Value::Null),
+            [("proxy_default_timeout of tyk/gw".to_owned(), Health::Warning)]
+        );
+    }
+
+    #[test]
+    fn missing_http2_fails_only_a_context_that_declares_it() {
+        let shown = json!({"http_server_options": {"enable_http2": false}});
+        for (is_declared, health) in [(false, Health::Warning), (true, Health::Broken)] {
+            assert_eq!(
+                find_faults(&shown, &json!({"http2": is_declared})),
+                [("enable_http2 of tyk/gw".to_owned(), health)]
+            );
+        }
+    }
+}

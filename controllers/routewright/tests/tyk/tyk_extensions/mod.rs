@@ -22,6 +22,7 @@ mod refusals;
 mod scopes;
 mod sessions;
 mod sharing;
+mod shipped_settings;
 mod site;
 
 use crate::tyk_gateway::wire;

@@ -346,15 +346,25 @@ spec:
               managed:
                 description: >-
                   Gives each Gateway of the class its own Tyk. Needs `--enable-tyk-managed`, and
-                  excludes `env`, `secretRef`, `dataPlane` and `dataPlanes`. Counts only in the
-                  context of a GatewayClass.
+                  excludes `env`, `secretRef`, `dataPlane` and `dataPlanes`. The context of a
+                  Gateway may override `replicas`, `resources`, `service`, `drainSeconds`, `accessLogs`,
+                  `maxRequestBytes` and `redis.persistent`.
                 properties:
+                  accessLogs:
+                    description: Tyk logs a line for each request. False when left out.
+                    type: boolean
                   caConfigMapName:
                     description: >-
                       ConfigMap in each Gateway's namespace with PEM files of CAs that Tyk trusts for
                       backends, beside the system's. Tyk reads it when a Pod starts.
                     maxLength: 512
                     type: string
+                  drainSeconds:
+                    description: Seconds for which a terminating Pod of Tyk keeps serving; 10 when left out.
+                    format: int32
+                    maximum: 3600
+                    minimum: 1
+                    type: integer
                   env:
                     description: Further variables of Tyk's container, as in a Pod.
                     items:
@@ -369,6 +379,17 @@ spec:
                   javascript:
                     description: "Tyk runs scripts: those of redirects, and those of TykOasApiDefinitions. True when left out."
                     type: boolean
+                  maxRequestBytes:
+                    description: >-
+                      Largest request body; a larger one gets 413. Any limit makes gRPC streams from
+                      the client hang. No limit when 0 or left out.
+                    format: int32
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                  platformAssignsUser:
+                    description: The Pods name no user or group, as OpenShift demands. False when left out.
+                    type: boolean
                   pod:
                     description: "`affinity`, `imagePullSecrets`, `nodeSelector`, `priorityClassName`, `tolerations` and `topologySpreadConstraints` of all Pods."
                     type: object
@@ -380,6 +401,11 @@ spec:
                         description: Image of Valkey or Redis.
                         maxLength: 512
                         type: string
+                      persistent:
+                        description: >-
+                          The generated Redis keeps its data in the PersistentVolumeClaim
+                          `GATEWAY-tyk-redis`, which you create. False when left out.
+                        type: boolean
                       resources:
                         description: Requests and limits of its container.
                         type: object
@@ -401,8 +427,74 @@ spec:
                     description: Requests and limits of Tyk's container.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  service:
+                    description: Fields of the Gateway's Service. A Gateway's context overrides each of them.
+                    properties:
+                      externalTrafficPolicy:
+                        description: "`Local` keeps the client's address. `Cluster` when left out."
+                        enum:
+                        - Cluster
+                        - Local
+                        type: string
+                      ipFamilies:
+                        description: As in a Service. Kubernetes refuses a later change of the first family.
+                        items:
+                          enum:
+                          - IPv4
+                          - IPv6
+                          type: string
+                        maxItems: 2
+                        type: array
+                      ipFamilyPolicy:
+                        description: As in a Service.
+                        enum:
+                        - SingleStack
+                        - PreferDualStack
+                        - RequireDualStack
+                        type: string
+                      loadBalancerClass:
+                        description: Implementation of the load balancer. Kubernetes refuses a later change.
+                        maxLength: 512
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: CIDR ranges of the clients that the load balancer admits; all when empty.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 256
+                        type: array
+                      nodePorts:
+                        description: Fixed node ports. Kubernetes chooses those of the other listeners.
+                        items:
+                          properties:
+                            nodePort:
+                              description: Port on each node.
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                            port:
+                              description: Port of a listener.
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                          required:
+                          - nodePort
+                          - port
+                          type: object
+                        maxItems: 64
+                        type: array
+                      type:
+                        description: Type of the Service; `serviceType` when left out.
+                        enum:
+                        - LoadBalancer
+                        - NodePort
+                        - ClusterIP
+                        type: string
+                    type: object
                   serviceType:
-                    description: Type of each Gateway's Service; `LoadBalancer` when left out.
+                    description: Default of `service.type`; `LoadBalancer` when left out.
                     enum:
                     - LoadBalancer
                     - NodePort

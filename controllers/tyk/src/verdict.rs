@@ -230,7 +230,12 @@ pub enum PlaneDemand {
 /// The Tyk that Routewright runs for one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManagedPlane {
+    /// The name of the GatewayClass.
+    pub(crate) class: String,
+    /// Those of the class, with the overrides of the Gateway's own context.
     pub(crate) settings: Arc<ManagedSettings>,
+    /// A message about the fields of the Gateway's own context that have no effect.
+    pub(crate) ignored: Option<String>,
     pub(crate) infrastructure: Infrastructure,
     /// The port of Tyk and whether it is HTTPS, by listener port. Never empty.
     pub(crate) ports: BTreeMap<u16, (u16, bool)>,

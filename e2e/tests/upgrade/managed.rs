@@ -13,7 +13,7 @@ use super::restore::restore;
 use super::site::Site;
 use super::state::{self, compare};
 
-/// Tyk's Pods follow the new Valkey, and their NetworkPolicy names the operator's namespace, which differs in each run.
+/// Tyk's Pods get today's settings, and their NetworkPolicy names the operator's namespace, which differs in each run.
 const MAY_CHANGE: [&str; 2] = [
     "changes Deployment tyk/public-tyk: ",
     "changes NetworkPolicy tyk/public-tyk: ",

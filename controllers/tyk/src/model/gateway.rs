@@ -30,7 +30,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         .as_ref()
         .or_else(|| data_planes::select(view, gateway, class));
     let class = entry.map_or(class, |entry| &entry.class);
-    let own = find_own_context(view, gateway);
+    let own = find_own_context(view, gateway, class);
     let forbidden = check_namespace(gateway, class).err();
     let refused = forbidden.clone().map(|why| ("Invalid", why));
     let refused = refused.or_else(|| find_refusal(view, gateway, class, &own));
@@ -79,7 +79,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             listeners: verdicts,
             notices,
             listener_sets: sets.collect(),
-            demand: managed::find_demand(view, gateway, class, is_refused, &facts),
+            demand: managed::find_demand(view, gateway, class, own, is_refused, &facts),
         },
         facts: GatewayFacts {
             key: key.clone(),
@@ -95,14 +95,10 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
     }
 }
 
-fn find_own_context<'a>(view: &View<'a>, gateway: &Gateway) -> OwnContext<'a> {
+fn find_own_context<'a>(view: &View<'a>, gateway: &Gateway, class: &ClassFacts) -> OwnContext<'a> {
     let (field, namespace) = ("spec.infrastructure.parametersRef", &gateway.meta.key.namespace);
-    Some(class::find_context(
-        view,
-        field,
-        gateway.parameters.as_ref()?,
-        namespace,
-    ))
+    let found = class::find_context(view, field, gateway.parameters.as_ref()?, namespace);
+    Some(found.and_then(|own| managed::check_overrides(class, own)))
 }
 
 /// Returns the Gateway's certificate for backends, and the conditions about `spec.tls`.

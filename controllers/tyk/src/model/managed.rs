@@ -108,11 +108,57 @@ pub(super) fn report_fault(fault: Option<&str>, programmed: &mut Condition) {
     }
 }
 
+/// Returns the Gateway's own context if it overrides the settings of a managed class.
+fn find_overrides<'a>(class: &ClassFacts, own: Option<&'a OperatorContext>) -> Option<&'a OperatorContext> {
+    own.filter(|own| class.managed.is_some() && class.context.as_ref() != Some(&own.key))
+}
+
+/// Refuses a Gateway's own context with a mistake in `spec.managed.service`. The class's Service might admit more clients.
+pub(super) fn check_overrides<'a>(
+    class: &ClassFacts,
+    own: &'a OperatorContext,
+) -> Result<&'a OperatorContext, String> {
+    let problems = find_overrides(class, Some(own))
+        .into_iter()
+        .flat_map(|own| &own.managed_problems);
+    let mut of_service = problems.filter(|problem| {
+        let rest = problem.path.strip_prefix("spec.managed.service");
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    });
+    match of_service.next() {
+        Some(problem) => Err(format!(
+            "spec.infrastructure.parametersRef: OperatorContext {} is not valid: {problem}",
+            own.key
+        )),
+        None => Ok(own),
+    }
+}
+
+/// Names the fields of a Gateway's own context that have no effect.
+fn describe_ignored(own: &OperatorContext) -> Option<String> {
+    let class_only = &own.managed.as_ref()?.class_only;
+    let misplaced = class_only.iter().map(|path| match path.as_str() {
+        "spec.managed.serviceType" => format!("{path}: use spec.managed.service.type"),
+        _ => format!("{path}: set it in the context of the GatewayClass"),
+    });
+    let invalid = own.managed_problems.iter().map(ToString::to_string);
+    let ignored: Vec<String> = misplaced.chain(invalid).collect();
+    let has_any = !ignored.is_empty();
+    has_any.then(|| {
+        format!(
+            "OperatorContext {} has ignored fields: {}",
+            own.key,
+            text::list(ignored)
+        )
+    })
+}
+
 /// Decides what to deploy for a Gateway. A mistake in the class or the Gateway must not remove Pods that serve.
 pub(super) fn find_demand(
     view: &View<'_>,
     gateway: &Gateway,
     class: &ClassFacts,
+    own: Option<&OperatorContext>,
     is_refused: bool,
     listeners: &[ListenerFacts],
 ) -> PlaneDemand {
@@ -125,8 +171,14 @@ pub(super) fn find_demand(
     };
     let accepted = listeners.iter().filter(|listener| listener.is_accepted);
     let ports = accepted.filter_map(|listener| Some((listener.port, (listener.tyk_port?, listener.secure))));
+    let own = find_overrides(class, own);
     let plane = ManagedPlane {
-        settings: Arc::clone(settings),
+        class: gateway.class.clone(),
+        settings: match own.and_then(|own| own.managed.as_ref()) {
+            Some(overrides) => Arc::new(settings.override_with(overrides)),
+            None => Arc::clone(settings),
+        },
+        ignored: own.and_then(describe_ignored),
         infrastructure: gateway.infrastructure.as_deref().cloned().unwrap_or_default(),
         ports: ports.collect(),
         serves_grpc: class.abilities.has_http2,

@@ -7,7 +7,7 @@ use crate::{
     Settings,
     extension::Extensions,
     objects::{Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness},
-    verdict::PlaneDemand,
+    verdict::{ManagedPlane, PlaneDemand},
 };
 
 fn context_with(name: &str, spec: Value) -> OperatorContext {
@@ -56,11 +56,15 @@ fn claims_infrastructure(world: &World) -> bool {
     features.contains(&"GatewayInfrastructure")
 }
 
-fn ports(world: &World) -> Vec<(u16, u16)> {
+fn find_plane(world: &World) -> &ManagedPlane {
     let PlaneDemand::Deploy(plane) = &world.edge().demand else {
         panic!("{:?}", world.edge().demand);
     };
     plane
+}
+
+fn ports(world: &World) -> Vec<(u16, u16)> {
+    find_plane(world)
         .ports
         .iter()
         .map(|(port, (target, _))| (*port, *target))
@@ -180,4 +184,121 @@ fn without_the_flag_the_field_deploys_nothing() {
     let world = world_of(false, json!({"managed": {}}));
     assert!(message(&world.0.class("tyk").unwrap().conditions, "Accepted").contains("--enable-tyk-managed"));
     assert_eq!(world.edge().demand, PlaneDemand::None);
+}
+
+/// A deployed Gateway whose `parametersRef` names the context `name`, beside a context `own`.
+fn with_contexts(class: &Value, own: Value, name: &str) -> World {
+    let edge = Gateway {
+        parameters: Some(context_ref(None, name)),
+        ..reported(true, "")
+    };
+    deployed()
+        .with(context_with("class", json!({"managed": class})))
+        .with(context_with("own", json!({"managed": own})))
+        .with(edge)
+}
+
+#[test]
+fn the_context_of_a_gateway_overrides_the_class_field_by_field() {
+    let class = json!({"replicas": 2, "drainSeconds": 20, "accessLogs": true, "maxRequestBytes": 1000,
+        "resources": {"limits": {"memory": "1Gi"}},
+        "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}});
+    let own = json!({"replicas": 5, "accessLogs": false, "maxRequestBytes": 0, "redis": {"persistent": true},
+        "resources": {"requests": {"cpu": "1"}}, "service": {"type": "NodePort"}});
+    let world = with_contexts(&class, own.clone(), "own");
+    let mut wanted = own;
+    wanted["drainSeconds"] = json!(20);
+    wanted["service"]["externalTrafficPolicy"] = json!("Local");
+    let wanted = context_with("wanted", json!({"managed": wanted}));
+    assert_eq!(find_plane(&world).settings, wanted.managed.unwrap());
+    assert_eq!(find_plane(&world).ignored, None);
+}
+
+#[test]
+fn the_other_fields_of_a_gateway_change_nothing_and_are_named() {
+    let class = json!({"replicas": 2, "image": "tyk:5"});
+    let unchanged = with_contexts(&class, json!({}), "class");
+    assert_eq!(find_plane(&unchanged).ignored, None, "the class's own context");
+    for (own, part) in [
+        (
+            json!({"image": "mine"}),
+            "image: set it in the context of the GatewayClass",
+        ),
+        (
+            json!({"env": [{"name": "A", "value": "a secret"}]}),
+            "env: set it",
+        ),
+        (json!({"pod": {"nodeSelector": {"a": "b"}}}), "pod: set it"),
+        (
+            json!({"pod": {"serviceAccountName": "admin"}}),
+            "pod.serviceAccountName: is not supported",
+        ),
+        (json!({"javascript": false}), "javascript: set it"),
+        (json!({"caConfigMapName": "mine"}), "caConfigMapName: set it"),
+        (
+            json!({"platformAssignsUser": true}),
+            "platformAssignsUser: set it",
+        ),
+        (json!({"redis": {"image": "mine"}}), "redis.image: set it"),
+        (
+            json!({"redis": {"secretName": "mine"}}),
+            "redis.secretName: set it",
+        ),
+        (json!({"redis": {"resources": {}}}), "redis.resources: set it"),
+        (
+            json!({"serviceType": "ClusterIP"}),
+            "serviceType: use spec.managed.service.type",
+        ),
+        (
+            json!({"serviceType": "Other"}),
+            "serviceType: use spec.managed.service.type",
+        ),
+        (json!({"replicas": 0}), "replicas: must be a whole number"),
+        (
+            json!({"resources": {"claims": []}}),
+            "resources.claims: is not supported",
+        ),
+    ] {
+        let world = with_contexts(&class, own, "own");
+        let plane = find_plane(&world);
+        assert_eq!(plane.settings, find_plane(&unchanged).settings, "{part}");
+        let ignored = plane.ignored.as_deref().unwrap();
+        assert!(ignored.starts_with("OperatorContext infra/own"), "{ignored}");
+        assert!(ignored.contains(&format!("spec.managed.{part}")), "{ignored}");
+        assert!(!ignored.contains("a secret"));
+        assert!(world.edge().conditions.iter().all(|c| c.status == true.into()));
+    }
+}
+
+#[test]
+fn a_mistake_in_the_service_of_a_gateway_never_gives_it_that_of_the_class() {
+    let port = json!({"port": 80, "nodePort": 30080});
+    for (service, part) in [
+        (json!({"type": "Internal"}), "type: "),
+        (
+            json!({"loadBalancerSourceRanges": "10.0.0.0/8"}),
+            "loadBalancerSourceRanges: must be a list",
+        ),
+        (
+            json!({"externalIPs": ["192.0.2.1"]}),
+            "externalIPs: is not supported",
+        ),
+        (
+            json!({"nodePorts": [port, port]}),
+            "nodePorts[1].port: is listed twice",
+        ),
+        (
+            json!({"nodePorts": [{"port": 80}]}),
+            "nodePorts[0].nodePort: must be",
+        ),
+    ] {
+        let world = with_contexts(&json!({}), json!({"service": service}), "own");
+        assert_eq!(world.edge().demand, PlaneDemand::Keep);
+        assert!(said(&world.edge().conditions, "Accepted").contains("InvalidParameters"));
+        let why = message(&world.edge().conditions, "Accepted");
+        assert!(
+            why.contains(&format!("infra/own is not valid: spec.managed.service.{part}")),
+            "{why}"
+        );
+    }
 }

@@ -15,7 +15,7 @@ use super::{
 };
 
 /// An OperatorContext. The connection counts only in a GatewayClass's context; in a Gateway's own context `env`,
-/// `secret_ref` and `connection_problems` are ignored.
+/// `secret_ref` and `connection_problems` are ignored, and so is a part of `managed`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OperatorContext {
     pub(crate) key: Key,

@@ -1,10 +1,13 @@
 //! The input of a managed data plane: `spec.managed` of an OperatorContext, and the parts of a Gateway that concern its Pods.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use serde_json::{Map, Value};
 
-use super::field::{Field, non_empty};
+use super::{
+    field::{Field, non_empty},
+    managed_service::{ServiceSettings, read_type},
+};
 
 /// The condition of a Gateway that the controller `tyk-managed` writes, and from which the model derives Programmed.
 pub const DATA_PLANE_READY: &str = "routewright.dev/DataPlaneReady";
@@ -35,13 +38,48 @@ const POD_FIELDS: [&str; 6] = [
     "topologySpreadConstraints",
 ];
 
+/// The fields of `spec.managed` that the context of a Gateway may set, besides `redis.persistent`. None of them chooses what a
+/// Pod runs or reaches.
+const GATEWAY_FIELDS: [&str; 6] = [
+    "replicas",
+    "resources",
+    "service",
+    "drainSeconds",
+    "accessLogs",
+    "maxRequestBytes",
+];
+
+/// The other fields. `serviceType` is among them so that a value which never had an effect takes no Gateway's address.
+const CLASS_FIELDS: [&str; 8] = [
+    "image",
+    "serviceType",
+    "javascript",
+    "caConfigMapName",
+    "env",
+    "pod",
+    "platformAssignsUser",
+    "redis",
+];
+
+/// The fields of `spec.managed.redis` that only the context of a class may set.
+const CLASS_REDIS_FIELDS: [&str; 3] = ["image", "resources", "secretName"];
+
 /// `spec.managed` of an OperatorContext. The API server validates the parts that are copied into a Pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ManagedSettings {
     pub(crate) tyk: ContainerSettings,
     /// `None` leaves the number to an autoscaler.
     pub(crate) replicas: Option<u16>,
-    pub(crate) service_type: Option<String>,
+    /// `serviceType`, the default of `service.type`.
+    pub(crate) service_type: Option<&'static str>,
+    pub(crate) service: ServiceSettings,
+    pub(crate) drain_seconds: Option<u16>,
+    /// `accessLogs`; `None` if left out.
+    pub(crate) logs_requests: Option<bool>,
+    /// Zero means no limit.
+    pub(crate) max_request_bytes: Option<u32>,
+    /// The Pods name no user or group.
+    pub(crate) platform_assigns_user: bool,
     /// `javascript`; true when left out.
     pub(crate) runs_scripts: bool,
     /// A ConfigMap in each Gateway's namespace with further CAs for backends.
@@ -52,6 +90,10 @@ pub struct ManagedSettings {
     pub(crate) redis: ContainerSettings,
     /// A Secret in each Gateway's namespace that leads to the user's Redis.
     pub(crate) redis_secret: Option<String>,
+    /// `redis.persistent`; `None` if left out.
+    is_redis_persistent: Option<bool>,
+    /// The paths of the fields that are set, and count only in the context of a class.
+    pub(crate) class_only: Vec<String>,
 }
 
 /// The image and the resources of a container; `None` for the default.
@@ -79,38 +121,62 @@ impl ManagedSettings {
     /// Returns `None` if the field is left out.
     pub(super) fn read(at: Field<'_>) -> Option<Self> {
         at.is_set().then_some(())?;
-        at.forbid_unknown(&[
-            "image",
-            "replicas",
-            "resources",
-            "serviceType",
-            "javascript",
-            "caConfigMapName",
-            "env",
-            "pod",
-            "redis",
-        ]);
-        let (pod, redis, replicas) = (at.field("pod"), at.field("redis"), at.field("replicas"));
+        at.forbid_unknown(&[&GATEWAY_FIELDS[..], &CLASS_FIELDS].concat());
+        let pod = at.field("pod");
         pod.forbid_unknown(&POD_FIELDS);
-        redis.forbid_unknown(&["image", "resources", "secretName"]);
-        let service_type = at.field("serviceType");
+        let redis = at.field("redis");
+        redis.forbid_unknown(&[&CLASS_REDIS_FIELDS[..], &["persistent"]].concat());
+        let of_top = at
+            .entries()
+            .filter(|(name, _)| CLASS_FIELDS.contains(name) && *name != "redis");
+        let of_redis = redis
+            .entries()
+            .filter(|(name, _)| CLASS_REDIS_FIELDS.contains(name));
         let copy = |(name, field): (&str, Field<'_>)| (name.to_owned(), field.value.clone());
         Some(Self {
             tyk: ContainerSettings::read(at),
-            replicas: Some(replicas)
-                .filter(Field::is_set)
-                .and_then(|at| at.check_range(at.decode(), 1..=1000)),
-            service_type: match service_type.text() {
-                known @ (None | Some("LoadBalancer" | "NodePort" | "ClusterIP")) => known.map(str::to_owned),
-                Some(_) => service_type.refuse_value("use LoadBalancer, NodePort or ClusterIP"),
-            },
-            runs_scripts: at.field("javascript").decode::<Option<bool>>() != Some(false),
+            replicas: read_number(at.field("replicas"), 1..=1000),
+            service_type: read_type(at.field("serviceType")),
+            service: ServiceSettings::read(at.field("service")),
+            drain_seconds: read_number(at.field("drainSeconds"), 1..=3600),
+            logs_requests: read_switch(at.field("accessLogs")),
+            max_request_bytes: read_number(at.field("maxRequestBytes"), 0..=i32::MAX),
+            platform_assigns_user: read_switch(at.field("platformAssignsUser")) == Some(true),
+            runs_scripts: read_switch(at.field("javascript")) != Some(false),
             authorities: non_empty(at.field("caConfigMapName").decode()),
             env: read_variables(at.field("env")),
             pod: pod.entries().map(copy).collect(),
             redis: ContainerSettings::read(redis),
             redis_secret: non_empty(redis.field("secretName").decode()),
+            is_redis_persistent: read_switch(redis.field("persistent")),
+            class_only: of_top
+                .chain(of_redis)
+                .map(|(_, field)| field.to_string())
+                .collect(),
         })
+    }
+
+    /// Returns these settings of a class with the fields that the `own` context of a Gateway may override.
+    pub(crate) fn override_with(&self, own: &Self) -> Self {
+        let class = self.clone();
+        Self {
+            tyk: ContainerSettings {
+                image: class.tyk.image,
+                resources: own.tyk.resources.clone().or(class.tyk.resources),
+            },
+            replicas: own.replicas.or(class.replicas),
+            service: own.service.clone().or(class.service),
+            drain_seconds: own.drain_seconds.or(class.drain_seconds),
+            logs_requests: own.logs_requests.or(class.logs_requests),
+            max_request_bytes: own.max_request_bytes.or(class.max_request_bytes),
+            is_redis_persistent: own.is_redis_persistent.or(class.is_redis_persistent),
+            ..class
+        }
+    }
+
+    /// Whether the generated Redis keeps its data in a PersistentVolumeClaim.
+    pub(crate) fn has_redis_volume(&self) -> bool {
+        self.is_redis_persistent == Some(true)
     }
 
     /// Whether a variable gives Tyk a certificate that belongs to no API.
@@ -129,9 +195,18 @@ impl ContainerSettings {
         resources.forbid_unknown(&["requests", "limits"]);
         Self {
             image: non_empty(at.field("image").decode()),
-            resources: resources.is_set().then(|| resources.value.clone()),
+            resources: (resources.is_set() && !resources.has_problems()).then(|| resources.value.clone()),
         }
     }
+}
+
+fn read_switch(at: Field<'_>) -> Option<bool> {
+    at.check_type(at.value.as_bool(), "must be true or false")
+}
+
+fn read_number<T: TryFrom<i32>>(at: Field<'_>, range: RangeInclusive<i32>) -> Option<T> {
+    let number = at.decode::<Option<i32>>()?;
+    at.check_range(number, range)
 }
 
 fn read_variables(list: Field<'_>) -> Vec<(String, Value)> {

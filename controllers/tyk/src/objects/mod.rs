@@ -19,6 +19,7 @@ pub mod gateway_tls;
 pub mod grant;
 pub mod listener_set;
 pub mod managed;
+pub mod managed_service;
 mod meta;
 pub(crate) mod pattern;
 mod problem;

@@ -238,3 +238,96 @@ async fn a_limiter_or_policy_file_of_the_context_replaces_the_default_and_leaves
     assert_eq!(has_defaults(&story), [false; 2]);
     assert_eq!(story.get("Deployment", "public-tyk-redis"), redis);
 }
+
+fn find_events(story: &Story, reason: &str) -> Vec<String> {
+    let start = format!("Warning {reason}: ");
+    let events = story.events().into_iter();
+    events.filter(|event| event.starts_with(&start)).collect()
+}
+
+/// Creates a ready Pod of Redis.
+fn run_redis(story: &Story, name: &str) {
+    story.server.create(json!({"apiVersion": "v1", "kind": "Pod", "metadata": {
+        "namespace": "web", "name": name,
+        "labels": {"routewright.dev/data-plane": "public-tyk-redis"}, "annotations": {"routewright.dev/gateway": "public"},
+    }}));
+    let container =
+        json!({"name": "redis", "image": "valkey", "imageID": "", "ready": true, "restartCount": 0});
+    story
+        .server
+        .set_status("Pod", "web", name, json!({"containerStatuses": [container]}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_of_redis_raises_one_warning_also_in_a_new_process_and_replaces_no_pod() {
+    let mut story = serving().await;
+    run_redis(&story, "first");
+    story.settle().await;
+    assert_eq!(find_events(&story, "RedisDataLost"), [""; 0]);
+    let spec = story.get("Deployment", "public-tyk")["spec"].take();
+    // The new process has not run yet when the Pod changes.
+    story.restart().await;
+    story.server.delete("Pod", "web", "first");
+    run_redis(&story, "second");
+    story.settle().await;
+    let events = find_events(&story, "RedisDataLost");
+    assert!(
+        events.len() == 1 && events[0].contains("public-tyk-redis started empty"),
+        "{events:?}"
+    );
+    story.restart().await;
+    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    assert_eq!(story.get("Deployment", "public-tyk")["spec"], spec);
+    assert_eq!(programmed(&story), "True ");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_redis_with_a_volume_loses_nothing_with_its_pod() {
+    let mut story = serving().await;
+    let managed = json!({"redis": {"persistent": true}});
+    story.edit("OperatorContext", "tyk", json!({"spec": {"managed": managed}}));
+    story.settle().await;
+    for name in ["first", "second"] {
+        run_redis(&story, name);
+        story.settle().await;
+        story.server.delete("Pod", "web", name);
+    }
+    assert_eq!(find_events(&story, "RedisDataLost"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_changes_its_service_and_annotations_but_not_its_image_and_keeps_redis() {
+    let mut story = serving().await;
+    let redis = story.get("Deployment", "public-tyk-redis")["spec"].take();
+    let managed = json!({"replicas": 4, "image": "mine", "service": {"externalTrafficPolicy": "Local"}});
+    support::put(&story.server, context("own", json!({"managed": managed})));
+    let reference = json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": "own"});
+    let infrastructure = json!({"parametersRef": reference, "annotations": {"lb": "inner"}});
+    story.edit(
+        "Gateway",
+        "public",
+        json!({"spec": {"infrastructure": infrastructure}}),
+    );
+    story.settle().await;
+    let service = story.get("Service", "public-tyk");
+    assert_eq!(service["spec"]["externalTrafficPolicy"], "Local");
+    assert_eq!(service["metadata"]["annotations"]["lb"], "inner");
+    let tyk = story.get("Deployment", "public-tyk")["spec"].take();
+    assert_eq!(tyk["replicas"], 4);
+    assert_eq!(
+        tyk["template"]["spec"]["containers"][0]["image"],
+        "docker.io/tykio/tyk-gateway:v5.14.0"
+    );
+    assert_eq!(story.get("Deployment", "public-tyk-redis")["spec"], redis);
+    let message = "OperatorContext web/own has ignored fields: spec.managed.image: set it in the context of the GatewayClass";
+    assert_eq!(
+        find_events(&story, "SettingsIgnored"),
+        [format!("Warning SettingsIgnored: {message}")]
+    );
+    assert!(
+        story.get("Gateway", "public")["status"]
+            .to_string()
+            .contains(message)
+    );
+    assert_eq!(programmed(&story), "True ");
+}

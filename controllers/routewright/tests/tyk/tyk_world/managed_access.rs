@@ -1,4 +1,4 @@
-//! Keys, policies and rate limits on real gateways that have the variables and volumes of a managed Pod.
+//! Keys, policies, rate limits, uploads and logs on real gateways that have the variables and volumes of a managed Pod.
 
 use std::{cell::RefCell, collections::BTreeMap, fs, path::Path, thread::sleep, time::Duration};
 
@@ -141,4 +141,44 @@ async fn managed_pods_keep_older_keys_and_serve_policies_revocation_and_rate_lim
         "policy": 200, "list": 200, "revocation": [200, 403], "the allowed rate passes": true,
     });
     assert_eq!(found, wanted, "{passed} of 50 requests passed");
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "needs a Tyk Gateway"]
+async fn a_managed_pod_refuses_a_large_body_and_logs_requests_without_their_key() {
+    let Ok(given) = Given::to_start().inspect_err(|why| skip::report(why)) else {
+        return;
+    };
+    let mut story = serving().await;
+    let managed = json!({"maxRequestBytes": 1000, "accessLogs": true});
+    story.edit("OperatorContext", "tyk", json!({"spec": {"managed": managed}}));
+    story.settle().await;
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("uploads-{}", std::process::id()));
+    let variables = read_variables(
+        &story.get("Deployment", "public-tyk")["spec"]["template"]["spec"],
+        &root,
+    );
+    let pod = TykGateway::start_with_variables(&given, Switches::Off, SECRET, &|_| (), &variables);
+    load_api(&pod, &Echo::start("a"));
+    let created = create(&pod, "/tyk/keys", json!({}));
+    let key = created["key"].as_str().unwrap();
+    let upload = |size| {
+        wire::send(
+            pod.address,
+            "PUT",
+            "/upload",
+            &[("Authorization", key)],
+            &vec![b'a'; size],
+        )
+    };
+    let statuses = [1000, 1001].map(|size| upload(size).status);
+    let log = pod.read_log().unwrap();
+    fs::remove_dir_all(root).unwrap();
+    assert_eq!(statuses, [200, 413]);
+    assert!(
+        log.lines()
+            .any(|line| line.contains("access-log") && line.contains("/upload")),
+        "{log}"
+    );
+    assert!(!log.contains(key));
 }

@@ -1,14 +1,16 @@
 //! Plans the objects of a data plane and their order. Pure.
 
-use reconcile_kit::{ApiKind, ChildPlan, Desired, Plan};
+use reconcile_kit::{ApiKind, Child, ChildPlan, Desired, Plan};
 use serde_json::{Value, json};
 
 use super::{
     credentials::Credentials,
     kinds::{BUDGETS, CONTEXTS, DEPLOYMENTS, POLICIES, SECRETS, SERVICES},
-    metadata::{Names, SharedMetadata, select_pods},
+    metadata::{Names, REDIS_PORT, SharedMetadata, select_pods},
+    redis::build_redis,
     redis_run::RedisRuns,
-    workloads::{self, REDIS_PORT},
+    service::build_service,
+    workloads::build_tyk,
 };
 use crate::{
     managed::{self, CONTROL_PORT},
@@ -22,6 +24,8 @@ pub(super) struct Blueprint<'a> {
     pub plane: &'a ManagedPlane,
     pub credentials: &'a Credentials,
     pub redis_runs: RedisRuns,
+    /// The Deployment of the generated Redis, if it exists.
+    pub live_redis: Option<&'a Child>,
     /// The namespace whose Pods may call Tyk's API.
     pub operator_namespace: Option<&'a str>,
 }
@@ -30,7 +34,7 @@ impl Blueprint<'_> {
     /// Adds the children to a plan. No Pod starts before its credentials and its NetworkPolicy are the Gateway's own, and no
     /// load balancer is requested before Tyk's Deployment is.
     pub(super) fn add_children<P>(&self, plan: Plan<P>) -> Plan<P> {
-        let shared = SharedMetadata::new(self.gateway, &self.plane.infrastructure);
+        let shared = SharedMetadata::new(self.gateway, &self.plane.class, &self.plane.infrastructure);
         let (names, settings) = (&shared.names, &self.plane.settings);
         let of_tyk = |kind, body| shared.build_child(kind, &names.tyk.name, body);
         let context = of_tyk(
@@ -62,10 +66,10 @@ impl Blueprint<'_> {
                 .then()
                 .with(of_redis(
                     DEPLOYMENTS,
-                    workloads::build_redis(&shared, settings, self.credentials),
+                    build_redis(&shared, settings, self.credentials, self.live_redis),
                 ));
         }
-        let tyk = workloads::build_tyk(&shared, self.plane, self.credentials);
+        let tyk = build_tyk(&shared, self.plane, self.credentials);
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
             "maxUnavailable": 1,
@@ -74,32 +78,12 @@ impl Blueprint<'_> {
         plan = plan
             .with(self.redis_runs.record(of_tyk(DEPLOYMENTS, tyk)))
             .then()
-            .with(of_tyk(SERVICES, self.build_service(names)))
+            .with(of_tyk(SERVICES, build_service(names, self.plane)))
             .with(of_tyk(BUDGETS, budget));
         if settings.redis_secret.is_some() {
             plan.children.extend(remove_redis(names));
         }
         plan
-    }
-
-    fn build_service(&self, names: &Names) -> Value {
-        let ports = self.plane.ports.iter().map(|(port, (target, is_secure))| {
-            let scheme = if *is_secure { "https" } else { "http" };
-            json!({"name": format!("{scheme}-{port}"), "port": port, "targetPort": target, "protocol": "TCP"})
-        });
-        let type_ = self
-            .plane
-            .settings
-            .service_type
-            .as_deref()
-            .unwrap_or("LoadBalancer");
-        let spec = json!({
-            "type": type_,
-            "selector": select_pods(&names.tyk.name),
-            "ports": ports.collect::<Vec<_>>(),
-            "loadBalancerIP": self.plane.address.filter(|_| type_ == "LoadBalancer"),
-        });
-        json!({"spec": workloads::merge([spec])})
     }
 
     /// Opens the ports of the listeners to everyone, and Tyk's API to the operator. The hop port stays closed.

@@ -1,8 +1,11 @@
 //! Plans and reports for `tyk-managed`. Reads caches and sends no request.
 
+use std::time::Duration;
+
 use kube::ResourceExt as _;
 use reconcile_kit::{
-    Child, ChildState, Context, Controller, End, Object as _, Outcome, Plan, ReconcileError, Report, Request,
+    Child, ChildState, Children, Context, Controller, End, Object as _, Outcome, Plan, ReconcileError,
+    Report, Request,
     cache::Handle,
     status::{StatusContract, StatusMode},
 };
@@ -13,8 +16,8 @@ use super::{
     kinds::{DEPLOYMENTS, SECRETS},
     metadata::Names,
     pods::{self, PlanePod},
-    readiness::{self, Workload},
-    redis_run::RedisRuns,
+    readiness::{self, PlaneProgram, Workload},
+    redis_run::{PERSISTENT_RUN, RedisRuns},
 };
 use crate::{
     controllers::report::report_without_status,
@@ -32,9 +35,16 @@ pub const CONTRACT: StatusContract = StatusContract {
     mode: StatusMode::Force,
 };
 
-/// The Deployments that a plan asks for; none for a Gateway without a planned data plane.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Workloads(Vec<Workload>);
+/// The facts of a plan that its report needs.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct PlannedPlane {
+    /// Empty for a Gateway without a planned data plane.
+    workloads: Vec<Workload>,
+    /// A message about ignored fields of the Gateway's context.
+    ignored: Option<String>,
+    /// The plan records a new run of the generated Redis.
+    has_lost_data: bool,
+}
 
 pub(crate) struct ManagedController {
     index: Index,
@@ -57,36 +67,69 @@ impl ManagedController {
         }
     }
 
-    fn find_redis_runs(&self, names: &Names) -> RedisRuns {
-        let (namespace, store) = (&names.tyk.namespace, self.pods.store());
-        let pods = store.filter(|pod| pod.belongs_to(namespace, &names.redis));
+    fn find_redis_runs(&self, names: &Names, plane: &ManagedPlane) -> RedisRuns {
+        if plane.settings.redis_secret.is_some() {
+            return RedisRuns::default();
+        }
+        let namespace = &names.tyk.namespace;
+        let pods = self
+            .pods
+            .store()
+            .filter(|pod| pod.belongs_to(namespace, &names.redis));
+        let mut ready = pods.iter().filter_map(|pod| pod.name_redis_run()).min();
+        if plane.settings.has_redis_volume() {
+            ready = ready.and(Some(PERSISTENT_RUN.to_owned()));
+        }
         let live = self.deployments.store().get(namespace, &names.tyk.name);
-        RedisRuns::update(
-            live.as_deref(),
-            pods.iter().filter_map(|pod| pod.name_redis_run()).min(),
-        )
+        RedisRuns::compare(live.as_deref(), ready)
     }
 
-    fn list_workloads(&self, names: &Names, plane: &ManagedPlane) -> Workloads {
-        let redis = (&names.redis, "spec.managed.redis");
+    fn list_workloads(&self, names: &Names, plane: &ManagedPlane) -> Vec<Workload> {
+        let redis = (&names.redis, PlaneProgram::Redis);
         let redis = plane.settings.redis_secret.is_none().then_some(redis);
-        let all = std::iter::once((&names.tyk.name, "spec.managed")).chain(redis);
+        let all = std::iter::once((&names.tyk.name, PlaneProgram::Tyk)).chain(redis);
         let store = self.pods.store();
-        let describe = |(name, field): (&String, _)| {
+        let describe = |(name, program): (&String, _)| {
             let pods = store.filter(|pod| pod.belongs_to(&names.tyk.namespace, name));
             Workload {
                 name: name.clone(),
-                field,
+                program,
                 fault: pods.iter().filter_map(|pod| pod.find_fault()).min(),
             }
         };
-        Workloads(all.map(describe).collect())
+        all.map(describe).collect()
     }
+}
+
+fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children) -> Report {
+    let tyk = children.find(&DEPLOYMENTS, &names.tyk.name);
+    if plane.has_lost_data && tyk.is_some_and(|tyk| tyk.state == ChildState::Updated) {
+        let message = format!(
+            "Deployment {} started empty, so the API keys, quotas and rate counters of this Gateway are lost; create the keys \
+             again. spec.managed.redis.persistent of the OperatorContext keeps them on a volume",
+            names.redis
+        );
+        // A new process publishes its first notes only from a report without status, and a drain may restart both Pods.
+        let report = Report::untouched(Outcome::RequeueAfter(Duration::from_secs(1)));
+        return report.note(true, "RedisDataLost", message);
+    }
+    let Some(mut condition) = readiness::judge(children, &plane.workloads) else {
+        return Report::untouched(Outcome::Done);
+    };
+    let mut report = Report::new(Outcome::Done);
+    if let Some(ignored) = &plane.ignored {
+        report = report.note(true, "SettingsIgnored", ignored.clone());
+        // The event expires.
+        if condition.status == true.into() {
+            condition.message.clone_from(ignored);
+        }
+    }
+    report.condition(condition)
 }
 
 impl Controller for ManagedController {
     type Object = WatchedGateway;
-    type Plan = Answer<Workloads>;
+    type Plan = Answer<PlannedPlane>;
     type Done = ();
     const NAME: &'static str = "tyk-managed";
 
@@ -96,7 +139,7 @@ impl Controller for ManagedController {
         let (demand, undeployed) = match self.index.gateway(&gateway) {
             Answer::Pending(kind, key) => return Ok(Plan::new(Answer::Pending(kind, key))),
             Answer::None => (PlaneDemand::None, Answer::None),
-            Answer::Known(verdict) => (verdict.demand, Answer::Known(Workloads(Vec::new()))),
+            Answer::Known(verdict) => (verdict.demand, Answer::Known(PlannedPlane::default())),
         };
         let PlaneDemand::Deploy(plane) = demand else {
             let mut plan = Plan::new(undeployed);
@@ -107,14 +150,21 @@ impl Controller for ManagedController {
         };
         let secret = self.secrets.store().get(&names.tyk.namespace, &names.tyk.name);
         let uid = request.object.uid().unwrap_or_default();
+        let redis = self.deployments.store().get(&names.tyk.namespace, &names.redis);
         let blueprint = Blueprint {
             gateway: &gateway,
             plane: &plane,
             credentials: &Credentials::choose(&self.seed, &uid, secret.as_deref())?,
-            redis_runs: self.find_redis_runs(&names),
+            redis_runs: self.find_redis_runs(&names, &plane),
+            live_redis: redis.as_deref(),
             operator_namespace: self.operator_namespace.as_deref(),
         };
-        Ok(blueprint.add_children(Plan::new(Answer::Known(self.list_workloads(&names, &plane)))))
+        let planned = PlannedPlane {
+            workloads: self.list_workloads(&names, &plane),
+            ignored: plane.ignored.clone(),
+            has_lost_data: blueprint.redis_runs.has_lost_data(),
+        };
+        Ok(blueprint.add_children(Plan::new(Answer::Known(planned))))
     }
 
     fn report(&self, gateway: &WatchedGateway, end: End<'_, Self>) -> Report {
@@ -124,17 +174,13 @@ impl Controller for ManagedController {
         };
         // A Gateway of another controller may have the condition from another installation.
         let was_own = children.0.iter().any(|child| child.state == ChildState::Removed);
-        let condition = match plan {
-            Answer::Known(Workloads(workloads)) if !workloads.is_empty() => {
-                readiness::judge(children, workloads)
+        match plan {
+            Answer::Known(plane) if !plane.workloads.is_empty() => {
+                report_plane(&Names::of(&gateway.key()), plane, children)
             }
-            Answer::Known(_) if has_condition => return Report::new(Outcome::Done),
-            Answer::None if has_condition && was_own => return Report::new(Outcome::Done),
-            _ => return report_without_status(end),
-        };
-        match condition {
-            Some(condition) => Report::new(Outcome::Done).condition(condition),
-            None => Report::untouched(Outcome::Done),
+            Answer::Known(_) if has_condition => Report::new(Outcome::Done),
+            Answer::None if has_condition && was_own => Report::new(Outcome::Done),
+            _ => report_without_status(end),
         }
     }
 }

@@ -14,17 +14,23 @@ use crate::{
 pub(super) const WORKLOAD_LABEL: &str = "routewright.dev/data-plane";
 /// The annotation with the name of the Gateway, which can be too long for a label.
 pub(super) const GATEWAY_ANNOTATION: &str = "routewright.dev/gateway";
-/// The label that Gateway API asks for.
+/// The labels that Gateway API asks for.
 const GATEWAY_LABEL: &str = "gateway.networking.k8s.io/gateway-name";
+const CLASS_LABEL: &str = "gateway.networking.k8s.io/gateway-class-name";
+/// The prefix of the operator's own labels and annotations.
+pub(super) const OWN_PREFIX: &str = "routewright.dev/";
 const MAX_LABEL_VALUE: usize = 63;
 
 /// Keys of `spec.infrastructure` that are not copied: the operator's own, and those that lift a Pod's confinement.
 const WITHHELD_PREFIXES: [&str; 4] = [
-    "routewright.dev/",
+    OWN_PREFIX,
     "container.apparmor.security.beta.kubernetes.io/",
     "container.seccomp.security.alpha.kubernetes.io/",
     "seccomp.security.alpha.kubernetes.io/",
 ];
+
+/// The port of the generated Redis.
+pub(super) const REDIS_PORT: u16 = 6379;
 
 /// The names of a Gateway's objects.
 #[derive(Clone, Debug, PartialEq)]
@@ -54,16 +60,18 @@ pub(super) struct SharedMetadata {
 }
 
 impl SharedMetadata {
-    pub(super) fn new(gateway: &Key, infrastructure: &Infrastructure) -> Self {
+    pub(super) fn new(gateway: &Key, class: &str, infrastructure: &Infrastructure) -> Self {
         let [mut labels, mut annotations] =
             [&infrastructure.labels, &infrastructure.annotations].map(|map| {
                 let mut copied = map.clone();
                 copied.retain(|key, _| !WITHHELD_PREFIXES.iter().any(|prefix| key.starts_with(prefix)));
                 copied
             });
-        labels.remove(GATEWAY_LABEL);
-        if gateway.name.len() <= MAX_LABEL_VALUE {
-            labels.insert(GATEWAY_LABEL.to_owned(), gateway.name.clone());
+        for (label, name) in [(GATEWAY_LABEL, gateway.name.as_str()), (CLASS_LABEL, class)] {
+            labels.remove(label);
+            if name.len() <= MAX_LABEL_VALUE {
+                labels.insert(label.to_owned(), name.to_owned());
+            }
         }
         annotations.insert(GATEWAY_ANNOTATION.to_owned(), gateway.name.clone());
         Self {

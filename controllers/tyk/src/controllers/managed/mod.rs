@@ -1,8 +1,9 @@
 //! `tyk-managed`: runs a Tyk for each Gateway of a class whose context has `spec.managed`.
 //!
 //! The model decides which Gateways get one, and with which ports. `children` plans the objects, with the Deployments from
-//! `workloads` and the Secret from `credentials`. `readiness` turns their state and that of the `pods` into one condition
-//! of the Gateway, from which the model derives Programmed. The routes reach this Tyk as they reach any other.
+//! `workloads` and `redis`, the address from `service` and the Secret from `credentials`. `readiness` turns their state and
+//! that of the `pods` into one condition of the Gateway, from which the model derives Programmed. The routes reach this Tyk as
+//! they reach any other.
 
 mod children;
 mod controller;
@@ -13,7 +14,12 @@ mod metadata;
 mod plan_tests;
 mod pods;
 mod readiness;
+mod redis;
 mod redis_run;
+#[cfg(test)]
+mod redis_tests;
+mod service;
+mod variables;
 mod workloads;
 
 pub use controller::CONTRACT;

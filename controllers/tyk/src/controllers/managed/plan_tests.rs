@@ -13,7 +13,7 @@ use super::{
     kinds::DEPLOYMENTS,
     metadata::Names,
     pods::PlanePod,
-    readiness::{Workload, judge},
+    readiness::{PlaneProgram, Workload, judge},
     redis_run::RedisRuns,
 };
 use crate::{
@@ -21,12 +21,14 @@ use crate::{
     verdict::ManagedPlane,
 };
 
-fn plane(settings: Value) -> ManagedPlane {
+pub(super) fn plane(settings: Value) -> ManagedPlane {
     let context = json!({"metadata": {"name": "class"}, "spec": {"managed": settings}});
     let context = OperatorContext::decode(&context).unwrap();
     assert_eq!(context.managed_problems, []);
     ManagedPlane {
+        class: "tyk".to_owned(),
         settings: context.managed.unwrap(),
+        ignored: None,
         infrastructure: Infrastructure::default(),
         ports: [(80, (62080, false))].into(),
         address: None,
@@ -41,19 +43,20 @@ fn stored(owner: &str, auth: &str) -> Child {
     Child::from_value(json!({"metadata": {"ownerReferences": owners}, "data": data})).unwrap()
 }
 
-fn plan_with(plane: &ManagedPlane, auth: &str) -> Vec<ChildPlan> {
+pub(super) fn plan_beside(plane: &ManagedPlane, auth: &str, live_redis: Option<&Child>) -> Vec<ChildPlan> {
     let blueprint = Blueprint {
         gateway: &Key::new("web", "public"),
         plane,
         credentials: &Credentials::choose(&Seed::generate(), "uid", Some(&stored("uid", auth))).unwrap(),
         redis_runs: RedisRuns::default(),
+        live_redis,
         operator_namespace: Some("operator"),
     };
     blueprint.add_children(Plan::new(())).children
 }
 
-fn plan(plane: &ManagedPlane) -> Vec<ChildPlan> {
-    plan_with(plane, "YQ==")
+pub(super) fn plan(plane: &ManagedPlane) -> Vec<ChildPlan> {
+    plan_beside(plane, "YQ==", None)
 }
 
 fn label(child: &ChildPlan) -> String {
@@ -63,7 +66,7 @@ fn label(child: &ChildPlan) -> String {
     }
 }
 
-fn find(plan: &[ChildPlan], wanted: &str) -> Desired {
+pub(super) fn find(plan: &[ChildPlan], wanted: &str) -> Desired {
     match plan.iter().find(|child| label(child) == wanted) {
         Some(ChildPlan::Want(desired)) => (**desired).clone(),
         other => panic!("{wanted}: {other:?}"),
@@ -95,7 +98,6 @@ fn grpc_and_further_cas_change_only_the_pods_of_tyk() {
     let [old, new] = [old, new].map(|plan| find(&plan, "Deployment public-tyk").body["spec"].to_string());
     for part in [
         "TYK_GW_PROXYENABLEHTTP2",
-        "_WRITETIMEOUT",
         "/etc/tyk-ca:/etc/ssl/certs",
         "private-cas",
     ] {
@@ -203,7 +205,8 @@ fn infrastructure_reaches_every_object_but_chooses_no_selector_or_confinement() 
     let name = "gateway.networking.k8s.io/gateway-name";
     assert_eq!(
         pod["labels"],
-        json!({"team": "red", name: "public", "routewright.dev/data-plane": "public-tyk"})
+        json!({"team": "red", name: "public", "gateway.networking.k8s.io/gateway-class-name": "tyk",
+            "routewright.dev/data-plane": "public-tyk"})
     );
     assert_eq!(pod["annotations"]["lb"], "inner");
     assert!(!pod.to_string().contains("unconfined"));
@@ -226,31 +229,135 @@ fn credentials_are_kept_once_stored_and_differ_by_gateway() {
 #[test]
 fn a_new_credential_replaces_the_pods_of_tyk_and_keeps_redis() {
     let plane = plane(json!({}));
-    let changed = list_changed(&plan(&plane), &plan_with(&plane, "Yg=="));
+    let changed = list_changed(&plan(&plane), &plan_beside(&plane, "Yg==", None));
     assert_eq!(changed, ["Secret public-tyk", "Deployment public-tyk"]);
 }
 
+fn plan_pod(settings: Value, deployment: &str) -> Value {
+    find(&plan(&plane(settings)), deployment).body["spec"]["template"]["spec"].take()
+}
+
+fn read_variable(pod: &Value, name: &str) -> Value {
+    let mut env = pod["containers"][0]["env"].as_array().unwrap().iter();
+    env.find(|one| one["name"] == name).cloned().unwrap_or_default()
+}
+
 #[test]
-fn only_a_second_run_of_redis_replaces_the_pods_of_tyk() {
-    let planned = find(&plan(&plane(json!({}))), "Deployment public-tyk");
-    let mut live = planned.clone();
-    let replaces = [
-        None,
-        Some("a"),
-        None,
-        Some("a"),
-        Some("b"),
-        None,
-        Some("b"),
-        Some("c"),
-    ]
-    .map(|ready| {
-        let object = json!({"metadata": {"annotations": live.annotations}, "spec": live.body["spec"]});
-        let runs = RedisRuns::update(Child::from_value(object).ok().as_ref(), ready.map(str::to_owned));
-        let old = std::mem::replace(&mut live, runs.record(planned.clone()));
-        old.body != live.body
+fn tyk_has_long_timeouts_and_http2_without_grpc_and_no_memory_limit() {
+    let pod = plan_pod(json!({"javascript": false}), "Deployment public-tyk");
+    for (name, value) in [
+        ("TYK_GW_PROXYDEFAULTTIMEOUT", json!("3600")),
+        ("TYK_GW_HTTPSERVEROPTIONS_READTIMEOUT", json!("3600")),
+        ("TYK_GW_HTTPSERVEROPTIONS_WRITETIMEOUT", json!("3600")),
+        ("TYK_GW_HTTPSERVEROPTIONS_ENABLEHTTP2", json!("true")),
+        ("TYK_GW_ENABLEJSVM", Value::Null),
+        ("TYK_GW_ACCESSLOGS_ENABLED", Value::Null),
+        ("TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", Value::Null),
+    ] {
+        assert_eq!(read_variable(&pod, name)["value"], value, "{name}");
+    }
+    assert_eq!(
+        read_variable(&pod, "GOMEMLIMIT")["valueFrom"],
+        json!({"resourceFieldRef": {"resource": "limits.memory"}})
+    );
+    assert_eq!(
+        pod["containers"][0]["resources"],
+        json!({"requests": {"cpu": "100m", "memory": "512Mi"}})
+    );
+}
+
+#[test]
+fn the_grace_period_follows_the_drain_time() {
+    for (settings, drain, grace) in [(json!({}), 10, 45), (json!({"drainSeconds": 120}), 120, 155)] {
+        let pod = plan_pod(settings, "Deployment public-tyk");
+        assert_eq!(
+            pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"],
+            drain
+        );
+        assert_eq!(pod["terminationGracePeriodSeconds"], grace);
+    }
+}
+
+#[test]
+fn tyk_spreads_over_nodes_unless_the_context_has_constraints() {
+    let read = |settings| plan_pod(settings, "Deployment public-tyk")["topologySpreadConstraints"].take();
+    assert_eq!(
+        read(json!({})),
+        json!([{"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": {"matchLabels": {"routewright.dev/data-plane": "public-tyk"}},
+            "matchLabelKeys": ["pod-template-hash"]}])
+    );
+    let zones = json!([{"topologyKey": "zone"}]);
+    assert_eq!(read(json!({"pod": {"topologySpreadConstraints": zones}})), zones);
+}
+
+#[test]
+fn no_pod_names_a_user_if_the_platform_assigns_one() {
+    for deployment in ["Deployment public-tyk", "Deployment public-tyk-redis"] {
+        assert_eq!(
+            plan_pod(json!({"platformAssignsUser": true}), deployment)["securityContext"],
+            json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}})
+        );
+    }
+}
+
+#[test]
+fn the_service_takes_the_fields_that_its_type_has() {
+    let plan_spec = |settings| find(&plan(&plane(settings)), "Service public-tyk").body["spec"].take();
+    let mut wanted = json!({
+        "type": "LoadBalancer", "selector": {"routewright.dev/data-plane": "public-tyk"},
+        "ports": [{"name": "http-80", "port": 80, "targetPort": 62080, "protocol": "TCP"}],
     });
-    assert_eq!(replaces, [false, false, false, false, true, false, false, true]);
+    assert_eq!(
+        plan_spec(json!({})),
+        wanted,
+        "no new default changes an existing Service"
+    );
+    let mut service =
+        json!({"nodePorts": [{"port": 80, "nodePort": 30080}, {"port": 81, "nodePort": 30081}]});
+    let families = json!({"ipFamilyPolicy": "PreferDualStack", "ipFamilies": ["IPv6", "IPv4"]});
+    let external = json!({"externalTrafficPolicy": "Local", "loadBalancerSourceRanges": ["192.0.2.0/24"]});
+    let balancer = json!({"loadBalancerClass": "example.com/inner"});
+    let steps = [
+        ("ClusterIP", families),
+        ("NodePort", external),
+        ("LoadBalancer", balancer),
+    ];
+    for (_, fields) in &steps {
+        service
+            .as_object_mut()
+            .unwrap()
+            .extend(fields.as_object().unwrap().clone());
+    }
+    for (type_, fields) in steps {
+        service["type"] = json!(type_);
+        wanted["type"] = json!(type_);
+        wanted
+            .as_object_mut()
+            .unwrap()
+            .extend(fields.as_object().unwrap().clone());
+        if type_ != "ClusterIP" {
+            wanted["ports"][0]["nodePort"] = json!(30080);
+        }
+        assert_eq!(
+            plan_spec(json!({"serviceType": "NodePort", "service": service})),
+            wanted
+        );
+    }
+}
+
+#[test]
+fn only_the_pods_of_tyk_must_be_reachable_for_the_operator() {
+    for (program, is_named) in [(PlaneProgram::Tyk, true), (PlaneProgram::Redis, false)] {
+        let workload = Workload {
+            name: "starting".into(),
+            program,
+            fault: None,
+        };
+        let condition = judge(&Children::default(), &[workload]).unwrap();
+        assert_eq!(condition.reason, "Starting");
+        assert_eq!(condition.message.contains("the operator can reach"), is_named);
+    }
 }
 
 /// Returns `reason: message` for a Deployment with one Pod.
@@ -267,7 +374,7 @@ fn describe(state: ChildState, deployment: Value, pod: Value) -> Option<String> 
     };
     let workload = Workload {
         name: "public-tyk".into(),
-        field: "spec.managed",
+        program: PlaneProgram::Tyk,
         fault: pod.find_fault(),
     };
     let condition = judge(&Children(vec![child]), &[workload])?;

@@ -10,9 +10,15 @@ use crate::objects::managed::DATA_PLANE_READY;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Workload {
     pub name: String,
-    /// The field of the class's context that configures it.
-    pub field: &'static str,
+    pub program: PlaneProgram,
     pub fault: Option<PodFault>,
+}
+
+/// The program that a Deployment runs.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum PlaneProgram {
+    Tyk,
+    Redis,
 }
 
 /// A reason and a message.
@@ -57,7 +63,7 @@ fn explain_children(children: &Children) -> Option<Cause> {
         "Contested" => (reason, "; stop that client"),
         "Failed" => (
             "ObjectRefused",
-            "; check the quotas and policies of the namespace, spec.infrastructure, and spec.managed of the class's context",
+            "; check the quotas and policies of the namespace, spec.infrastructure, and spec.managed of the OperatorContext",
         ),
         _ => ("Starting", ""),
     };
@@ -69,7 +75,7 @@ fn has_ready_pod(status: &Value) -> bool {
 }
 
 /// Returns why the API server refuses the Pods of a Deployment, without the random name of the Pod.
-fn find_refusal(status: &Value) -> Option<&str> {
+pub(super) fn find_refusal(status: &Value) -> Option<&str> {
     let has = |condition: &Value, field, text| condition.get(field).and_then(Value::as_str) == Some(text);
     let mut conditions = status.get("conditions")?.as_array()?.iter();
     let failure = conditions.find(|one| has(one, "type", "ReplicaFailure") && has(one, "status", "True"))?;
@@ -81,13 +87,18 @@ fn find_refusal(status: &Value) -> Option<&str> {
     )
 }
 
-fn explain_pods(Workload { name, field, fault }: &Workload, status: &Value) -> Option<Cause> {
+fn explain_pods(Workload { name, program, fault }: &Workload, status: &Value) -> Option<Cause> {
+    let field = match program {
+        PlaneProgram::Tyk => "spec.managed",
+        PlaneProgram::Redis => "spec.managed.redis",
+    };
     let context = "of the class's OperatorContext";
     let (reason, cause) = match (find_refusal(status), fault) {
         (Some(why), _) => (
             "PodsRefused",
             format!(
-                "the API server refuses its Pods: {why}; change that quota or policy, or {field}.resources {context}"
+                "the API server refuses its Pods: {why}; change that quota or policy, {field}.resources or \
+                 spec.managed.platformAssignsUser of the OperatorContext"
             ),
         ),
         (None, Some(PodFault::Image(image))) => (
@@ -113,7 +124,8 @@ fn explain_pods(Workload { name, field, fault }: &Workload, status: &Value) -> O
         (None, Some(PodFault::Unschedulable(why))) if !has_ready_pod(status) => (
             "Unschedulable",
             format!(
-                "no node takes its Pods: {why}; add capacity, or change {field}.resources or spec.managed.pod {context}"
+                "no node takes its Pods: {why}; add capacity or the missing volume claim, or change {field}.resources or \
+                 spec.managed.pod of the OperatorContext"
             ),
         ),
         (None, _) => return None,
@@ -127,9 +139,13 @@ fn explain_pods(Workload { name, field, fault }: &Workload, status: &Value) -> O
 }
 
 fn explain_wait(workload: &Workload, status: &Value) -> Option<Cause> {
+    // Only the operator makes a Pod of Tyk ready. It never connects to Redis.
+    let advice = match workload.program {
+        PlaneProgram::Tyk => ", and check that the operator can reach them",
+        PlaneProgram::Redis => ". Until then, Tyk refuses requests that need a key",
+    };
     let message = format!(
-        "Deployment {} has no ready Pod yet; if this lasts, read the events of its Pods, and check that the operator can \
-         reach them",
+        "Deployment {} has no ready Pod yet; if this lasts, read the events of its Pods{advice}",
         workload.name
     );
     (!has_ready_pod(status)).then_some(("Starting", message))

@@ -1,49 +1,41 @@
-//! Replaces Tyk's Pods after the generated Redis has lost its data. A running Tyk hides lost certificates behind its cache
-//! and fails handshakes when that expires, while a new Pod shows the loss and gets them uploaded at once. Pure.
+//! Notices that the generated Redis has lost its data, by the run that Tyk's Deployment records. Pure.
 
 use reconcile_kit::{Child, Desired};
-use serde_json::Value;
 
-/// On Tyk's Deployment, the first run of Redis. On its Pods, the latest run if that is another one.
+/// On Tyk's Deployment, the last run of Redis that was ready.
 const ANNOTATION: &str = "routewright.dev/redis-run";
-const POD_ANNOTATIONS: &str = "/spec/template/metadata/annotations";
+/// Earlier versions kept the first run in the annotation, and a later one here.
+const EARLIER_POINTER: &str = "/template/metadata/annotations/routewright.dev~1redis-run";
 
-/// The runs of the Redis container that Tyk's Deployment records.
+/// The run of a Redis with a volume, whose data outlives each container.
+pub(super) const PERSISTENT_RUN: &str = "volume";
+
+/// The runs of Redis. A run is one life of its data.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct RedisRuns {
-    first: Option<String>,
-    later: Option<String>,
+    recorded: Option<String>,
+    ready: Option<String>,
 }
 
 impl RedisRuns {
-    /// Adds the run that is `ready` now to those of the `live` Deployment.
-    pub(super) fn update(live: Option<&Child>, ready: Option<String>) -> Self {
-        let first = live
-            .and_then(|live| live.annotations.get(ANNOTATION))
-            .map(str::to_owned);
-        let first = first.or_else(|| ready.clone());
-        let recorded = || {
-            Some(
-                live?
-                    .rest()
-                    .pointer(POD_ANNOTATIONS)?
-                    .get(ANNOTATION)?
-                    .as_str()?
-                    .to_owned(),
-            )
-        };
-        let later = ready.filter(|run| Some(run) != first.as_ref()).or_else(recorded);
-        Self { first, later }
+    /// Compares the run that is `ready` now with the one that Tyk's `live` Deployment records.
+    pub(super) fn compare(live: Option<&Child>, ready: Option<String>) -> Self {
+        let recorded = live.and_then(|live| {
+            let spec = live.part("spec");
+            let later = spec.pointer(EARLIER_POINTER).and_then(|run| run.as_str());
+            later.or(live.annotations.get(ANNOTATION)).map(str::to_owned)
+        });
+        Self { recorded, ready }
     }
 
-    /// Writes the runs into Tyk's Deployment.
+    pub(super) fn has_lost_data(&self) -> bool {
+        self.recorded.is_some() && self.ready.is_some() && self.recorded != self.ready
+    }
+
+    /// Writes the last run into Tyk's Deployment. No Pod is replaced by that.
     pub(super) fn record(&self, mut deployment: Desired) -> Desired {
-        let name = || ANNOTATION.to_owned();
-        deployment
-            .annotations
-            .extend(self.first.clone().map(|run| (name(), run)));
-        if let Some(Value::Object(annotations)) = deployment.body.pointer_mut(POD_ANNOTATIONS) {
-            annotations.extend(self.later.clone().map(|run| (name(), run.into())));
+        if let Some(run) = self.ready.as_ref().or(self.recorded.as_ref()) {
+            deployment.annotations.insert(ANNOTATION.to_owned(), run.clone());
         }
         deployment
     }

@@ -201,17 +201,22 @@ impl Site {
         Ok(())
     }
 
-    /// A new Pod of Tyk Gateway serves HTTPS only if the certificate is in the new Redis.
+    /// The loss raises a Warning, and Tyk's Pods stay.
     async fn replace_redis(&self) -> Result<()> {
         let before = self.list_pods()?;
         let deleted = self.kubectl("delete pods -l routewright.dev/data-plane=public-tyk-redis -o name")?;
         assert_ne!(deleted.trim(), "");
-        wait::eventually("a new Pod of Tyk", SOON, || async {
-            let pods = self.list_pods().map_err(|e| e.to_string())?;
-            (pods != before).then_some(()).ok_or(format!("{pods:?}"))
+        wait::eventually("the Warning about lost keys", SOON, || async {
+            let events = self
+                .kubectl("get events --field-selector reason=RedisDataLost,type=Warning -o name")
+                .map_err(|e| e.to_string())?;
+            (!events.trim().is_empty())
+                .then_some(())
+                .ok_or("no event".to_owned())
         })
         .await?;
-        self.cluster.rollout(self.stage.ns(), "deploy/public-tyk").await
+        assert_eq!(self.list_pods()?, before);
+        Ok(())
     }
 
     async fn set_image(&mut self, image: &str) -> Result<()> {

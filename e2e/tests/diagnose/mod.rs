@@ -197,6 +197,8 @@ async fn show_good_cluster(admin: &User, tenant: &User, garage: &Garage, ns: &st
                 &format!("✓ GET http://docs.{DOMAIN}/ at "),
                 ": 200",
                 "serves 1 of 1 recorded API",
+                "✓ Tyk of Gateway",
+                "✓ Leader: routewright-",
                 "Every link holds",
             ],
         )
@@ -422,6 +424,13 @@ async fn show_broken_operator(admin: &User, operator: &Operator, ns: &str) -> Re
         "deployment/routewright",
         "--replicas=0",
     ])?;
+    admin
+        .sees(
+            &format!("why gateway/public -n {ns}"),
+            0,
+            &["! Deployment", "ScaledToZero"],
+        )
+        .await?;
     apply(
         cluster,
         [Site {

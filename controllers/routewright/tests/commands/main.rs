@@ -13,8 +13,6 @@ mod places;
 mod process;
 #[path = "../support/mod.rs"]
 mod support;
-#[path = "../support/tls.rs"]
-mod tls;
 #[path = "../support/tyk_gateway.rs"]
 mod tyk_gateway;
 #[path = "../support/tyk_objects.rs"]

@@ -5,7 +5,7 @@ use routewright_tyk::objects::Key;
 use serde_json::Value;
 
 use super::link::Link;
-use crate::cli::snapshot::{Fields, Gap, Query, Snapshot, kinds};
+use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
 
 /// The Lease of an operator that runs without `--instance`.
 const LEASE: &str = "metadata.name=routewright-leader";
@@ -13,15 +13,21 @@ const LEASE: &str = "metadata.name=routewright-leader";
 const MAX_AGE: SignedDuration = SignedDuration::from_secs(60);
 const MAX_LEASES: u32 = 20;
 
+/// Whether the holder of a Lease has stopped renewing it. A Lease keeps the name of a holder that hangs or has died.
+pub(super) fn is_lease_stale(snapshot: &Snapshot, lease: &Value) -> bool {
+    let renewed = lease.text("spec.renewTime").parse::<Timestamp>().ok();
+    let times = snapshot.read_time().zip(renewed);
+    times.is_some_and(|(now, renewed)| now.duration_since(renewed) >= MAX_AGE)
+}
+
 /// Tells an operator that runs as a plain process from a missing one. Only a Lease can: statuses outlast their writer.
 pub fn report_no_deployment(snapshot: &Snapshot) -> Link {
     let leases = snapshot.select(kinds::LEASE, "", ("", LEASE), Some(MAX_LEASES));
-    let read_time = |time: &Value| time.as_str()?.parse::<Timestamp>().ok();
-    let now = snapshot.ask(Query::Time).ok().and_then(read_time);
-    let is_held = |lease: &&Value| {
-        let times = now.zip(read_time(lease.at("spec.renewTime")));
-        !lease.text("spec.holderIdentity").is_empty()
-            && times.is_some_and(|(now, renewed)| now.duration_since(renewed).abs() < MAX_AGE)
+    let is_held =
+        |lease: &&Value| !lease.text("spec.holderIdentity").is_empty() && !is_lease_stale(snapshot, lease);
+    let leader = match &leases {
+        Err(gap @ (Gap::Forbidden(_) | Gap::Failed(_))) => format!("the Lease is not checked: {gap}"),
+        _ => "no leader".to_owned(),
     };
     let leases = leases.unwrap_or_default();
     match (leases.iter().find(is_held), leases.first()) {
@@ -43,7 +49,7 @@ pub fn report_no_deployment(snapshot: &Snapshot) -> Link {
         (None, None) => Link::broken(
             "Operator",
             "NotInstalled",
-            "no Deployment of Routewright was found, and no leader",
+            format!("no Deployment of Routewright was found, and {leader}"),
         )
         .with_remedy("Check the cluster and install Routewright, or choose another --context.")
         .with_command("routewright check --pre".to_owned()),

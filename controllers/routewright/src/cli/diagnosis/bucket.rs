@@ -13,10 +13,9 @@ use super::{
     operator::Needed,
     remedies::explain_pause,
     route::walk_route,
+    visit::Content,
 };
 use crate::cli::snapshot::{Fields, Snapshot, kinds};
-
-const IF_NOT_FOUND: &str = "Upload the index document, usually index.html. If it exists, compare spec.webApi.rootDomain with root_domain in Garage's configuration.";
 
 pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
     let (subject, namespace) = (bucket.title(), bucket.text("metadata.namespace"));
@@ -35,7 +34,7 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         ),
     }
     follow_cluster(chain, bucket);
-    chain.explain_waiting(Needed::Buckets(namespace));
+    chain.add_operator(Needed::Buckets(namespace));
     let subject = format!("Website of {}", bucket.key());
     if bucket.annotation(RECONCILE_ANNOTATION) == RECONCILE_PAUSED {
         if own.iter().any(|c| c.text("reason") == "Paused") {
@@ -58,7 +57,7 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         ),
         (false, _) => add_conditions(chain, &subject, bucket, &exposed),
     }
-    chain.explain_waiting(Needed::Exposure(namespace));
+    chain.add_operator(Needed::Exposure(namespace));
     let has_child = find_condition(&exposed, CONDITION)
         .is_some_and(|c| matches!(c.text("reason"), "Exposed" | "NotReady"));
     if has_child {
@@ -128,7 +127,7 @@ pub(super) fn walk_cluster(chain: &mut Chain<'_>, cluster: &Value) {
         }
     }
     if is_handle {
-        chain.explain_waiting(Needed::Clusters(cluster.text("metadata.namespace")));
+        chain.add_operator(Needed::Clusters(cluster.text("metadata.namespace")));
     }
 }
 
@@ -156,8 +155,8 @@ fn follow_child<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         &key,
         "Check that Routewright runs: it creates this object again within seconds.",
     ) {
-        Some(child) if kind == kinds::INGRESS => walk_ingress(chain, child, Some(bucket), IF_NOT_FOUND),
-        Some(child) => walk_route(chain, child, IF_NOT_FOUND),
+        Some(child) if kind == kinds::INGRESS => walk_ingress(chain, child, Some(bucket)),
+        Some(child) => walk_route(chain, child, Content::Website),
         None => {}
     }
 }

@@ -6,13 +6,15 @@ use serde_json::Value;
 use super::{
     conditions::{NO_STATUS, OUTDATED, explain_conditions, is_unreported},
     link::{Health, Link},
-    operator::{Needed, explain_silence},
+    operator::{Needed, check_upkeep, explain_silence},
     remedies::{EVENT, add_step, has_step},
     request::Request,
 };
 use crate::cli::snapshot::{Fields, Gap, ObjectKind, Snapshot, is_object_name, kinds};
 
 const MAX_EVENTS: u32 = 50;
+/// The reason of a data plane without a ready Pod.
+pub(super) const TYK_NOT_READY: &str = "TykNotReady";
 
 /// The links so far.
 pub(super) struct Chain<'a> {
@@ -20,6 +22,8 @@ pub(super) struct Chain<'a> {
     pub(super) links: Vec<Link>,
     /// The request that the user asks about. Without one, the probe sends a request that the object matches.
     pub(super) request: Option<Request>,
+    /// The findings about an operator that no link waits for. They come last, so that they hide no other next step.
+    upkeep: Vec<Link>,
     allows_probes: bool,
 }
 
@@ -29,6 +33,7 @@ impl<'a> Chain<'a> {
             snapshot,
             links: Vec::new(),
             request: None,
+            upkeep: Vec::new(),
             allows_probes,
         }
     }
@@ -94,15 +99,40 @@ impl<'a> Chain<'a> {
         self.push(link.with_remedy(remedy).into_symptom());
     }
 
-    /// Looks at the operator if a link so far waits for a controller.
-    pub(super) fn explain_waiting(&mut self, needed: Needed<'_>) {
-        if self
-            .links
-            .iter()
-            .any(|link| [NO_STATUS, OUTDATED, "Deleting"].contains(&link.reason.as_str()))
-        {
-            self.extend(explain_silence(self.snapshot, needed));
+    /// Looks at the operator. Its faults are broken links if a link so far waits for it, and otherwise warnings.
+    pub(super) fn add_operator(&mut self, needed: Needed<'_>) {
+        let waits =
+            |link: &Link| [NO_STATUS, OUTDATED, "Deleting", TYK_NOT_READY].contains(&link.reason.as_str());
+        match self.links.iter().any(waits) {
+            true => self.extend(explain_silence(self.snapshot, needed)),
+            false => self.upkeep.extend(check_upkeep(self.snapshot, needed)),
         }
+    }
+
+    /// Returns all links.
+    pub(super) fn finish(mut self) -> Vec<Link> {
+        for link in self.upkeep {
+            if self.links.iter().all(|known| known.subject != link.subject) {
+                self.links.push(link);
+            }
+        }
+        let absences = ["NotInstalled", "ScaledToZero", "NoLeader", "LeaseExpired"];
+        let is_absence = |link: &Link| {
+            absences.contains(&link.reason.as_str())
+                || (link.subject == "Operator" && link.reason == "NotRunning")
+        };
+        if self.links.iter().any(is_absence) {
+            // This condition names Pods, which come and go without a change of the spec.
+            let names_pods =
+                |link: &&mut Link| link.state == Health::Ok && link.message.contains("/ReplicasInSync");
+            for link in self.links.iter_mut().filter(names_pods) {
+                *link = Link::unknown(
+                    &link.subject,
+                    format!("no operator updates this status. It was: {}", link.message),
+                );
+            }
+        }
+        self.links
     }
 
     /// Adds a link if the object waits for its finalizers.

@@ -1,4 +1,4 @@
-//! Walks from a Gateway to Tyk: Gateway, listeners, GatewayClass, OperatorContext. Knows routes only by their parentRef.
+//! Walks from a Gateway to Tyk: Gateway, listeners, GatewayClass, OperatorContext, Pods. Knows routes only by their parentRef.
 
 use routewright_tyk::objects::{Key, TYK_GROUP};
 use serde_json::Value;
@@ -6,6 +6,8 @@ use serde_json::Value;
 use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, is_unreported},
+    data_plane::add_data_plane,
+    entrance::{Entrance, read_address},
     link::{Health, Link},
     operator::Needed,
     remedies::LISTENER,
@@ -19,17 +21,6 @@ pub(super) struct Attachment<'a> {
     pub(super) reference: &'a Value,
     /// The message of the route's condition Accepted, which names the listeners that serve nothing.
     pub(super) message: &'a str,
-}
-
-/// The place where a parent takes requests.
-#[derive(Default)]
-pub(super) struct Entrance<'a> {
-    /// The first address of the Gateway; may be empty.
-    pub(super) address: &'a str,
-    /// The specs of the selected listeners that work.
-    pub(super) listeners: Vec<&'a Value>,
-    /// The GatewayClass, if the user may see it.
-    pub(super) class: Option<&'a Value>,
 }
 
 /// Returns the OperatorContext that a GatewayClass names.
@@ -58,8 +49,10 @@ pub(super) fn walk_gateway<'a>(
     add_gateway_status(chain, gateway, attachment.is_some());
     let listeners = add_listeners(chain, gateway, attachment);
     Entrance {
+        owner: gateway,
+        gateway,
         listeners,
-        ..follow_class(chain, gateway)
+        class: follow_class(chain, gateway),
     }
 }
 
@@ -76,12 +69,19 @@ pub(super) fn walk_listener_set<'a>(
         &key,
         "Correct spec.parentRef of the ListenerSet, or create the Gateway.",
     ) else {
-        return Entrance::default();
+        return Entrance {
+            owner: set,
+            gateway: Default::default(),
+            listeners,
+            class: None,
+        };
     };
     add_gateway_status(chain, gateway, true);
     Entrance {
+        owner: set,
+        gateway,
         listeners,
-        ..follow_class(chain, gateway)
+        class: follow_class(chain, gateway),
     }
 }
 
@@ -103,10 +103,6 @@ fn add_gateway_status(chain: &mut Chain<'_>, gateway: &Value, is_parent: bool) {
 pub(super) fn selects_listener(reference: &Value, listener: &Value) -> bool {
     let matches = |field, wanted: &Value| wanted.is_null() || wanted == listener.at(field);
     matches("name", reference.at("sectionName")) && matches("port", reference.at("port"))
-}
-
-pub(super) fn read_scheme(listener: &Value) -> String {
-    listener.text("protocol").to_lowercase()
 }
 
 /// Adds the listeners that a route selects, or all. Returns the specs of those that work.
@@ -167,7 +163,8 @@ fn add_listeners<'a>(
     working
 }
 
-fn follow_class<'a>(chain: &mut Chain<'a>, gateway: &'a Value) -> Entrance<'a> {
+/// Adds the class, the data plane and the address of a Gateway. Returns the class.
+fn follow_class<'a>(chain: &mut Chain<'a>, gateway: &'a Value) -> Option<&'a Value> {
     let key = Key::cluster(gateway.text("spec.gatewayClassName"));
     let class = chain.find(
         kinds::GATEWAY_CLASS,
@@ -177,18 +174,18 @@ fn follow_class<'a>(chain: &mut Chain<'a>, gateway: &'a Value) -> Entrance<'a> {
     if let Some(class) = class {
         walk_class(chain, class);
     }
-    let address = gateway
-        .items("status.addresses")
-        .first()
-        .map_or("", |address| address.text("value"));
+    if class.is_none_or(is_tyk_class) {
+        add_data_plane(chain, gateway, class.and_then(find_class_context).as_ref());
+    }
+    // A Pod that is not ready may wait for the operator.
+    if let Some(class) = class.filter(|class| is_tyk_class(class)) {
+        chain.add_operator(Needed::Tyk(class.text("spec.controllerName")));
+    }
+    let address = read_address(gateway);
     if !address.is_empty() {
         chain.push(Link::ok(format!("Address of {}", gateway.title()), address));
     }
-    Entrance {
-        address,
-        listeners: Vec::new(),
-        class,
-    }
+    class
 }
 
 pub(super) fn walk_class(chain: &mut Chain<'_>, class: &Value) {
@@ -216,7 +213,7 @@ pub(super) fn walk_class(chain: &mut Chain<'_>, class: &Value) {
         }
     }
     if is_tyk_class(class) {
-        chain.explain_waiting(Needed::Tyk(controller));
+        chain.add_operator(Needed::Tyk(controller));
     }
 }
 

@@ -1,25 +1,21 @@
 //! Walks from an Ingress to its traffic: class, address, backend, a request.
 
 use routewright_garage::exposure::class::CLASS_ANNOTATION;
-use routewright_tyk::objects::Key;
+use routewright_tyk::{model::intersect_hosts, objects::Key};
 use serde_json::Value;
 
 use super::{
     chain::Chain,
     link::Link,
     remedies::build_kubectl,
-    request::{Request, build_url},
-    traffic::{add_backend, add_probe},
+    request::Request,
+    traffic::add_backend,
+    visit::{Content, Visit, add_visits},
 };
 use crate::cli::snapshot::{Fields, kinds};
 
 /// Walks an Ingress. The remedies name the `bucket` that it was generated for, if any.
-pub(super) fn walk_ingress(
-    chain: &mut Chain<'_>,
-    ingress: &Value,
-    bucket: Option<&Value>,
-    if_not_found: &str,
-) {
+pub(super) fn walk_ingress(chain: &mut Chain<'_>, ingress: &Value, bucket: Option<&Value>) {
     let entry = ingress
         .items("status.loadBalancer.ingress")
         .first()
@@ -42,41 +38,99 @@ pub(super) fn walk_ingress(
         }
     });
     let request = chain.request.clone();
-    let Some((rule, path)) = choose_path(ingress, request.as_ref()) else {
-        return;
-    };
-    if !path.at("backend.service").is_null() {
-        let service = path
-            .at("backend.service")
-            .target(ingress.text("metadata.namespace"));
-        let remedy = match bucket {
-            Some(_) => "Point spec.websiteExposure.backendRef at the Service of Garage's web port.",
-            None => "Create the Service, or correct its name in the Ingress.",
+    let mut visits = Vec::new();
+    for rule in choose_rules(ingress, request.as_ref()) {
+        let path = match &request {
+            Some(request) => find_longest_path(rule, request),
+            None => rule.items("http.paths").first(),
         };
-        add_backend(chain, &service, Some(remedy));
+        let path = path.unwrap_or_default();
+        add_service(chain, ingress, path.at("backend.service"), bucket);
+        let hostname = request.as_ref().map_or(rule.text("host"), |one| &one.host);
+        let tls = list_tls_entries(ingress, hostname);
+        let own_scheme = if tls.is_empty() { "http" } else { "https" };
+        let scheme = request
+            .as_ref()
+            .and_then(|one| one.scheme.as_deref())
+            .unwrap_or(own_scheme);
+        let secrets = tls
+            .iter()
+            .map(|one| one.text("secretName"))
+            .filter(|name| !name.is_empty() && scheme == "https");
+        visits.push(Visit {
+            address,
+            scheme: scheme.to_owned(),
+            hostname: hostname.to_owned(),
+            port: request
+                .as_ref()
+                .and_then(|one| one.port)
+                .unwrap_or(choose_port(entry, scheme)),
+            target: Some(
+                request
+                    .as_ref()
+                    .map_or(path.text_or("path", "/"), |one| &one.target)
+                    .to_owned(),
+            ),
+            secrets: secrets
+                .map(|name| Key::new(ingress.text("metadata.namespace"), name))
+                .collect(),
+            demands_certificate: false,
+        });
     }
-    if address.is_empty() {
+    if !address.is_empty() {
+        add_visits(
+            chain,
+            &visits,
+            bucket.map_or(Content::Application, |_| Content::Website),
+        );
+    }
+}
+
+/// Returns the entries of `spec.tls` that cover a hostname.
+fn list_tls_entries<'a>(ingress: &'a Value, hostname: &str) -> Vec<&'a Value> {
+    let covers = |host: &Value| {
+        host.as_str()
+            .is_some_and(|host| intersect_hosts(host, hostname).is_some())
+    };
+    let entries = ingress.items("spec.tls").iter();
+    entries
+        .filter(|entry| {
+            hostname.is_empty() || entry.items("hosts").is_empty() || entry.items("hosts").iter().any(covers)
+        })
+        .collect()
+}
+
+/// Adds the Service of a backend. No condition of an Ingress reports a port that the Service lacks.
+fn add_service(chain: &mut Chain<'_>, ingress: &Value, backend: &Value, bucket: Option<&Value>) {
+    if backend.is_null() {
         return;
     }
-    let own_scheme = if ingress.items("spec.tls").is_empty() {
-        "http"
-    } else {
-        "https"
+    let key = backend.target(ingress.text("metadata.namespace"));
+    let remedy = match bucket {
+        Some(_) => "Point spec.websiteExposure.backendRef at the Service of Garage's web port.",
+        None => "Create the Service, or correct its name and port in the Ingress.",
     };
-    let scheme = request
-        .as_ref()
-        .and_then(|one| one.scheme.as_deref())
-        .unwrap_or(own_scheme);
-    let url = match &request {
-        Some(request) => request.build_url(scheme, request.port.unwrap_or(choose_port(entry, scheme))),
-        None => build_url(
-            scheme,
-            rule.text_or("host", address),
-            choose_port(entry, scheme),
-            path.text_or("path", "/"),
-        ),
+    let (field, wanted) = match backend.at("port.number") {
+        Value::Null => ("name", backend.at("port.name")),
+        number => ("port", number),
     };
-    add_probe(chain, &url, address, if_not_found);
+    if let Ok(service) = chain.snapshot.get(kinds::SERVICE, &key)
+        && service.text("spec.type") != "ExternalName"
+        && service
+            .items("spec.ports")
+            .iter()
+            .all(|port| port.at(field) != wanted)
+    {
+        let ports: Vec<_> = service
+            .items("spec.ports")
+            .iter()
+            .map(|port| port.at(field).to_string())
+            .collect();
+        let message = format!("the Service has no port {wanted}; it has: {}", ports.join(", "));
+        let link = Link::broken(service.title(), "PortNotFound", message).with_remedy(remedy);
+        return chain.push(link.with_command(build_kubectl("edit", bucket.unwrap_or(ingress))));
+    }
+    add_backend(chain, &key, Some(remedy));
 }
 
 fn add_class(chain: &mut Chain<'_>, ingress: &Value, bucket: Option<&Value>) {
@@ -105,17 +159,13 @@ fn add_class(chain: &mut Chain<'_>, ingress: &Value, bucket: Option<&Value>) {
     }
 }
 
-/// Returns the rule and its longest path for a request, or else the first of each. The path may be null.
-fn choose_path<'a>(ingress: &'a Value, request: Option<&Request>) -> Option<(&'a Value, &'a Value)> {
-    let rules = ingress.items("spec.rules");
-    let Some(request) = request else {
-        let rule = rules.first()?;
-        return Some((rule, rule.items("http.paths").first().unwrap_or_default()));
-    };
-    let rule = rules
-        .iter()
-        .max_by_key(|rule| request.rank_host(rule.text("host")))?;
-    Some((rule, find_longest_path(rule, request).unwrap_or_default()))
+/// Returns the rule for a request, or else all rules.
+fn choose_rules<'a>(ingress: &'a Value, request: Option<&Request>) -> Vec<&'a Value> {
+    let rules = ingress.items("spec.rules").iter();
+    match request {
+        Some(request) => Vec::from_iter(rules.max_by_key(|rule| request.rank_host(rule.text("host")))),
+        None => rules.collect(),
+    }
 }
 
 /// Returns the longest path of a rule that the request lies under.

@@ -58,6 +58,9 @@ pub struct Link {
     /// The action to take.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remedy: Option<Remedy>,
+    /// Whether the finding is about a request that this command sent, and that failed.
+    #[serde(rename = "requestFailed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_failed_request: bool,
     /// Whether a later link usually holds the cause of this one.
     #[serde(skip)]
     pub is_symptom: bool,
@@ -74,6 +77,7 @@ impl Link {
             reason: flatten(reason.to_owned()),
             message: flatten(message.to_string()),
             remedy: None,
+            is_failed_request: false,
             is_symptom: false,
         }
     }
@@ -121,6 +125,13 @@ impl Link {
     #[must_use]
     pub fn into_symptom(mut self) -> Self {
         self.is_symptom = true;
+        self
+    }
+
+    /// Marks the finding as the outcome of a failed request.
+    #[must_use]
+    pub fn into_failed_request(mut self) -> Self {
+        self.is_failed_request = true;
         self
     }
 

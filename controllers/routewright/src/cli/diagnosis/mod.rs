@@ -1,12 +1,16 @@
 //! Explains why an object does or does not serve traffic. Pure: every function reads a snapshot.
 //!
 //! The operator's conditions are the source of every cause that they cover; nothing here derives such a cause again. The
-//! chains add only what a condition cannot say: an object without status, a backend without Pods, a URL that fails.
+//! chains add only what a condition cannot say: a stopped operator, a Service without Pods, a wrong certificate, a URL
+//! that fails.
 
 pub mod absence;
 mod bucket;
+mod certificate;
 mod chain;
 pub mod conditions;
+mod data_plane;
+mod entrance;
 pub mod extensions;
 mod gateway;
 mod ingress;
@@ -20,6 +24,7 @@ mod rules;
 mod traffic;
 mod url;
 mod verdict;
+mod visit;
 
 pub use gateway::{find_class_context, is_managed, is_tyk_class};
 pub use request::Request;

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    absence::report_no_deployment,
+    absence::{is_lease_stale, report_no_deployment},
     link::{Health, Link},
 };
 use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
@@ -58,6 +58,16 @@ pub(super) fn select_installations<'a>(
 ) -> Result<Vec<Installation<'a>>, Gap> {
     let deployments = snapshot.select(kinds::DEPLOYMENT, "", (labels, ""), Some(MAX_DEPLOYMENTS))?;
     Ok(deployments.iter().filter_map(Installation::of).collect())
+}
+
+/// Lists the controllerNames of the installations for Tyk, or else the default name.
+pub(super) fn list_controller_names(snapshot: &Snapshot) -> Vec<&str> {
+    let mut found = find_installations(snapshot).unwrap_or_default();
+    found.retain(|one| one.is_enabled("ENABLE_TYK"));
+    match found.is_empty() {
+        true => vec![CONTROLLER_NAME],
+        false => found.iter().map(Installation::controller_name).collect(),
+    }
 }
 
 /// Returns the label selector that a map of labels stands for.
@@ -184,16 +194,20 @@ impl<'a> Installation<'a> {
         Ok(pods.iter().filter(is_replica).collect())
     }
 
+    /// Returns `None` for an installation without leader election.
+    fn find_lease(&self, snapshot: &'a Snapshot) -> Option<Result<&'a Value, Gap>> {
+        let name = format!("{}-leader", self.setting("INSTANCE").unwrap_or("routewright"));
+        let elects = self.setting("LEADER_ELECT").is_none_or(is_true);
+        elects.then(|| snapshot.get(kinds::LEASE, &Key::new(self.namespace(), name)))
+    }
+
     /// Returns the Pod that holds the Lease, or the only Pod of an installation without leader election.
     pub fn find_leader(&self, snapshot: &'a Snapshot) -> Result<Option<&'a Value>, Gap> {
         let pods = self.find_pods(snapshot);
-        if !self.setting("LEADER_ELECT").is_none_or(is_true) {
-            return Ok(pods?.first().copied());
-        }
-        let name = format!("{}-leader", self.setting("INSTANCE").unwrap_or("routewright"));
-        let holder = match snapshot.get(kinds::LEASE, &Key::new(self.namespace(), name)) {
-            Err(Gap::NotFound) => "",
-            lease => lease?.text("spec.holderIdentity"),
+        let holder = match self.find_lease(snapshot) {
+            None => return Ok(pods?.first().copied()),
+            Some(Err(Gap::NotFound)) => "",
+            Some(lease) => lease?.text("spec.holderIdentity"),
         };
         // The identity is the Pod's name and a random suffix.
         let name = holder.rsplit_once('-').map_or("", |(pod, _)| pod);
@@ -253,27 +267,45 @@ impl<'a> Installation<'a> {
 
     /// Judges the replicas, the leader, the controllers and the watches.
     pub fn judge(&self, snapshot: &'a Snapshot) -> Vec<Link> {
+        self.judge_to(snapshot, Depth::Process)
+    }
+
+    fn judge_to(&self, snapshot: &'a Snapshot, depth: Depth) -> Vec<Link> {
         let mut links = vec![self.judge_replicas(snapshot)];
         if *self.deployment.at("spec.replicas") == 0 {
             return links;
         }
-        let key = self.deployment.key();
-        let (namespace, name) = (&key.namespace, &key.name);
-        let logs = format!("kubectl -n {namespace} logs deployment/{name}");
-        links.push(match self.find_leader(snapshot) {
-            Ok(Some(pod)) => Link::ok("Leader", pod.text("metadata.name")),
-            Ok(None) => Link::broken("Leader", "NoLeader", "no Pod holds the Lease")
-                .with_remedy(
-                    "Wait a few seconds for the election. If no leader appears, read the operator's log.",
-                )
-                .with_command(logs),
-            Err(gap) => Link::unknown("Leader", gap),
-        });
-        match self.read_process(snapshot) {
-            Ok(process) => links.extend(process.iter().flat_map(judge_process)),
-            Err(gap) => links.push(Link::unknown("Controllers and watches", gap)),
+        links.push(self.judge_leader(snapshot));
+        if depth == Depth::Process {
+            match self.read_process(snapshot) {
+                Ok(process) => links.extend(process.iter().flat_map(judge_process)),
+                Err(gap) => links.push(Link::unknown("Controllers and watches", gap)),
+            }
         }
         links
+    }
+
+    fn judge_leader(&self, snapshot: &'a Snapshot) -> Link {
+        let lease = self.find_lease(snapshot).and_then(Result::ok);
+        let stale = lease.filter(|lease| is_lease_stale(snapshot, lease));
+        let link = match (self.find_leader(snapshot), stale) {
+            (Ok(None), _) => Link::broken("Leader", "NoLeader", "no Pod holds the Lease").with_remedy(
+                "Wait a few seconds for the election. If no leader appears, read the operator's log.",
+            ),
+            (_, Some(lease)) => {
+                let message = format!(
+                    "the {} was last renewed at {}",
+                    lease.title(),
+                    lease.text("spec.renewTime")
+                );
+                Link::broken("Leader", "LeaseExpired", message)
+                    .with_remedy("Check this machine's clock. If it is right, read the operator's log, and restart the operator.")
+            }
+            (Ok(Some(pod)), None) => Link::ok("Leader", pod.text("metadata.name")),
+            (Err(gap), None) => Link::unknown("Leader", gap),
+        };
+        let name = self.deployment.text("metadata.name");
+        link.with_command(format!("kubectl -n {} logs deployment/{name}", self.namespace()))
     }
 
     fn judge_replicas(&self, snapshot: &'a Snapshot) -> Link {
@@ -378,8 +410,35 @@ pub(super) enum Needed<'a> {
     Exposure(&'a str),
 }
 
-/// Explains why an object has no current status.
+/// How closely to look at an installation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Depth {
+    /// The replicas and the Lease.
+    Lease,
+    /// Also the controllers and watches, which needs the API server's proxy to the Pod.
+    Process,
+}
+
+/// Explains why an object waits for the operator.
 pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
+    judge_needed(snapshot, needed, Depth::Process)
+}
+
+/// Checks that an operator keeps an object's status current. Traffic flows without one, so no finding is broken.
+pub(super) fn check_upkeep(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
+    let mut links = judge_needed(snapshot, needed, Depth::Lease);
+    // Another operator can have written the status of a Garage object.
+    if !matches!(needed, Needed::Tyk(_)) {
+        links.retain(|link| !matches!(link.reason.as_str(), "FeatureDisabled" | "NamespaceNotWatched"));
+    }
+    for link in links.iter_mut().filter(|link| link.state == Health::Broken) {
+        link.state = Health::Warning;
+        link.message += "; the statuses above can be out of date";
+    }
+    links
+}
+
+fn judge_needed(snapshot: &Snapshot, needed: Needed<'_>, depth: Depth) -> Vec<Link> {
     let mut found = match find_installations(snapshot) {
         Ok(found) if found.is_empty() => return vec![report_no_deployment(snapshot)],
         Ok(found) => found,
@@ -417,11 +476,16 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
             "Upgrade the Helm release with --set {value}=true.{other}"
         ))];
     }
-    judge_responsible(snapshot, &found, needed)
+    judge_responsible(snapshot, &found, needed, depth)
 }
 
 /// Judges the one installation that is responsible, among those that have the feature.
-fn judge_responsible(snapshot: &Snapshot, found: &[Installation<'_>], needed: Needed<'_>) -> Vec<Link> {
+fn judge_responsible(
+    snapshot: &Snapshot,
+    found: &[Installation<'_>],
+    needed: Needed<'_>,
+    depth: Depth,
+) -> Vec<Link> {
     let is_responsible = |one: &&Installation<'_>| match needed {
         Needed::Tyk(name) => one.controller_name() == name,
         Needed::Buckets(namespace)
@@ -431,7 +495,7 @@ fn judge_responsible(snapshot: &Snapshot, found: &[Installation<'_>], needed: Ne
     };
     let responsible: Vec<&Installation<'_>> = found.iter().filter(is_responsible).collect();
     match (responsible.as_slice(), needed) {
-        ([one], _) => one.judge(snapshot),
+        ([one], _) => one.judge_to(snapshot, depth),
         // Anybody who may create a Deployment can give it the operator's labels.
         ([_, _, ..], _) => {
             let names: Vec<String> = responsible
@@ -486,7 +550,7 @@ mod tests {
         json!({"metadata": {"namespace": namespace, "name": "rw"}, "spec": {"template": {"spec": {"containers": [{"name": CONTAINER}]}}}})
     });
         let found: Vec<_> = deployments.iter().filter_map(Installation::of).collect();
-        let links = judge_responsible(&Snapshot::default(), &found, Needed::Keys("shop"));
+        let links = judge_responsible(&Snapshot::default(), &found, Needed::Keys("shop"), Depth::Process);
         assert_eq!(links.len(), 1);
         assert!(
             links[0].message.ends_with("routewright/rw, tenant/rw"),

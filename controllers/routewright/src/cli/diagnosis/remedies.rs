@@ -242,6 +242,7 @@ const DEFINITION_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const EVENT_STEPS: &[StepRow] = &[
+    ("CertUploadFailed", "Redis", Plain, "Start Tyk's Redis, or let Tyk reach it. Routewright retries."),
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
     ("DeletionFailed", "no answer within", Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
@@ -363,6 +364,12 @@ mod tests {
         assert_eq!(step(EVENT, "DeletionFailed", hung), HUNG_POD);
         let missing = "spec.rules[0].filters[0].requestMirror.backendRef: Service a/b does not exist";
         assert!(step("HTTPRoute", "BackendNotFound", missing).contains("mirror"));
+    }
+
+    #[test]
+    fn an_upload_that_fails_without_redis_asks_for_no_renewal() {
+        let (.., step) = find_row(EVENT, "CertUploadFailed", "403: Redis is either down").unwrap();
+        assert!(step.starts_with("Start Tyk's Redis"), "{step}");
     }
 
     #[test]

@@ -19,7 +19,7 @@ pub struct Request {
     /// The decoded parameters.
     pub(super) query: Vec<(String, String)>,
     /// The path and the query as they are sent.
-    target: String,
+    pub(super) target: String,
 }
 
 impl Request {
@@ -65,16 +65,12 @@ impl Request {
     pub(super) fn is_bare(&self) -> bool {
         self.scheme.is_none() && self.target == "/"
     }
-
-    /// Returns the URL on a listener.
-    pub(super) fn build_url(&self, scheme: &str, port: i64) -> String {
-        build_url(scheme, &self.host, port, &self.target)
-    }
 }
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let url = self.build_url(self.scheme.as_deref().unwrap_or("http"), self.port.unwrap_or(80));
+        let scheme = self.scheme.as_deref().unwrap_or("http");
+        let url = build_url(scheme, &self.host, self.port.unwrap_or(80), &self.target);
         match self.scheme {
             Some(_) => f.write_str(&url),
             None => f.write_str(url.trim_start_matches("http://")),
@@ -82,11 +78,11 @@ impl fmt::Display for Request {
     }
 }
 
-/// Builds the URL of a request. A wildcard host gets an invented first label.
+/// Builds the URL of a request.
 pub(super) fn build_url(scheme: &str, host: &str, port: i64, path: &str) -> String {
     let host = match host.contains(':') {
         true => format!("[{host}]"),
-        false => host.replacen('*', "probe", 1),
+        false => host.to_owned(),
     };
     match (scheme, port) {
         ("http", 80) | ("https", 443) => format!("{scheme}://{host}{path}"),

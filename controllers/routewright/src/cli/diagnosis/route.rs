@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::{annotation::RecordedIds, markers, model::intersect_hosts, objects::Key};
+use routewright_tyk::{annotation::RecordedIds, markers, objects::Key};
 use serde_json::Value;
 
 use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
-    gateway::{
-        Attachment, Entrance, find_class_context, is_managed, read_scheme, walk_gateway, walk_listener_set,
-    },
+    entrance::Entrance,
+    gateway::{Attachment, find_class_context, is_managed, walk_gateway, walk_listener_set},
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
-    request::{Request, build_url},
-    traffic::{add_backend, add_probe},
+    traffic::{add_backend, add_tls_policies},
+    visit::{Content, add_visits},
 };
 use crate::cli::{
     output::count_noun,
@@ -42,8 +41,7 @@ pub fn find_parent_entry<'a>(route: &'a Value, reference: &Value) -> Option<&'a 
     })
 }
 
-/// Walks a route. `if_not_found` is the remedy for a 404 at its URL.
-pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_found: &str) {
+pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, content: Content) {
     let references = route.items("spec.parentRefs");
     if references.is_empty() {
         let link = Link::broken(route.title(), "NoParent", "spec.parentRefs is empty");
@@ -56,6 +54,9 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_fou
         .iter()
         .filter_map(|reference| walk_parent(chain, route, reference))
         .collect();
+    if entrances.len() == references.len() {
+        add_unserved_hostnames(chain, route, &entrances, content);
+    }
     for class in entrances.iter().filter_map(|entrance| entrance.class) {
         add_documents(chain, route, class);
     }
@@ -72,30 +73,77 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, if_not_fou
     for key in backends.iter().take(MAX_BACKENDS) {
         add_backend(chain, key, if_missing);
     }
-    if route.text("kind") == kinds::GRPC_ROUTE.name {
-        if chain.may_probe() {
-            let link = Link::unknown(
-                format!("Call to {}", route.title()),
-                "a call needs the service's schema",
-            );
-            chain.push(link.with_remedy("Call a method through the Gateway, for example with grpcurl."));
-        }
+    add_requests(chain, route, &entrances, content);
+    let has_server_error = chain.links.iter().any(|link| link.reason == "ServerError");
+    if has_server_error || route.text("kind") == kinds::GRPC_ROUTE.name {
+        add_tls_policies(chain, backends.iter().take(MAX_BACKENDS));
+    }
+}
+
+/// Adds each hostname that no listener takes. A route is accepted as soon as one of its hostnames has a listener.
+fn add_unserved_hostnames(
+    chain: &mut Chain<'_>,
+    route: &Value,
+    entrances: &[Entrance<'_>],
+    content: Content,
+) {
+    // Without a working listener, another link has the cause.
+    if entrances.is_empty() || entrances.iter().any(|entrance| entrance.listeners.is_empty()) {
         return;
     }
-    let request = entrances.iter().find_map(|entrance| {
-        let url = match &chain.request {
-            Some(request) => place_request(request, entrance),
-            None => choose_url(route, entrance),
-        };
-        Some((url?, entrance.address))
-    });
-    if let Some((url, address)) = request {
-        add_probe(chain, &url, address, if_not_found);
-    } else if chain.may_probe() {
-        let why = "no plain GET matches the route at a known address";
-        let link = Link::unknown(format!("Request to {}", route.title()), why);
-        chain.push(link.with_remedy("Send a request that the route matches to the Gateway."));
+    let asked = chain.request.clone();
+    let scheme = asked.as_ref().and_then(|request| request.scheme.as_deref());
+    let hostnames: Vec<&str> = match &asked {
+        Some(request) => vec![&request.host],
+        None => route
+            .items("spec.hostnames")
+            .iter()
+            .filter_map(Value::as_str)
+            .collect(),
+    };
+    // Gateway API lets a route list hostnames that are meant for other Gateways.
+    let state = match (content, &asked) {
+        (Content::Application, None) => Health::Warning,
+        _ => Health::Broken,
+    };
+    for hostname in hostnames {
+        if !entrances
+            .iter()
+            .any(|entrance| entrance.covers_hostname(hostname, scheme))
+        {
+            let protocol = scheme.map(|scheme| format!(" with {scheme}")).unwrap_or_default();
+            let message = format!("no working listener of {} covers it{protocol}", route.title());
+            let link = Link::new(state, format!("Hostname {hostname}"), "NoListener", message);
+            chain.push(
+                link.with_remedy("Add a listener for this hostname to the Gateway, or remove the hostname."),
+            );
+        }
     }
+}
+
+/// Visits the route, and says so if no request can be sent.
+fn add_requests(chain: &mut Chain<'_>, route: &Value, entrances: &[Entrance<'_>], content: Content) {
+    let request = chain.request.as_ref();
+    let visits: Vec<_> = entrances
+        .iter()
+        .flat_map(|entrance| entrance.plan_route(route, request))
+        .collect();
+    add_visits(chain, &visits, content);
+    if !chain.may_probe() || visits.iter().any(|visit| visit.target.is_some()) {
+        return;
+    }
+    chain.push(match route.text("kind") == kinds::GRPC_ROUTE.name {
+        true => Link::unknown(
+            format!("Call to {}", route.title()),
+            "a call needs the service's schema",
+        )
+        .with_remedy("Call a method through the Gateway, for example with grpcurl."),
+        false => Link::unknown(
+            format!("Request to {}", route.title()),
+            "no plain GET matches the route at a known address",
+        )
+        .with_remedy("Send a request that the route matches to the Gateway."),
+    });
 }
 
 fn list_backends(route: &Value) -> impl Iterator<Item = &Value> {
@@ -217,59 +265,19 @@ fn add_documents(chain: &mut Chain<'_>, route: &Value, class: &Value) {
             }
         },
         // The operator's own attempt decides, so this machine's result is only a warning.
-        Err(Gap::Refused { reason, message }) => add_step(
-            Link::new(Health::Warning, subject, reason, message),
-            CONNECTION,
-            class,
-        ),
+        Err(Gap::Refused { reason, message }) => {
+            let link = add_step(Link::warning(subject, reason, message), CONNECTION, class);
+            match reason {
+                "InvalidParameters" => link,
+                _ => link.into_failed_request(),
+            }
+        }
+        Err(gap @ Gap::Unanswered(_)) => Link::unknown(subject, gap)
+            .with_remedy("Check that the API of Tyk answers, and that this machine reaches it. --no-probe skips the lookup.")
+            .into_failed_request(),
         Err(gap) => Link::unknown(subject, gap),
     };
     chain.push(link);
-}
-
-/// Returns the URL of the user's request, if a listener of the entrance takes it.
-fn place_request(request: &Request, entrance: &Entrance<'_>) -> Option<String> {
-    let mut listeners = entrance.listeners.iter().filter(|_| !entrance.address.is_empty());
-    let listener = listeners.find(|listener| {
-        listener.at("port").as_i64() == request.port && request.rank_host(listener.text("hostname")).is_some()
-    })?;
-    Some(request.build_url(&read_scheme(listener), request.port?))
-}
-
-/// Chooses a URL that a plain GET should match.
-fn choose_url(route: &Value, entrance: &Entrance<'_>) -> Option<String> {
-    let is_plain = |one: &&Value| {
-        one.text_or("method", "GET") == "GET"
-            && one.text("path.type") != "RegularExpression"
-            && one.items("headers").is_empty()
-            && one.items("queryParams").is_empty()
-    };
-    let path = route
-        .items("spec.rules")
-        .iter()
-        .find_map(|rule| match rule.items("matches") {
-            [] => Some("/"),
-            matches => matches
-                .iter()
-                .find(is_plain)
-                .map(|one| one.text_or("path.value", "/")),
-        })?;
-    let mut listeners = entrance.listeners.iter().filter(|_| !entrance.address.is_empty());
-    listeners.find_map(|listener| {
-        let scheme = Some(read_scheme(listener)).filter(|scheme| scheme == "http" || scheme == "https")?;
-        let own = listener.text("hostname");
-        let host = match route.items("spec.hostnames") {
-            [] => listener.text_or("hostname", entrance.address),
-            hosts => hosts
-                .iter()
-                .filter_map(Value::as_str)
-                .find_map(|host| match own {
-                    "" => Some(host),
-                    own => intersect_hosts(host, own),
-                })?,
-        };
-        Some(build_url(&scheme, host, listener.at("port").as_i64()?, path))
-    })
 }
 
 #[cfg(test)]
@@ -277,31 +285,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn the_probe_uses_a_host_of_the_listener_and_a_match_that_a_plain_get_meets() {
-        let listener = json!({"protocol": "HTTPS", "port": 8443, "hostname": "*.shop.test"});
-        let entrance = Entrance {
-            address: "10.0.0.1",
-            listeners: vec![&listener],
-            class: None,
-        };
-        let matches = json!([{"method": "POST", "path": {"value": "/pay"}}, {"path": {"value": "/list"}}]);
-        for (hostnames, url) in [
-            (
-                json!(["other.test", "a.shop.test"]),
-                Some("https://a.shop.test:8443/list"),
-            ),
-            (json!(["*.test"]), Some("https://probe.shop.test:8443/list")),
-            (json!([]), Some("https://probe.shop.test:8443/list")),
-            (json!(["other.test"]), None),
-        ] {
-            let route = json!({"spec": {"hostnames": hostnames, "rules": [{"matches": matches}]}});
-            assert_eq!(choose_url(&route, &entrance).as_deref(), url);
-        }
-        let only_post = json!({"spec": {"rules": [{"matches": [matches[0]]}]}});
-        assert_eq!(choose_url(&only_post, &entrance), None);
-    }
 
     #[test]
     fn the_newest_and_then_the_worst_entry_of_a_parent_counts() {

@@ -1,5 +1,5 @@
-//! Ranks the rules of all HTTPRoutes for one request: in Gateway API's order, or in that of a Tyk without extensions. The
-//! statuses say which routes and rules are served.
+//! Ranks the rules of all HTTPRoutes and GRPCRoutes for one request: in Gateway API's order, or in that of a Tyk without
+//! extensions. The statuses say which routes and rules are served.
 
 use std::cmp::Reverse;
 
@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use super::{
     conditions::find_condition,
-    gateway::{read_scheme, selects_listener},
+    entrance::{prefer, read_scheme},
+    gateway::selects_listener,
     request::Request,
     route::find_parent_entry,
 };
@@ -91,13 +92,6 @@ fn list_listeners<'a>(owner: &'a Value, request: &Request) -> Vec<(&'a Value, us
         listener.at("port").as_i64() == request.port
     });
     found
-}
-
-/// Keeps the items that pass a test, unless none does.
-fn prefer<T>(items: &mut Vec<T>, is_better: impl Fn(&T) -> bool) {
-    if items.iter().any(&is_better) {
-        items.retain(is_better);
-    }
 }
 
 fn list_approaches<'a>(snapshot: &'a Snapshot, route: &'a Value, request: &Request) -> Vec<Approach<'a>> {
@@ -255,8 +249,8 @@ impl<'a> Candidate<'a> {
 }
 
 impl<'a> Ranking<'a> {
-    pub(super) fn of(snapshot: &'a Snapshot, routes: &'a [Value], request: &Request) -> Self {
-        let ways = routes.iter().flat_map(|route| {
+    pub(super) fn of(snapshot: &'a Snapshot, routes: &[&'a Value], request: &Request) -> Self {
+        let ways = routes.iter().flat_map(|&route| {
             let approaches = list_approaches(snapshot, route, request);
             approaches.into_iter().map(move |approach| (route, approach))
         });

@@ -1,17 +1,20 @@
-//! The last links of a chain: the Pods behind a Service, and the answer to a request. Reads no condition.
+//! The links of a backend: the Pods behind its Service, and its TLS policies. Reads no condition.
 
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
-use super::{chain::Chain, link::Link, operator::format_selector, remedies::build_kubectl};
+use super::{
+    chain::Chain, extensions::list_if_relevant, link::Link, operator::format_selector,
+    remedies::build_kubectl,
+};
 use crate::cli::{
     output::count_noun,
-    snapshot::{Fields, Gap, Query, is_object_name, kinds},
+    snapshot::{Fields, Gap, Snapshot, kinds},
 };
 
 const MAX_SLICES: u32 = 20;
-/// Some gateways reach such a Service by its cluster IP, so an answer can refute this finding.
-const NO_SELECTOR: &str = "the Service has no selector and no ready endpoint";
+/// The message of a finding that an answer can refute.
+pub(super) const NO_SELECTOR: &str = "the Service has no selector and no ready endpoint";
 
 /// Counts the ready endpoints of an EndpointSlice.
 pub fn count_ready(slice: &Value) -> usize {
@@ -21,11 +24,20 @@ pub fn count_ready(slice: &Value) -> usize {
         .count()
 }
 
+pub(super) fn list_slices<'a>(snapshot: &'a Snapshot, service: &Key) -> Result<&'a [Value], Gap> {
+    let labels = format!("kubernetes.io/service-name={}", service.name);
+    snapshot.select(
+        kinds::ENDPOINT_SLICE,
+        &service.namespace,
+        (&labels, ""),
+        Some(MAX_SLICES),
+    )
+}
+
 /// Adds whether a backend has ready endpoints. `if_missing` is the remedy for a missing Service; `None` if a condition
 /// reports that.
 pub(super) fn add_backend(chain: &mut Chain<'_>, key: &Key, if_missing: Option<&str>) {
     let subject = format!("Service {key}");
-    let labels = format!("kubernetes.io/service-name={}", key.name);
     let service = match (chain.snapshot.get(kinds::SERVICE, key), if_missing) {
         (Ok(service), _) => service,
         (Err(Gap::NotFound), None) => return,
@@ -38,12 +50,7 @@ pub(super) fn add_backend(chain: &mut Chain<'_>, key: &Key, if_missing: Option<&
     if service.text("spec.type") == "ExternalName" {
         return;
     }
-    let slices = match chain.snapshot.select(
-        kinds::ENDPOINT_SLICE,
-        &key.namespace,
-        (&labels, ""),
-        Some(MAX_SLICES),
-    ) {
+    let slices = match list_slices(chain.snapshot, key) {
         Ok(slices) => slices,
         Err(gap) => return chain.push(Link::unknown(format!("Endpoints of {subject}"), gap)),
     };
@@ -80,42 +87,41 @@ pub(super) fn add_backend(chain: &mut Chain<'_>, key: &Key, if_missing: Option<&
     chain.push(link);
 }
 
-/// Requests a URL at an address, and adds the answer. `if_not_found` is the remedy for a 404.
-pub(super) fn add_probe(chain: &mut Chain<'_>, url: &str, address: &str, if_not_found: &str) {
-    if !chain.may_probe_despite(|link| link.message == NO_SELECTOR) {
-        return;
-    }
-    let subject = format!("GET {url} at {address}");
-    let curl = (!url.contains('\'') && is_object_name(address))
-        .then(|| format!("curl -i --connect-to ::{address}: '{url}'"));
-    let reply = chain.snapshot.ask(Query::Website {
-        url: url.to_owned(),
-        address: address.to_owned(),
-    });
-    let reply = reply.map(|status| status.as_u64().unwrap_or_default());
-    for link in chain.links.iter_mut().filter(|link| link.message == NO_SELECTOR) {
-        let outcome = match reply {
-            Ok(200..300) => "but the request is answered",
-            Ok(404) => "so the 404 may come from the gateway",
-            _ => return,
+/// Adds the BackendTLSPolicies of backends, and points the remedy of a 5xx at the first. Only the gateway sees whether a
+/// backend's certificate meets its policy.
+pub(super) fn add_tls_policies<'k>(chain: &mut Chain<'_>, backends: impl Iterator<Item = &'k Key>) {
+    let mut first = None;
+    for key in backends {
+        let policies = match list_if_relevant(chain.snapshot, kinds::TLS_POLICY, &key.namespace) {
+            Ok(policies) => policies,
+            Err(Gap::NotServed) => continue,
+            Err(gap) => {
+                chain.push(Link::unknown(format!("BackendTLSPolicies of Service {key}"), gap));
+                continue;
+            }
         };
-        *link = Link::warning(&link.subject, &link.reason, format!("{NO_SELECTOR}, {outcome}"));
-    }
-    let link = match reply {
-        Ok(404) => {
-            return chain
-                .push(Link::warning(subject, "PageNotFound", "the answer is 404").with_remedy(if_not_found));
+        let is_target = |target: &Value| target.text("kind") == "Service" && target.text("name") == key.name;
+        for policy in policies
+            .iter()
+            .filter(|one| one.items("spec.targetRefs").iter().any(is_target))
+        {
+            let hostname = policy.text("spec.validation.hostname");
+            let why = format!("whether Service {key} has a certificate for {hostname} from the policy's CA");
+            chain.push(Link::unknown(policy.title(), why));
+            first.get_or_insert(policy);
         }
-        Ok(status @ 500..) => Link::broken(subject, "ServerError", format!("the answer is {status}"))
-            .with_remedy(
-                "Check the targetPort of the Service, and read the logs of the backend and of the gateway.",
-            ),
-        Ok(status @ (401 | 403)) => Link::ok(subject, format!("{status}, for a request without credentials")),
-        Ok(status) => Link::ok(subject, status),
-        Err(Gap::Refused { reason, message }) => Link::warning(subject, reason, message)
-            .with_remedy("Use a certificate for this hostname that clients trust."),
-        Err(gap) => Link::unknown(subject, format!("this machine cannot connect: {gap}"))
-            .with_remedy("Send the request from a machine that reaches the address."),
+    }
+    let Some(policy) = first else {
+        return;
     };
-    chain.push(link.with_command(curl));
+    for link in chain.links.iter_mut().filter(|link| link.reason == "ServerError") {
+        let remedy = format!(
+            "Compare the backend's certificate with the hostname and the CA of {}. If they fit, read the logs of the gateway and of the backend.",
+            policy.title()
+        );
+        *link = link
+            .clone()
+            .with_remedy(remedy)
+            .with_command(build_kubectl("describe", policy));
+    }
 }

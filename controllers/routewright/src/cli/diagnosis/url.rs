@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use super::{
     bucket::find_owning_bucket,
-    gateway::read_scheme,
+    entrance::read_scheme,
+    extensions::list_if_relevant,
     ingress::find_longest_path,
     link::Link,
     request::Request,
@@ -83,7 +84,11 @@ fn find_bucket<'a>(buckets: &'a [Value], request: &Request) -> Option<&'a Value>
 }
 
 fn suggest_diagnosis(route: &Value) -> String {
-    format!("routewright why httproute/{}", route.key())
+    format!(
+        "routewright why {}/{}",
+        route.text("kind").to_lowercase(),
+        route.key()
+    )
 }
 
 /// Describes the matches for the request's path besides the winner.
@@ -135,7 +140,8 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
         .iter()
         .find(|one| matches!(one.obstacle, Some(Obstacle::Unserved(_))));
     let chosen = winner.or(unserved).or(all.first())?;
-    let subject = format!("GET {request}");
+    let is_call = chosen.route.text("kind") == kinds::GRPC_ROUTE.name;
+    let subject = format!("{} {request}", if is_call { "POST" } else { "GET" });
     let first = match (
         winner.map(|winner| ranking.find_interceptor(winner, request)),
         unserved,
@@ -156,6 +162,9 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
         )
         .with_remedy("Attach the route to the listener of this hostname.")
         .into_symptom(),
+        (None, None) if is_call && request.path == "/" => {
+            Link::ok(subject, "names no method; add /SERVICE/METHOD to choose a rule")
+        }
         (None, None) if request.is_bare() => Link::ok(subject, "matches no rule; give a URL to choose one"),
         (None, None) => Link::broken(
             subject,
@@ -171,7 +180,7 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
     Some(Destination {
         object: chosen.route,
         links: [vec![first], list_losers(ranking, winner)].concat(),
-        request: winner.map(|_| sent),
+        request: (winner.is_some() || is_call).then_some(sent),
     })
 }
 
@@ -197,15 +206,16 @@ pub(super) fn find_destination<'a>(
     request: &Request,
     namespace: &str,
 ) -> Result<Destination<'a>, NoDestination> {
-    let searched: [ObjectKind; 3] = [kinds::ROUTE, kinds::INGRESS, kinds::BUCKET];
-    let lists = searched.map(|kind| snapshot.list(kind, namespace));
+    let searched: [ObjectKind; 4] = [kinds::ROUTE, kinds::GRPC_ROUTE, kinds::INGRESS, kinds::BUCKET];
+    let lists = searched.map(|kind| list_if_relevant(snapshot, kind, namespace));
     if lists.iter().all(Result::is_err)
         && let Some(Err(gap)) = lists.iter().find(|list| **list != Err(Gap::NotServed))
     {
         return Err(NoDestination::Unreadable(gap.clone()));
     }
-    let [routes, ingresses, buckets] = lists.map(Result::unwrap_or_default);
-    let ranking = Ranking::of(snapshot, routes, request);
+    let [http, grpc, ingresses, buckets] = lists.map(Result::unwrap_or_default);
+    let routes: Vec<&Value> = http.iter().chain(grpc).collect();
+    let ranking = Ranking::of(snapshot, &routes, request);
     let is_named = ranking.candidates.iter().any(|one| one.approach.host_rank.0 > 0);
     let whole = |object| Destination {
         object,
@@ -216,9 +226,14 @@ pub(super) fn find_destination<'a>(
     let has_host = |route: &&Value| list_hostnames(route).any(|name| request.rank_host(name).is_some());
     let found = (website.filter(|_| !is_named).map(whole))
         .or_else(|| choose_route(&ranking, request))
-        .or_else(|| Some(report_no_listener(routes.iter().find(has_host)?, request)));
+        .or_else(|| {
+            Some(report_no_listener(
+                routes.iter().copied().find(has_host)?,
+                request,
+            ))
+        });
     let mut found = found.ok_or_else(|| {
-        let known = [routes, ingresses, buckets]
+        let known = [http, grpc, ingresses, buckets]
             .into_iter()
             .flatten()
             .flat_map(list_hostnames);

@@ -10,15 +10,13 @@ use super::{
     gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
     ingress::walk_ingress,
     link::{Health, Link},
-    operator::Needed,
+    operator::{Needed, list_controller_names},
     request::Request,
     route::walk_route,
     url::{NoDestination, find_destination},
+    visit::{Content, add_visits},
 };
 use crate::cli::snapshot::{Fields, Snapshot};
-
-const IF_NOT_FOUND: &str =
-    "Check that the backend serves this path. If it does, check that the gateway has loaded the route.";
 
 /// The chain of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -63,13 +61,18 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
         "GarageCluster" => walk_cluster(&mut chain, object),
         "GatewayClass" => walk_class(&mut chain, object),
         "OperatorContext" => add_context(&mut chain, object),
-        "Gateway" => drop(walk_gateway(&mut chain, object, None)),
-        "ListenerSet" => drop(walk_listener_set(&mut chain, object, None)),
+        kind @ ("Gateway" | "ListenerSet") => {
+            let entrance = match kind {
+                "Gateway" => walk_gateway(&mut chain, object, None),
+                _ => walk_listener_set(&mut chain, object, None),
+            };
+            add_visits(&mut chain, &entrance.plan_handshakes(), Content::Application);
+        }
         "BackendTLSPolicy" => walk_policy(&mut chain, object),
-        "HTTPRoute" | "GRPCRoute" => walk_route(&mut chain, object, IF_NOT_FOUND),
+        "HTTPRoute" | "GRPCRoute" => walk_route(&mut chain, object, Content::Application),
         "Ingress" => match find_owning_bucket(chain.snapshot, object) {
             Some(bucket) => walk_bucket(&mut chain, bucket),
-            None => walk_ingress(&mut chain, object, None, IF_NOT_FOUND),
+            None => walk_ingress(&mut chain, object, None),
         },
         "TykOasApiDefinition" if object.items("spec.targetRefs").is_empty() => {
             chain.push(Link::unknown(
@@ -79,7 +82,16 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
         }
         _ => walk_plain(&mut chain, object),
     }
-    let mut links = chain.links;
+    // No GatewayClass leads from these kinds to an installation.
+    if matches!(
+        object.text("kind"),
+        "OperatorContext" | "BackendTLSPolicy" | "TykOasApiDefinition"
+    ) {
+        for name in list_controller_names(chain.snapshot) {
+            chain.add_operator(Needed::Tyk(name));
+        }
+    }
+    let mut links = chain.finish();
     // The events of a living object are history, and belong below its present state.
     if object.at("metadata.deletionTimestamp").is_null() {
         links.split_at_mut(first).1.rotate_left(about_object);
@@ -119,7 +131,7 @@ fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
         conditions => add_conditions(chain, &object.title(), object, conditions),
     }
     if object.text("kind") == "GarageKey" {
-        chain.explain_waiting(Needed::Keys(object.text("metadata.namespace")));
+        chain.add_operator(Needed::Keys(object.text("metadata.namespace")));
     }
     if !object.at("spec.clusterRef").is_null() {
         follow_cluster(chain, object);
@@ -142,6 +154,7 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
             deleting.or(Some(outdated))
         })
         .or_else(|| with(Health::Broken).next_back())
+        .or_else(|| links.iter().find(|link| link.is_failed_request))
         .or_else(|| with(Health::Warning).next())
         .or_else(|| with(Health::Unknown).next())
 }
@@ -179,6 +192,10 @@ impl Diagnosis {
         };
         text += &match cause.state {
             Health::Broken => format!("Cause: {}\n", cause.headline()),
+            _ if cause.is_failed_request => {
+                "A request failed, and no link is known to be broken.\n".to_owned()
+            }
+            _ if unseen > 0 => "No link that was checked is broken.\n".to_owned(),
             _ => "No link is broken.\n".to_owned(),
         };
         text += &format!("Next step: {}\n", remedy.text);

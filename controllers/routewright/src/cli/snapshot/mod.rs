@@ -2,8 +2,9 @@
 //!
 //! A command is a pure function of a [`Snapshot`]. The snapshot records each [`Query`] that it cannot answer yet;
 //! [`evaluate`] sends those queries and runs the function again, until the function asks for nothing new. Only `reader`,
-//! `services` and `website` do I/O, and none of them changes an object.
+//! `services`, `website` and `certificate` do I/O, and none of them changes an object.
 
+mod certificate;
 mod fields;
 pub mod kinds;
 mod reader;

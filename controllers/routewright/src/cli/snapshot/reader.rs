@@ -6,8 +6,9 @@ use routewright_tyk::objects::Key;
 use serde_json::{Value, json};
 
 use super::{
+    certificate::{describe_secret, read_served},
     fields::{Fields, is_object_name},
-    kinds::{CRD, ObjectKind},
+    kinds::{CRD, ObjectKind, SECRET},
     services::{ask_garage, ask_tyk, read_tyk_configuration},
     store::{Gap, Query, Snapshot},
     transport::exchange,
@@ -93,6 +94,8 @@ async fn send_query(session: &Session, query: &Query) -> Result<Value, ReadError
         Query::Garage(cluster) => Ok(limit_probe(session, ask_garage(&session.client, cluster)).await?),
         Query::Time => Ok(jiff::Timestamp::now().to_string().into()),
         Query::Website { url, address } => Ok(probe_website(url, address).await?),
+        Query::StoredCertificate(key) => Ok(describe_secret(&get_object(session, SECRET, key).await?)?),
+        Query::ServedCertificate { host, address, port } => Ok(read_served(host, address, *port).await?),
     }
 }
 
@@ -102,7 +105,7 @@ async fn limit_probe(
     probe: impl Future<Output = Result<Value, Gap>>,
 ) -> Result<Value, Gap> {
     let reply = tokio::time::timeout(session.timeout, probe).await;
-    reply.unwrap_or_else(|_| Err(Gap::Failed("no answer in time".to_owned())))
+    reply.unwrap_or_else(|_| Err(Gap::Unanswered("no answer in time".to_owned())))
 }
 
 async fn get_object(session: &Session, kind: ObjectKind, key: &Key) -> Result<Value, ReadError> {

@@ -116,7 +116,7 @@ pub(super) async fn ask_tyk(client: &Client, context: &Key, recorded: &str) -> R
             reason: "UnexpectedResponse",
             message: error.message,
         },
-        _ => unusable(error),
+        _ => Gap::Unanswered(error.message),
     })?;
     let missing: Vec<_> = ids
         .iter()
@@ -143,7 +143,7 @@ fn find_proxy_path(connection: &Connection) -> Option<String> {
 async fn read_gateway_version(client: &Client, proxy: &str, url: &str) -> Result<String, Gap> {
     let request = http::Request::get(format!("{proxy}/hello")).body(Vec::new());
     let request = request.map_err(|error| Gap::Failed(error.to_string()))?;
-    let (status, body) = exchange(client, request, LIMIT).await.map_err(Gap::Failed)?;
+    let (status, body) = exchange(client, request, LIMIT).await.map_err(Gap::Unanswered)?;
     let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
     let message = format!("{url}: {}", answer.text("message"));
     match (answer.text("kind"), status) {
@@ -158,7 +158,7 @@ async fn read_gateway_version(client: &Client, proxy: &str, url: &str) -> Result
                 message,
             })
         }
-        ("Status", _) => Err(Gap::Failed(message)),
+        ("Status", _) => Err(Gap::Unanswered(message)),
         _ => Ok(answer.text("version").to_owned()),
     }
 }

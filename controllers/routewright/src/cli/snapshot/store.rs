@@ -5,6 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use jiff::Timestamp;
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
@@ -63,6 +64,18 @@ pub enum Query {
         /// The IP address or name to connect to.
         address: String,
     },
+    /// The first certificate of a Secret, and never its key. The reply has `der`, `names`, and `notBefore` and
+    /// `notAfter` in Unix seconds.
+    StoredCertificate(Key),
+    /// Begins a TLS handshake. The reply is like that to [`Query::StoredCertificate`].
+    ServedCertificate {
+        /// The name to ask for.
+        host: String,
+        /// The IP address or name to connect to.
+        address: String,
+        /// The port to connect to.
+        port: u16,
+    },
 }
 
 /// The reason why a query has no reply.
@@ -83,6 +96,9 @@ pub enum Gap {
     /// This machine got no usable answer, which says nothing about the operator's view.
     #[error("{0}")]
     Failed(String),
+    /// A probe was sent, and this machine did not reach the service.
+    #[error("{0}")]
+    Unanswered(String),
     /// A service answered and refused.
     #[error("{message}")]
     Refused {
@@ -152,6 +168,11 @@ impl Snapshot {
         version
             .map(str::to_owned)
             .ok_or_else(|| Gap::Failed("/version does not answer like Kubernetes".to_owned()))
+    }
+
+    /// Returns the time on this machine.
+    pub fn read_time(&self) -> Option<Timestamp> {
+        self.ask(Query::Time).ok()?.as_str()?.parse().ok()
     }
 
     /// Whether every query so far had a reply. Expensive work and probes wait for this.

@@ -49,10 +49,10 @@ the context, and a URL is searched in all namespaces.
 Marks: ✓ holds, ✗ broken, ! warning, ? not checked
 
 Exit codes:
-  0  no link is broken
+  0  no link is broken, and no request failed
   1  a link is broken
   2  wrong usage, or a kubeconfig that cannot be used
-  3  the API server cannot be reached, or you may not read the object
+  3  the API server cannot be reached, you may not read the object, or a request failed without a broken link
   4  the object does not exist, or no object has the host";
 
 /// Runs the command and returns its exit code.
@@ -65,7 +65,16 @@ pub async fn run(args: &WhyArgs) -> Result<u8, Failure> {
     .await??;
     diagnosis.adapt_commands(|command| session.adapt_command(command));
     print(&args.output.format(&diagnosis, |diagnosis| diagnosis.render())?);
-    Ok(u8::from(diagnosis.state == Health::Broken))
+    Ok(choose_exit_code(&diagnosis))
+}
+
+/// A request can fail on the way from this machine while every link holds, so such a failure is neither 0 nor 1.
+fn choose_exit_code(diagnosis: &Diagnosis) -> u8 {
+    match diagnosis.state {
+        Health::Broken => 1,
+        _ if diagnosis.links.iter().any(|link| link.is_failed_request) => 3,
+        _ => 0,
+    }
 }
 
 fn diagnose_target(
@@ -110,7 +119,7 @@ fn explain_no_destination(why: NoDestination, request: &Request, namespace: &str
         NoDestination::UnknownHost(near) => {
             let hint = near.map(|host| format!("; did you mean {}?", host.escape_debug()));
             Failure::not_found(format!(
-                "no HTTPRoute, Ingress or GarageBucket in {scope} has the host of {request}{}",
+                "no HTTPRoute, GRPCRoute, Ingress or GarageBucket in {scope} has the host of {request}{}",
                 hint.unwrap_or_default()
             ))
         }

@@ -118,7 +118,7 @@ async fn why_finds_what_no_condition_says() {
     terminal
         .run(&format!("{why} --no-probe"))
         .await
-        .has(0, &["Next step: none. Every link holds."]);
+        .has(0, &["! Deployment tyk/rw: ScaledToZero", "No link is broken."]);
     terminal
         .run("check")
         .await
@@ -234,6 +234,7 @@ async fn why_follows_a_bucket_through_its_ingress() {
         .run_until(why, "Cause: Service shop/web: NoEndpoints")
         .await;
     terminal.add_endpoint();
+    terminal.add_lease();
     terminal.run(why).await.has(
         0,
         &["✓ IngressClass public", "! Ingress shop/site-website: NoAddress"],
@@ -265,7 +266,7 @@ async fn with_5000_routes_why_reads_single_objects_and_status_reads_pages() {
         add_route(&terminal, number, condition("Accepted", status, reason, ""));
     }
     let mut printed = Vec::new();
-    for (line, most, route_lists) in [("why route/r7 -n shop", 8, 0), ("status -o json", 20, 5)] {
+    for (line, most, route_lists) in [("why route/r7 -n shop", 10, 0), ("status -o json", 20, 5)] {
         let (mark, start) = (terminal.server.mark(), Instant::now());
         printed.push(terminal.run(line).await);
         let calls = terminal.server.calls_since(mark);

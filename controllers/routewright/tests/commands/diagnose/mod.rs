@@ -4,6 +4,8 @@
 mod bad_input;
 mod commands;
 mod findings;
+mod handshakes;
+mod outages;
 mod probes;
 mod protocols;
 mod reasons;

@@ -10,27 +10,32 @@ use super::{
 
 const GROUP: &str = "gateway.networking.k8s.io";
 
+/// Adds the GRPCRoute `shop/r1` for rpc.example.com, with the parents and backends of the HTTPRoute of that name.
+pub(crate) fn add_grpc_route(terminal: &Terminal) {
+    let server = &terminal.server;
+    let http = server.get("HTTPRoute", "shop", "r1").unwrap();
+    let rules = json!([{"matches": [{"method": {"service": "shop.Orders"}}], "backendRefs": http["spec"]["rules"][0]["backendRefs"]}]);
+    let spec =
+        json!({"parentRefs": http["spec"]["parentRefs"], "hostnames": ["rpc.example.com"], "rules": rules});
+    server.serve(ResourceDef::custom(GROUP, "v1", "GRPCRoute", "grpcroutes"));
+    server.create(json!({"apiVersion": format!("{GROUP}/v1"), "kind": "GRPCRoute", "metadata": {"namespace": "shop", "name": "r1"}, "spec": spec}));
+}
+
 /// Adds the HTTPRoute and the GRPCRoute `shop/r1`, and a policy that Tyk cannot enforce.
 async fn set_up() -> Terminal {
     let terminal = Terminal::new().await;
     accept_platform(&terminal);
     add_route(&terminal, 1, condition("Accepted", "True", "Accepted", ""));
-    let server = &terminal.server;
-    let http = server.get("HTTPRoute", "shop", "r1").unwrap();
-    let rules = json!([{"matches": [{"method": {"service": "shop.Orders"}}], "backendRefs": http["spec"]["rules"][0]["backendRefs"]}]);
-    let route =
-        json!({"parentRefs": http["spec"]["parentRefs"], "hostnames": ["rpc.example.com"], "rules": rules});
+    add_grpc_route(&terminal);
     let policy = json!({
         "targetRefs": [{"group": "", "kind": "Service", "name": "web"}],
         "validation": {"wellKnownCACertificates": "System", "hostname": "example.com"},
     });
-    for (kind, plural, spec) in [
-        ("GRPCRoute", "grpcroutes", route),
-        ("BackendTLSPolicy", "backendtlspolicies", policy),
-    ] {
-        server.serve(ResourceDef::custom(GROUP, "v1", kind, plural));
-        server.create(json!({"apiVersion": format!("{GROUP}/v1"), "kind": kind, "metadata": {"namespace": "shop", "name": "r1"}, "spec": spec}));
-    }
+    let kind = "BackendTLSPolicy";
+    terminal
+        .server
+        .serve(ResourceDef::custom(GROUP, "v1", kind, "backendtlspolicies"));
+    terminal.server.create(json!({"apiVersion": format!("{GROUP}/v1"), "kind": kind, "metadata": {"namespace": "shop", "name": "r1"}, "spec": policy}));
     terminal
 }
 

@@ -7,7 +7,6 @@ use super::{
     commands::{accept_platform, add_route, condition},
     terminal::Terminal,
 };
-use crate::tls::self_signed;
 
 const ROUTE: &str = "route/r1 -n shop";
 const BUCKET: &str = "bucket/site -n shop";
@@ -80,8 +79,32 @@ fn accept_route(terminal: &Terminal, reason: &str, message: &str) {
     terminal.server.set_status("HTTPRoute", "shop", "r1", status);
 }
 
+/// Gives the Gateway accepted listeners at 127.0.0.1. The route loses its recorded APIs, so that `why` does not ask Tyk.
+pub(crate) fn set_listeners(terminal: &Terminal, listeners: Value) {
+    let server = &terminal.server;
+    let gateway = server.edit(
+        "Gateway",
+        "infra",
+        "edge",
+        json!({"spec": {"listeners": listeners}}),
+    );
+    let mut accepted = condition("Accepted", "True", "Accepted", "");
+    accepted["observedGeneration"] = gateway["metadata"]["generation"].clone();
+    let report = |one: &Value| json!({"name": one["name"], "attachedRoutes": 1, "supportedKinds": [], "conditions": [accepted]});
+    let reports: Vec<Value> = listeners.as_array().unwrap().iter().map(report).collect();
+    let status =
+        json!({"conditions": [accepted], "addresses": [{"value": "127.0.0.1"}], "listeners": reports});
+    server.set_status("Gateway", "infra", "edge", status);
+    server.edit(
+        "HTTPRoute",
+        "shop",
+        "r1",
+        json!({"metadata": {"annotations": null}}),
+    );
+}
+
 /// Builds a cluster with a leading operator, an accepted route and an exposed bucket.
-async fn build_healthy_cluster() -> Terminal {
+pub(crate) async fn build_healthy_cluster() -> Terminal {
     let terminal = Terminal::new().await;
     let server = &terminal.server;
     accept_platform(&terminal);
@@ -93,8 +116,7 @@ async fn build_healthy_cluster() -> Terminal {
         &[("ENABLE_TYK", "true"), ("ENABLE_GARAGE_BUCKETS", "true")],
     );
     terminal.add_pod("rw-1", "routewright", json!([]));
-    server.create(json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
-        "metadata": {"namespace": "tyk", "name": "routewright-leader"}, "spec": {"holderIdentity": "rw-1-abc"}}));
+    terminal.add_lease();
     let metadata = |name| json!({"namespace": "shop", "name": name});
     server.create(
         json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
@@ -148,35 +170,4 @@ async fn why_gives_each_reason_of_an_operator_context_its_own_step() {
             printed.has(1, &[&cause, "the answer of Tyk", remedy]);
         }
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn why_warns_of_a_certificate_that_this_machine_does_not_trust() {
-    // Given an HTTPS listener whose address answers with a self-signed certificate
-    let socket = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (port, (acceptor, _)) = (socket.local_addr().unwrap().port(), self_signed());
-    tokio::spawn(async move {
-        while let Ok((stream, _)) = socket.accept().await {
-            let _ = acceptor.accept(stream).await;
-        }
-    });
-    let terminal = build_healthy_cluster().await;
-    let server = &terminal.server;
-    server.delete("Gateway", "infra", "edge");
-    server.create(json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": {"namespace": "infra", "name": "edge"},
-        "spec": {"gatewayClassName": "tyk", "listeners": [{"name": "tls", "protocol": "HTTPS", "port": port}]}}));
-    let conditions = [condition("Accepted", "True", "Accepted", "")];
-    let status = json!({"conditions": conditions, "addresses": [{"value": "127.0.0.1"}],
-        "listeners": [{"name": "tls", "attachedRoutes": 1, "supportedKinds": [], "conditions": conditions}]});
-    server.set_status("Gateway", "infra", "edge", status);
-    // Without recorded APIs, the command does not ask Tyk.
-    server.edit(
-        "HTTPRoute",
-        "shop",
-        "r1",
-        json!({"metadata": {"annotations": null}}),
-    );
-    let link = format!("! GET https://r1.example.com:{port}/ at 127.0.0.1: CertificateNotTrusted");
-    let printed = terminal.run(&format!("why {ROUTE}")).await;
-    printed.has(0, &[&link, "Next step: Use a certificate for this hostname"]);
 }

@@ -158,12 +158,20 @@ impl Terminal {
         }));
     }
 
-    /// Gives the Service `shop/web` a ready endpoint.
+    /// Gives the backend `shop/web` and Tyk's Service `tyk/gateway` a ready endpoint each.
     pub(crate) fn add_endpoint(&self) {
-        self.server.create(json!({
-            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-            "metadata": {"namespace": "shop", "name": "web-1", "labels": {"kubernetes.io/service-name": "web"}},
-            "endpoints": [{"addresses": ["10.1.0.1"], "conditions": {"ready": true}}],
-        }));
+        for (namespace, service) in [("shop", "web"), ("tyk", "gateway")] {
+            self.server.create(json!({
+                "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+                "metadata": {"namespace": namespace, "name": format!("{service}-1"), "labels": {"kubernetes.io/service-name": service}},
+                "endpoints": [{"addresses": ["10.1.0.1"], "conditions": {"ready": true}}],
+            }));
+        }
+    }
+
+    /// Adds the Lease of a leading operator.
+    pub(crate) fn add_lease(&self) {
+        self.server.create(json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+            "metadata": {"namespace": "tyk", "name": "routewright-leader"}, "spec": {"holderIdentity": "rw-1-abc"}}));
     }
 }

@@ -214,6 +214,61 @@ pub struct GatewayVerdict {
     pub listener_sets: Vec<ListenerSetVerdict>,
     /// The managed data plane that the Gateway needs.
     pub demand: PlaneDemand,
+    /// The port APIs that the Gateway needs.
+    pub ports: PortDemand,
+}
+
+/// What the controller `tyk-ports` does for a Gateway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PortDemand {
+    /// The Gateway has no port APIs; earlier ones are removed.
+    None,
+    /// The connection cannot be read, so existing port APIs stay, as those of the routes do.
+    Keep,
+    /// The Gateway gets these port APIs.
+    Serve(Arc<GatewayPorts>),
+}
+
+impl PortDemand {
+    /// Returns the port APIs to write.
+    pub fn find_served(&self) -> Option<&Arc<GatewayPorts>> {
+        match self {
+            Self::Serve(ports) => Some(ports),
+            Self::None | Self::Keep => None,
+        }
+    }
+}
+
+/// The port APIs of one Gateway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GatewayPorts {
+    /// The Gateway.
+    pub gateway: Key,
+    /// The open-source gateway to write them to.
+    pub connection: Arc<Connection>,
+    /// The documents hold the certificates with their keys. Otherwise they name entries of Tyk's store.
+    pub is_embedded: bool,
+    /// One for each port; never empty.
+    pub plans: Vec<PortApiPlan>,
+}
+
+impl GatewayPorts {
+    pub(crate) fn list_certificates(&self) -> impl Iterator<Item = &CertificateUse> {
+        self.plans.iter().flat_map(|plan| &plan.certificates)
+    }
+}
+
+/// The plan of one port API.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PortApiPlan {
+    /// `None` for Tyk's main port.
+    pub number: Option<u16>,
+    /// The port speaks TLS. Only a ListenerSet whose certificates fit no hostname leaves such a port without any.
+    pub is_secure: bool,
+    /// In the order that Tyk gets them.
+    pub certificates: Vec<CertificateUse>,
+    /// The CAs of the clients that may connect, each as PEM; `None` if all may.
+    pub authorities: Option<Arc<[String]>>,
 }
 
 /// What the controller `tyk-managed` does for a Gateway.
@@ -284,6 +339,8 @@ pub struct ListenerVerdict {
     pub attached_routes: u32,
     /// Accepted, ResolvedRefs, Programmed; Conflicted and OverlappingTLSConfig only while True.
     pub conditions: Vec<Condition>,
+    /// The certificates that Tyk must serve for the listener.
+    pub certificates: Vec<CertificateUse>,
 }
 
 /// The verdict for a route that has at least one of our Gateways as a parent.

@@ -34,6 +34,7 @@ pub struct Stored {
 }
 
 /// The contents of a bundle, with the key.
+#[derive(Clone)]
 pub(crate) struct Entry {
     pub(crate) stored: Stored,
     /// The certificate and key in the form that TLS needs.

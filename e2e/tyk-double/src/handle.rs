@@ -175,7 +175,7 @@ impl Shared {
     pub(crate) fn serve(&self, state: &State) {
         let plane = Arc::new(Plane::of(state, self.settings.switches, self.data.port()));
         *locked(&self.plane) = Arc::clone(&plane);
-        self.served.replace(Served::of_store(&state.certificates));
+        self.served.replace(Served::of_main_port(state));
         let Some(ports) = &self.ports else { return };
         let mut wanted = BTreeMap::new();
         for (&port, protocol) in &plane.ports {

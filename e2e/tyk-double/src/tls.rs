@@ -1,6 +1,7 @@
-//! TLS of the data plane: certificates of the store, by the name that the client asks for.
+//! TLS of the data plane: certificates of the store or of a document, by the name that the client asks for.
 
 use std::{
+    cmp::Reverse,
     collections::HashMap,
     fmt, io,
     sync::{Arc, PoisonError, RwLock},
@@ -15,7 +16,7 @@ use rustls::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    certificate::{Entry, Store},
+    certificate::{self, Entry},
     document::list,
     state::State,
 };
@@ -49,26 +50,45 @@ fn by_name<'a>(entries: impl Iterator<Item = &'a Entry>) -> HashMap<String, Arc<
     names
 }
 
+/// Lists the certificates of a port in the order of its APIs: those without a domain last, and long listen paths first.
+fn list_certificates(state: &State, port: Option<u16>) -> Vec<Entry> {
+    let mut apis: Vec<_> = state
+        .loaded
+        .values()
+        .filter(|api| api.file.definition.port == port)
+        .collect();
+    apis.sort_by_key(|api| (api.file.definition.domain.is_empty(), Reverse(api.listen.length)));
+    let find = |text: &str| match text.contains("-----BEGIN ") {
+        true => certificate::read(text.as_bytes(), "").ok(),
+        false => state.certificates.entries.get(text).cloned(),
+    };
+    apis.into_iter()
+        .flat_map(|api| {
+            list(
+                &api.file.definition.extension,
+                "/server/customDomain/certificates",
+            )
+        })
+        .filter_map(|entry| find(entry.as_str()?))
+        .collect()
+}
+
 impl Served {
-    /// Serves the whole store, without a fallback.
-    pub(crate) fn of_store(store: &Store) -> Self {
+    /// Serves the whole store and the certificates that APIs of the main port embed, without a fallback.
+    pub(crate) fn of_main_port(state: &State) -> Self {
+        let named = list_certificates(state, None);
         Self(RwLock::new(Choice {
-            by_name: by_name(store.entries.values()),
+            by_name: by_name(state.certificates.entries.values().chain(&named)),
             fallback: None,
         }))
     }
 
-    /// Serves the certificates that the APIs of a port name.
+    /// Serves the certificates that the APIs of a port name or embed.
     pub(crate) fn of_port(state: &State, port: u16) -> Self {
-        let definitions = state.loaded.values().map(|api| &api.file.definition);
-        let entries: Vec<&Entry> = definitions
-            .filter(|definition| definition.port == Some(port))
-            .flat_map(|definition| list(&definition.extension, "/server/customDomain/certificates"))
-            .filter_map(|id| state.certificates.entries.get(id.as_str()?))
-            .collect();
+        let entries = list_certificates(state, Some(port));
         Self(RwLock::new(Choice {
             fallback: entries.iter().find_map(|entry| entry.served.clone()),
-            by_name: by_name(entries.into_iter()),
+            by_name: by_name(entries.iter()),
         }))
     }
 

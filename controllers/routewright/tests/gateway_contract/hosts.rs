@@ -123,6 +123,8 @@ pub(crate) fn certificate_ids_are_known_beforehand(backends: &Backends) -> Case 
     let certificate = Certificate {
         leaf: Fingerprint(leaf),
         bundle: Fingerprint("b".to_owned()),
+        expires: None,
+        is_ed25519: false,
         names: Default::default(),
     };
     let id = certificate_id("org1", &certificate);

@@ -98,6 +98,20 @@ impl CertificateStore<'_> {
 
 /// Explains a refused certificate by the text of the reply, because every refusal has the same code.
 pub(super) fn explain_refusal(http: &Http, call: &Call<'_>, answer: &HttpReply) -> TykError {
+    if [
+        "redis",
+        "storage:",
+        "dial tcp",
+        "i/o timeout",
+        "connection re",
+        "eof",
+    ]
+    .iter()
+    .any(|words| answer.contains(words))
+    {
+        let detail = "answered that its Redis fails; check Redis, or set spec.gateway.embedCertificates";
+        return http.error(Failing, call, detail);
+    }
     let hint = if answer.contains("private key type does not match")
         || answer.contains("private key does not match")
     {

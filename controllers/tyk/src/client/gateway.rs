@@ -23,6 +23,8 @@ use crate::metrics::TykMeter;
 
 const APIS: &str = "/tyk/apis/oas";
 const CERTIFICATES: &str = "/tyk/certs";
+/// The id of a certificate is its organisation and this many digits.
+const DIGEST_LENGTH: usize = 64;
 
 /// A client of one gateway, or of several behind one address.
 pub struct GatewayClient {
@@ -196,7 +198,22 @@ impl TykClient for GatewayClient {
     }
 
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError> {
-        self.store().read(id, self.http.deadline()).await
+        let Some(found) = self.store().read(id, self.http.deadline()).await? else {
+            return Ok(None);
+        };
+        // That answer may come from the gateway's cache. Only the list of an organisation shows what Redis has.
+        let org = id
+            .get(..id.len().saturating_sub(DIGEST_LENGTH))
+            .unwrap_or_default();
+        if org.is_empty() {
+            return Ok(Some(found));
+        }
+        let query = [("org_id", org)];
+        let call = Call::new("list_certificates", Method::GET, CERTIFICATES).query(&query);
+        let answer = self.http.require_success(&call, self.http.deadline()).await?;
+        let list = self.http.json(&call, &answer)?;
+        let mut ids = list.get("certs").and_then(Value::as_array).into_iter().flatten();
+        Ok(ids.any(|one| one == id).then_some(found))
     }
 
     async fn replace(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {

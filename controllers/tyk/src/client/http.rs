@@ -335,7 +335,9 @@ impl Http {
         hint: &str,
     ) -> TykError {
         let text = extract_message(&answer.body);
-        let text = one_line(&self.credential.scrub(&text), MAX_QUOTE);
+        // A reply may quote a document that embeds a key.
+        let text = text.split("-----BEGIN").next().unwrap_or_default();
+        let text = one_line(&self.credential.scrub(text), MAX_QUOTE);
         let gap = if text.is_empty() { "" } else { ": " };
         let detail = format!("answered {}{gap}{text}{hint}", answer.status);
         self.error(class, call, &detail)

@@ -16,6 +16,7 @@ use crate::{
     },
     metrics::TykMeter,
     model::connection_of,
+    objects::write_bundle,
     sync::{Connector, Secrets},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -133,6 +134,8 @@ impl Connector for KubeConnector {
         // The certificate was parsed from these two values, so both exist.
         let [chain, private] =
             ["tls.crt", "tls.key"].map(|name| data.get(name).map_or(&[][..], |bytes| &bytes.0));
-        Ok(Bundle([chain, b"\n", private, b"\n"].concat()))
+        let pem = write_bundle(chain, private)
+            .ok_or_else(|| no_connection(format!("Secret {key} is no valid PEM")))?;
+        Ok(Bundle(pem.into_bytes()))
     }
 }

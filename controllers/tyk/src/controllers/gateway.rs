@@ -15,13 +15,14 @@ use reconcile_kit::{
 use serde_json::{Map, Value, json};
 
 use super::{
+    handshakes::Handshakes,
     replicas::report_replicas,
     report::{report_without_status, to_note},
 };
 use crate::{
     index::{Answer, Index, WatchedGateway},
     sync::{REPLICAS_IN_SYNC, Syncing},
-    verdict::{GatewayVerdict, ListenerVerdict},
+    verdict::{Connection, GatewayVerdict, ListenerVerdict},
 };
 
 /// The status fields that this controller owns, including conditions of listeners. Writes use force, because the class
@@ -47,7 +48,7 @@ const LISTENER_LIMITS: Limits = Limits {
     conditions: 8,
 };
 
-pub(super) struct GatewayController(pub Index, pub Arc<dyn Syncing>);
+pub(super) struct GatewayController(pub Index, pub Arc<dyn Syncing>, pub Handshakes);
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;
@@ -78,22 +79,26 @@ impl Controller for GatewayController {
         };
         let mut report = Report::new(Outcome::Done)
             .field("addresses", addresses)
-            .field("listeners", build_listeners(&gateway.listeners))
             .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(to_note).collect();
-        if gateway.demands_certificates {
-            await_closed_ports(&mut report, object, &self.0);
+        let key = object.key();
+        let ports = (&key, gateway.ports.find_served());
+        let listeners = self
+            .2
+            .judge_listeners(&mut report, object, ports, &gateway.listeners);
+        let connection = self.0.gateway_connection(&key);
+        if let Some(connection) = connection.as_ref().filter(|_| gateway.demands_certificates) {
+            await_closed_ports(&mut report, object, &self.0, connection);
         }
-        let connection = self.0.gateway_connection(&object.key());
         report_replicas(&mut report, object, &*self.1, connection.as_slice());
-        report
+        report.field("listeners", build_listeners(&listeners))
     }
 }
 
 /// Withholds Programmed from a new generation while an API from before may let clients pass without a certificate. Later
 /// edits of routes cannot open a port, so they do not take Programmed back.
-fn await_closed_ports(report: &mut Report, gateway: &WatchedGateway, index: &Index) {
+fn await_closed_ports(report: &mut Report, gateway: &WatchedGateway, index: &Index, connection: &Connection) {
     let generation = gateway.meta().generation;
     let mut written = gateway.conditions().iter();
     if written
@@ -104,7 +109,7 @@ fn await_closed_ports(report: &mut Report, gateway: &WatchedGateway, index: &Ind
     let mut conditions = report.conditions.iter_mut();
     let programmed = conditions.find(|one| one.type_ == "Programmed" && one.status == true.into());
     if let Some(programmed) = programmed
-        && let Some(route) = index.find_unsettled_route(&gateway.key())
+        && let Some(route) = index.find_unsettled_route(connection, Some(&gateway.key()))
     {
         let message = format!(
             "spec.tls.frontend: clients may still pass without a certificate, until {} has lost its old APIs; if this lasts, see its status",

@@ -5,10 +5,10 @@ use reconcile_kit::{
     Controller, End, Outcome, Plan, ReconcileError, Report, Request, status::StatusContract,
 };
 
-use super::{gateway, report::report_without_status};
+use super::{gateway, handshakes::Handshakes, report::report_without_status};
 use crate::{
     index::{Answer, Index, WatchedListenerSet},
-    verdict::ListenerSetVerdict,
+    verdict::{ListenerSetVerdict, PortDemand},
 };
 
 /// The status fields that this controller owns. The conditions are those of a Gateway.
@@ -18,7 +18,7 @@ pub(super) const CONTRACT: StatusContract = StatusContract {
     ..gateway::CONTRACT
 };
 
-pub(super) struct ListenerSetController(pub Index);
+pub(super) struct ListenerSetController(pub Index, pub Handshakes);
 
 impl Controller for ListenerSetController {
     type Object = WatchedListenerSet;
@@ -30,7 +30,7 @@ impl Controller for ListenerSetController {
         Ok(Plan::new(self.0.listener_set(&request.object.key())))
     }
 
-    fn report(&self, _: &WatchedListenerSet, end: End<'_, Self>) -> Report {
+    fn report(&self, object: &WatchedListenerSet, end: End<'_, Self>) -> Report {
         let End::Settled {
             plan: Answer::Known(set),
             ..
@@ -38,9 +38,14 @@ impl Controller for ListenerSetController {
         else {
             return report_without_status(end);
         };
-        let mut report =
-            Report::new(Outcome::Done).field("listeners", gateway::build_listeners(&set.listeners));
+        let mut report = Report::new(Outcome::Done);
         report.conditions = set.conditions.clone();
-        report
+        let demand = match self.0.ports(&set.gateway) {
+            Answer::Known(demand) => demand,
+            Answer::None | Answer::Pending(..) => PortDemand::None,
+        };
+        let ports = (&set.gateway, demand.find_served());
+        let listeners = self.1.judge_listeners(&mut report, object, ports, &set.listeners);
+        report.field("listeners", gateway::build_listeners(&listeners))
     }
 }

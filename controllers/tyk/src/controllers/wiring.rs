@@ -17,9 +17,11 @@ use super::{
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUseFinalizer},
+    handshakes::Handshakes,
     httproute::{self, RouteController, RouteEffects, RouteKind},
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController},
+    ports::{self, PortController, PortEffects},
     route_queues::RouteQueues,
     status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
@@ -29,7 +31,7 @@ use crate::{
     contexts::{open_record, with_managed_planes},
     extension::Extension,
     index::{
-        Caches, Feeding, Index, Watched,
+        Answer, Caches, Feeding, Index, Watched,
         cached::{DEFINITIONS, GrpcMarker, Marker, PolicyMarker, SetMarker, WatchedContext, WatchedSecret},
         watches::REQUIRED,
     },
@@ -84,6 +86,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         routes: RouteQueues::new(&context, has(Extension::GrpcRoutes)),
         gauges: StatusGauges::new(&context.metrics),
         health: ConnectionHealth::default(),
+        handshakes: connect_handshakes(&context, &index, has(Extension::ListenerSets)),
         context,
         options,
         index,
@@ -93,6 +96,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     let (effects, sync) = wiring.build_route_effects(&reach);
     operator = wiring.register_classes(operator, &sync);
     operator = wiring.register_gateways(operator, &sync);
+    operator = wiring.register_ports(operator, &sync);
     if has(Extension::ListenerSets) {
         operator = wiring.register_listener_sets(operator);
     }
@@ -125,6 +129,19 @@ fn build_index_unit(feeding: Feeding) -> Unit {
         .warm(move || watches.start())
 }
 
+/// Tyk's answers about certificates trigger the status of a Gateway and of its ListenerSets.
+fn connect_handshakes(context: &Context, index: &Index, has_sets: bool) -> Handshakes {
+    let gateways = context.queue::<GatewayController>();
+    let sets = has_sets.then(|| context.queue::<ListenerSetController>());
+    let index = index.clone();
+    Handshakes::new(move |gateway| {
+        enqueue(&gateways, [gateway]);
+        if let (Some(sets), Answer::Known(verdict)) = (&sets, index.gateway(gateway)) {
+            enqueue(sets, verdict.listener_sets.iter().map(|set| &set.key));
+        }
+    })
+}
+
 /// The effects of the route controller, and the actors behind them.
 type RouteParts = (Arc<RouteEffects>, Arc<dyn Syncing>);
 
@@ -136,12 +153,14 @@ struct Wiring<'a> {
     routes: RouteQueues,
     gauges: StatusGauges,
     health: ConnectionHealth,
+    handshakes: Handshakes,
 }
 
 impl Wiring<'_> {
     fn connect_queues(&self) {
         let classes = self.context.queue::<ClassController>();
         let gateways = self.context.queue::<GatewayController>();
+        let ports = self.context.queue::<PortController>();
         let routes = self.routes.clone();
         let definitions = self.context.queue::<DefinitionController>();
         self.index
@@ -152,6 +171,7 @@ impl Wiring<'_> {
                 .iter()
                 .for_each(|name| classes.push_name(None, name));
             enqueue(&gateways, &changes.gateways);
+            enqueue(&ports, &changes.gateways);
             routes.enqueue(&changes.routes);
             enqueue(&definitions, &changes.definitions);
         }));
@@ -220,10 +240,29 @@ impl Wiring<'_> {
     }
 
     fn register_gateways(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
-        let builder = operator.controller(GatewayController(self.index.clone(), Arc::clone(sync)));
+        let builder = operator.controller(GatewayController(
+            self.index.clone(),
+            Arc::clone(sync),
+            self.handshakes.clone(),
+        ));
         self.attach_to_index(builder, &self.caches.gateways)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(gateway::CONTRACT)
+    }
+
+    fn register_ports(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
+        let (index, name) = (self.index.clone(), self.options.settings.controller_name.clone());
+        let effects = PortEffects::new(index.clone(), Arc::clone(sync), self.handshakes.clone(), name);
+        self.attach_to_index(
+            operator.controller(PortController(index.clone())),
+            &self.caches.gateways,
+        )
+        .waits_for(move || {
+            let index = index.clone();
+            async move { index.catch_up().await }
+        })
+        .effects(effects)
+        .status(ports::CONTRACT)
     }
 
     /// Follows the presence of an optional kind: without its CRD its controller waits, and the others run.
@@ -241,7 +280,7 @@ impl Wiring<'_> {
         self.index
             .listen(Box::new(move |changes| enqueue(&queue, &changes.listener_sets)));
         let operator = self.follow_optional::<SetMarker>(operator);
-        let builder = operator.controller(ListenerSetController(self.index.clone()));
+        let builder = operator.controller(ListenerSetController(self.index.clone(), self.handshakes.clone()));
         self.attach_to_index(builder, &self.caches.listener_sets)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(listenerset::CONTRACT)
@@ -348,7 +387,7 @@ impl Wiring<'_> {
         let record = with_managed_planes(record, self.options.settings.manages_data_planes);
         let events = Arc::new(context.events::<RouteController>());
         let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
-        let effects = Arc::new(effects);
+        let effects = Arc::new(effects.with_handshakes(self.handshakes.clone()));
         if self.options.enabled {
             self.follow_classes(Arc::clone(&effects), Arc::clone(&sync));
         }
@@ -415,8 +454,8 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
 /// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
 async fn begin_term(index: Index, sync: Arc<dyn Syncing>, queues: RouteQueues, caches: Caches) {
     sync.begin_term();
-    // Their controller may have started first, and the new term knows nothing of its jobs.
-    queues.enqueue_grpc_routes(&caches);
+    // Their controllers may have started first, and the new term knows nothing of those jobs.
+    queues.enqueue_other_kinds(&caches);
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);

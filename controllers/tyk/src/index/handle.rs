@@ -1,7 +1,7 @@
 //! The handle through which controllers ask for verdicts and subscribe to changes. No I/O.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
 };
 
@@ -25,7 +25,7 @@ use crate::{
     translate::identity,
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
-        ListenerSetVerdict, PolicyVerdict, RouteVerdict,
+        ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict,
     },
 };
 
@@ -151,33 +151,50 @@ impl Index {
         self.0.cluster.get().cloned()
     }
 
-    /// Finds a route of a Gateway whose annotation still records an API in the Gateway's Tyk that the route no longer wants.
-    pub(crate) fn find_unsettled_route(&self, gateway: &Key) -> Option<Key> {
-        let (caches, state) = (self.0.caches.as_ref()?, self.0.state.lock());
-        let name = markers::annotation(state.model().controller_name());
-        let tyk = state.model().gateway_connection(gateway)?.digest();
-        let mut routes = state.model().routes();
-        let (found, _) = routes.find(|(key, verdict)| {
-            if verdict.parents.iter().all(|parent| parent.gateway != *gateway) {
-                return false;
-            }
-            let recorded = match key.is_grpc {
-                true => read_record(&caches.grpc_routes, key, &name),
-                false => read_record(&caches.routes, key, &name),
-            };
-            let kept = verdict.keep.values().flatten().cloned();
-            let wanted: BTreeSet<String> = verdict.apis.iter().map(identity).chain(kept).collect();
-            recorded
-                .places()
-                .any(|(place, ids)| place.tyk == tyk && !ids.is_subset(&wanted))
-        })?;
-        Some(found.clone())
+    /// Returns the port APIs of a Gateway; `None` if the Gateway is not found or its class is not ours.
+    pub(crate) fn ports(&self, key: &Key) -> Answer<PortDemand> {
+        let cached = |caches: &Caches| cached_revision(&caches.gateways, key);
+        self.query(Kind::Gateway, key, cached, |model| {
+            Some(&model.gateway(key)?.ports)
+        })
     }
 
-    /// Whether the cache or the model has this route, of any controller; `None` until the routes are known.
+    /// Finds a route whose annotation still records an API in a Tyk that the route no longer wants. With `gateway`, only the
+    /// routes of that Gateway count.
+    pub(crate) fn find_unsettled_route(&self, connection: &Connection, gateway: Option<&Key>) -> Option<Key> {
+        let caches = self.0.caches.as_ref()?;
+        let name = markers::annotation(self.0.state.lock().model().controller_name());
+        let tyk = connection.digest();
+        let mut records = list_records(&caches.routes, &name);
+        records.extend(list_records(&caches.grpc_routes, &name));
+        let state = self.0.state.lock();
+        let (found, _) = records.into_iter().find(|(key, recorded)| {
+            let verdict = state.model().route(key);
+            let is_parent =
+                |gateway: &Key| verdict.is_some_and(|one| one.parents.iter().any(|p| p.gateway == *gateway));
+            let is_wanted = |ids: &BTreeSet<String>| {
+                let kept = verdict
+                    .into_iter()
+                    .flat_map(|one| one.keep.values().flatten().cloned());
+                let written = verdict.into_iter().flat_map(|one| one.apis.iter().map(identity));
+                ids.is_subset(&written.chain(kept).collect())
+            };
+            gateway.is_none_or(is_parent)
+                && recorded
+                    .places()
+                    .any(|(place, ids)| place.tyk == tyk && !is_wanted(ids))
+        })?;
+        Some(found)
+    }
+
+    /// Whether the cache or the model has this route, of any controller, or the Gateway of this port owner is ours; `None`
+    /// until the routes are known.
     pub fn exists(&self, route: &Key) -> Option<bool> {
         if !*self.0.ready.borrow() {
             return None;
+        }
+        if let Some(gateway) = route.find_gateway() {
+            return Some(self.ports(&gateway) != Answer::None);
         }
         let cached = |caches: &Caches| cached_route(caches, route).is_some();
         if self.0.caches.as_ref().is_some_and(cached) {
@@ -200,8 +217,8 @@ impl Index {
         self.0.state.lock().model().gateway_connection(key).cloned()
     }
 
-    /// Lists the routes that want or keep APIs in a Tyk, and those whose verdict waits for an unread object; `None` until the routes
-    /// are known.
+    /// Lists the routes and port owners that want or keep APIs in a Tyk, and the routes whose verdict waits for an unread
+    /// object; `None` until the routes are known.
     pub(crate) fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
         if !*self.0.ready.borrow() {
             return None;
@@ -218,7 +235,13 @@ impl Index {
                 || keeping.any(is_there)
                 || state.is_blocked(Kind::of_route(key), key)
         });
-        Some(routes.map(|(key, _)| key.clone()).collect())
+        let gateways = model.gateways().filter(|(key, verdict)| {
+            let may_have_ports =
+                verdict.ports.find_served().is_some() || state.is_blocked(Kind::Gateway, key);
+            may_have_ports && model.gateway_connection(key).is_some_and(is_there)
+        });
+        let owners = gateways.map(|(key, _)| key.to_port_owner());
+        Some(routes.map(|(key, _)| key.clone()).chain(owners).collect())
     }
 
     /// Whether a GatewayClass of this installation names an OperatorContext now, readable or not.
@@ -306,11 +329,13 @@ impl Index {
     }
 }
 
-fn read_record<M: cached::Marker>(routes: &Handle<Watched<M>>, key: &Key, annotation: &str) -> RecordedIds {
-    let route = routes.store().get(&key.namespace, &key.name);
-    route
-        .and_then(|route| route.annotation(annotation).map(RecordedIds::parse))
-        .unwrap_or_default()
+fn list_records<M: cached::Marker>(
+    routes: &Handle<Watched<M>>,
+    annotation: &str,
+) -> BTreeMap<Key, RecordedIds> {
+    let read =
+        |route: Arc<Watched<M>>| Some((route.key(), RecordedIds::parse(route.annotation(annotation)?)));
+    routes.store().all().into_iter().filter_map(read).collect()
 }
 
 fn cached_route(caches: &Caches, key: &Key) -> Option<(String, i64)> {

@@ -52,10 +52,14 @@ pub(super) fn read_abilities(
     connection: Option<&Connection>,
     faults: &mut Vec<String>,
 ) -> Abilities {
-    if !settings.extensions.has(Extension::Precedence) {
-        return Abilities::default();
-    }
     let declared = &context.gateway;
+    if !settings.extensions.has(Extension::Precedence) {
+        return Abilities {
+            has_no_default_certificate: declared.no_default_certificate,
+            embeds_certificates: declared.embed_certificates,
+            ..Abilities::default()
+        };
+    }
     let fault = declared
         .hop_port
         .and_then(|port| reserved_fault(port, declared, connection));
@@ -67,6 +71,7 @@ pub(super) fn read_abilities(
         runs_scripts: declared.javascript,
         has_http2: declared.http2,
         has_no_default_certificate: declared.no_default_certificate,
+        embeds_certificates: declared.embed_certificates,
     }
 }
 

@@ -142,6 +142,8 @@ pub(super) struct Abilities {
     pub(super) has_http2: bool,
     /// `spec.gateway.noDefaultCertificate`: a port has only the certificates of its APIs.
     pub(super) has_no_default_certificate: bool,
+    /// `spec.gateway.embedCertificates`: the port APIs hold the listeners' certificates, and Tyk's store is not used.
+    pub(super) embeds_certificates: bool,
 }
 
 impl Abilities {
@@ -171,7 +173,7 @@ pub(super) struct ListenerFacts {
     pub(super) is_accepted: bool,
     /// Why it serves nothing: reason and message; `None` for a listener that serves.
     pub(super) broken: Option<(&'static str, String)>,
-    /// Sorted; empty without TLS.
+    /// Sorted; empty without TLS. Routes see none if the port APIs embed them.
     pub(super) certificates: Vec<CertificateUse>,
     /// The CAs of the clients that may connect, each as PEM; `None` if all may.
     pub(super) authorities: Option<Arc<[String]>>,

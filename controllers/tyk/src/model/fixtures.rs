@@ -206,6 +206,8 @@ pub(super) fn tls_secret(namespace: &str, name: &str, leaf: &str) -> Secret {
         tls: Some(Ok(Certificate {
             leaf: Fingerprint(leaf.into()),
             bundle: Fingerprint(format!("{leaf}-bundle")),
+            expires: None,
+            is_ed25519: false,
             names: Default::default(),
         })),
         ..Secret::default()

@@ -10,13 +10,13 @@ use super::{
     facts::{ClassFacts, Fault, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
     listener_sets::{self, JudgedSet},
-    managed, text,
+    managed, ports, text,
     view::View,
 };
 use crate::{
     extension::Extension,
     objects::{Gateway, Kind, OperatorContext, Service, class::GATEWAY_NAMESPACES},
-    verdict::{CertificateUse, Connection, GatewayVerdict, Mode, Notice},
+    verdict::{CertificateUse, Connection, GatewayVerdict, Mode, Notice, PortDemand},
 };
 
 /// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
@@ -70,7 +70,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
         .into_iter()
         .map(|set| set.finish(key, is_programmed, &mut facts));
     let (client_certificate, of_tls) = judge_tls(view, gateway, is_refused);
-    GatewayAnswer {
+    let mut answer = GatewayAnswer {
         accepted: accepted.message.clone(),
         verdict: GatewayVerdict {
             demands_certificates: client_certificates::has_strict_port(gateway),
@@ -78,6 +78,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             addresses,
             listeners: verdicts,
             notices,
+            ports: PortDemand::None,
             listener_sets: sets.collect(),
             demand: managed::find_demand(view, gateway, class, own, is_refused, &facts),
         },
@@ -92,7 +93,9 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
             client_certificate,
             listeners: facts,
         },
-    }
+    };
+    answer.verdict.ports = ports::take_ports(&mut answer.facts);
+    answer
 }
 
 fn find_own_context<'a>(view: &View<'a>, gateway: &Gateway, class: &ClassFacts) -> OwnContext<'a> {

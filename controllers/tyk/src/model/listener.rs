@@ -422,7 +422,7 @@ fn judge(
             kinds: supported_kinds.clone(),
             is_accepted: refused.is_none(),
             broken,
-            certificates,
+            certificates: certificates.clone(),
             authorities: clients.authorities,
             asks_clients: clients.is_asked,
         },
@@ -434,6 +434,7 @@ fn judge(
                 .collect(),
             attached_routes: 0,
             conditions,
+            certificates,
         },
         clean,
     })

@@ -45,6 +45,7 @@ pub(super) fn adopt_class(view: &View<'_>, context: &OperatorContext, facts: &mu
         facts.managed = Some(Arc::clone(settings));
         facts.abilities = Abilities {
             raw_header_names: true,
+            embeds_certificates: true,
             hop_port: Some(HOP_PORT),
             runs_scripts: settings.runs_scripts,
             has_http2: view.settings.extensions.has(Extension::GrpcRoutes),

@@ -47,6 +47,7 @@ mod mirrors;
 mod neighbours;
 mod parent;
 mod place;
+mod ports;
 mod queries;
 mod recompute;
 mod redirect;

@@ -131,6 +131,8 @@ fn certified(name: &str, names: &[&str]) -> Secret {
     secret.tls = Some(Ok(Certificate {
         leaf: Fingerprint(name.into()),
         bundle: Fingerprint(name.into()),
+        expires: None,
+        is_ed25519: false,
         names: names
             .iter()
             .map(|name| (*name).to_owned())

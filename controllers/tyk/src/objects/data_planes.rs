@@ -17,6 +17,7 @@ pub struct GatewaySettings {
     pub(crate) javascript: bool,
     pub(crate) http2: bool,
     pub(crate) no_default_certificate: bool,
+    pub(crate) embed_certificates: bool,
     pub(crate) hop_port: Option<u16>,
     /// `None` when the field is left out.
     pub(crate) reserved_ports: Option<Vec<u16>>,
@@ -61,6 +62,7 @@ impl GatewaySettings {
             "javascript",
             "http2",
             "noDefaultCertificate",
+            "embedCertificates",
             "hopPort",
             "reservedPorts",
             "readinessMarker",
@@ -73,6 +75,7 @@ impl GatewaySettings {
             websockets: is_true("websockets"),
             javascript: is_true("javascript"),
             http2: is_true("http2"),
+            embed_certificates: is_true("embedCertificates"),
             no_default_certificate: is_true("noDefaultCertificate"),
             hop_port: Some(at.field("hopPort"))
                 .filter(Field::is_set)

@@ -16,6 +16,9 @@ use super::{
 /// API group of Gateway API.
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 
+/// Begins the name of a port owner. No route has a colon in its name.
+const PORT_OWNER: &str = "gateway:";
+
 /// Where objects of a kind live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -62,9 +65,22 @@ impl Key {
         if self.is_grpc { "GRPCRoute" } else { "HTTPRoute" }
     }
 
-    /// Returns `Kind namespace/name` of a route.
+    /// Returns `Kind namespace/name` of a route, or of the Gateway that a port owner stands for.
     pub fn route_title(&self) -> String {
-        format!("{} {self}", self.route_kind())
+        match self.find_gateway() {
+            Some(gateway) => format!("Gateway {gateway}"),
+            None => format!("{} {self}", self.route_kind()),
+        }
+    }
+
+    /// Returns the key under which this Gateway owns its port APIs. Sync treats it like the key of a route.
+    pub fn to_port_owner(&self) -> Self {
+        Self::new(&self.namespace, format!("{PORT_OWNER}{}", self.name))
+    }
+
+    /// Returns the Gateway of a port owner; `None` for any other key.
+    pub fn find_gateway(&self) -> Option<Self> {
+        Some(Self::new(&self.namespace, self.name.strip_prefix(PORT_OWNER)?))
     }
 
     /// A cluster-scoped name.

@@ -3,14 +3,16 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use rustls::{
+    SignatureAlgorithm,
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     sign::CertifiedKey,
 };
 use sha2::{Digest, Sha256};
-use x509_parser::extensions::GeneralName;
+use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
 
 use super::{hex, text::parse_hostname};
 use crate::digest::hash_fields;
@@ -35,6 +37,10 @@ pub struct Certificate {
     pub bundle: Fingerprint,
     /// DNS names that the leaf is for, lower-case and sorted: alternative names and the common name, as Tyk reads them.
     pub names: Arc<[String]>,
+    /// The end of the leaf's validity; `None` if it has no end.
+    pub expires: Option<Timestamp>,
+    /// The key is of a kind that Tyk stores, and then cannot read.
+    pub is_ed25519: bool,
 }
 
 impl Certificate {
@@ -98,9 +104,8 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
     let signing = default_provider()
         .key_provider
         .load_private_key(private)
-        .map_err(
-            |_| "tls.key holds a private key of a kind that is not supported; use RSA, ECDSA or Ed25519",
-        )?;
+        .map_err(|_| "tls.key holds a private key of a kind that is not supported; use RSA or ECDSA")?;
+    let is_ed25519 = signing.algorithm() == SignatureAlgorithm::ED25519;
     CertifiedKey::new(certificates, signing)
         .keys_match()
         .map_err(|error| match error {
@@ -109,12 +114,41 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
             }
             _ => "tls.crt does not begin with a valid certificate",
         })?;
+    let (_, parsed) = x509_parser::parse_x509_certificate(&leaf).map_err(|_| UNREADABLE_NAMES)?;
     Ok(Certificate {
         leaf: Fingerprint::of(leaf.as_ref()),
         bundle,
         // A certificate without names fits every listener, so unreadable names must not count as none.
-        names: read_names(&leaf).ok_or(UNREADABLE_NAMES)?,
+        names: read_names(&parsed).ok_or(UNREADABLE_NAMES)?,
+        expires: Timestamp::from_second(parsed.validity().not_after.timestamp()).ok(),
+        is_ed25519,
     })
+}
+
+/// `width` is the length of a line.
+fn write_pem(label: &str, der: &[u8], width: usize) -> String {
+    let encoded = serde_json::json!(ByteString(der.to_vec()));
+    let lines = encoded.as_str().unwrap_or_default().as_bytes().chunks(width);
+    let lines: Vec<_> = lines.map(String::from_utf8_lossy).collect();
+    format!(
+        "-----BEGIN {label}-----\n{}\n-----END {label}-----\n",
+        lines.join("\n")
+    )
+}
+
+/// Writes a chain and its key anew, so that no comment or second key gets into a document: Tyk replaces tokens in any text.
+pub(crate) fn write_bundle(chain: &[u8], key: &[u8]) -> Option<String> {
+    let key = PrivateKeyDer::from_pem_slice(key).ok()?;
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    let chain =
+        CertificateDer::pem_slice_iter(chain).map(|one| Some(write_pem("CERTIFICATE", &one.ok()?, 64)));
+    chain
+        .chain([Some(write_pem(label, key.secret_der(), 64))])
+        .collect()
 }
 
 /// Splits a bundle into one PEM for each certificate. Each is written anew, so that no key or comment gets into a document.
@@ -128,11 +162,7 @@ pub(super) fn parse_authorities(bundle: &str) -> Result<Arc<[String]>, String> {
     for certificate in CertificateDer::pem_slice_iter(bundle.trim_start_matches('\u{feff}').as_bytes()) {
         let certificate = certificate.map_err(|_| "is no valid PEM")?;
         x509_parser::parse_x509_certificate(&certificate).map_err(|_| "holds an invalid certificate")?;
-        let encoded = serde_json::json!(ByteString(certificate.to_vec()));
-        let encoded = encoded.as_str().unwrap_or_default();
-        found.push(format!(
-            "-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n"
-        ));
+        found.push(write_pem("CERTIFICATE", &certificate, MOST_BYTES));
     }
     match found.is_empty() {
         true => Err("holds no PEM certificate".to_owned()),
@@ -142,8 +172,7 @@ pub(super) fn parse_authorities(bundle: &str) -> Result<Arc<[String]>, String> {
 
 /// Names that Tyk serves a leaf for: all DNS names among its alternative names, and its common name. Go takes names that
 /// the Web's rules do not, such as `*.org`: so they are read as written.
-fn read_names(leaf: &CertificateDer<'_>) -> Option<Arc<[String]>> {
-    let (_, parsed) = x509_parser::parse_x509_certificate(leaf).ok()?;
+fn read_names(parsed: &X509Certificate<'_>) -> Option<Arc<[String]>> {
     let extension = parsed.subject_alternative_name().ok()?;
     let alternative = extension.iter().flat_map(|found| &found.value.general_names);
     let alternative = alternative.filter_map(|name| match name {
@@ -275,6 +304,18 @@ mod tests {
         let (chain, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
         let parsed = parse_certificate(Some(chain.as_bytes()), Some(key.as_bytes()));
         assert_eq!(parsed, Err(UNREADABLE_NAMES.to_owned()));
+    }
+
+    #[test]
+    fn a_bundle_has_the_chain_and_the_key_and_no_other_text() {
+        let (chain, key) = self_signed("a.b");
+        let (_, other_key) = self_signed("c.d");
+        let saved = format!(
+            "subject=env://SECRET\r\n{}{other_key}",
+            chain.replace('\n', "\r\n")
+        );
+        let bundle = write_bundle(saved.as_bytes(), key.as_bytes()).unwrap();
+        assert_eq!(bundle, format!("{chain}{key}"));
     }
 
     #[test]

@@ -126,6 +126,8 @@ pub(super) struct Summary {
     pub(super) place: Placement,
     /// Only other APIs reach this API.
     pub(super) is_internal: bool,
+    /// The entries of Tyk's store that its domain names.
+    pub(super) certificates: Vec<String>,
 }
 
 impl Summary {
@@ -141,6 +143,7 @@ impl Summary {
             dropped: None,
             place: Placement::of(document),
             is_internal: part(document, "/info/state/internal") == Some(&Value::Bool(true)),
+            certificates: list_certificates(document),
         }
     }
 
@@ -213,6 +216,37 @@ pub(super) fn repack(id: &str, mut document: Value) -> PackedApi {
     }
     let id = id.to_owned();
     PackedApi::from(OasApi { id, document })
+}
+
+const CERTIFICATES: &str = "/server/customDomain/certificates";
+
+/// Leaves out embedded certificates, which hold keys.
+fn list_certificates(document: &Value) -> Vec<String> {
+    let entries = part(document, CERTIFICATES).and_then(Value::as_array);
+    let entries = entries.into_iter().flatten().filter_map(Value::as_str);
+    entries
+        .filter(|entry| !entry.contains('\n'))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Puts the certificates that an API has in Tyk in place of those that `is_missing` from the store. Returns `None` if none is
+/// missing, or none can stand in.
+pub(super) fn keep_certificates(
+    api: &PackedApi,
+    shown: &Summary,
+    is_missing: impl Fn(&str) -> bool,
+) -> Option<PackedApi> {
+    let mut unpacked = api.unpack();
+    let wanted = list_certificates(&unpacked.document);
+    let kept = shown.certificates.iter().filter(|id| !wanted.contains(id));
+    if !wanted.iter().any(|id| is_missing(id)) || kept.clone().next().is_none() {
+        return None;
+    }
+    // Of two certificates for one name, Tyk serves the later one.
+    let ids = kept.chain(wanted.iter().filter(|id| !is_missing(id)));
+    *unpacked.document.get_mut(EXTENSION)?.pointer_mut(CERTIFICATES)? = ids.map(String::as_str).collect();
+    Some(PackedApi::from(unpacked).with_attached(api.attached.clone()))
 }
 
 fn part<'v>(document: &'v Value, pointer: &str) -> Option<&'v Value> {

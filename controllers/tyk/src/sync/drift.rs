@@ -79,9 +79,10 @@ pub(super) fn record_document(shared: &Shared, id: &Arc<str>, version: u64, docu
 pub(super) fn record_certificate(shared: &Shared, id: &Arc<str>, is_stored: bool) {
     let mut state = shared.state();
     if is_stored {
-        state.record_certificate_stored(id, shared.settings().next_check_at());
+        state.record_certificate_stored(id, shared.settings());
     } else {
         shared.settings().meter.drifted(shared.mode, "lost");
+        state.schedule.hasten_certificates(Instant::now());
         for route in state.record_certificate_missing(id) {
             state.notifications.enqueue_route(&route);
         }

@@ -16,7 +16,7 @@ use std::{
 use async_trait::async_trait;
 
 use crate::{
-    client::{Bundle, TykClient, TykError, http::Dial},
+    client::{Bundle, TykClient, TykError, TykErrorClass, http::Dial},
     objects::Key,
     translate::Owner,
     verdict::{CertificateUse, Connection},
@@ -72,6 +72,18 @@ pub struct Job {
 }
 
 impl Job {
+    /// Creates a job that asks for nothing.
+    pub fn new(owner: Owner) -> Self {
+        Self {
+            owner,
+            apis: Vec::new(),
+            remove: Vec::new(),
+            wanted_elsewhere: Vec::new(),
+            certificates: Vec::new(),
+            trusted: false,
+        }
+    }
+
     /// Returns the ids to write and to remove.
     fn ids(&self) -> impl Iterator<Item = &str> {
         let written = self.apis.iter().map(|api| &api.id);
@@ -138,7 +150,8 @@ pub struct Done {
     pub troubled: BTreeMap<String, Trouble>,
     /// The ids to remove that may still exist. All other ids to remove are gone.
     pub remaining: BTreeMap<String, Trouble>,
-    /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same.
+    /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same, and keep
+    /// their earlier certificates.
     pub certificates: BTreeMap<String, TykError>,
     /// The APIs whose drift this job repaired. Each repair is reported once.
     pub repaired: BTreeSet<String>,
@@ -150,6 +163,16 @@ impl Done {
         let apis = self.troubled.values().chain(self.remaining.values());
         let certificates = self.certificates.values().map(|error| error.class.label());
         apis.map(Trouble::label).chain(certificates).next()
+    }
+
+    /// Lists the calls that have failed.
+    pub(crate) fn list_errors(&self) -> impl Iterator<Item = &TykError> {
+        let troubles = self.troubled.values().chain(self.remaining.values());
+        let errors = troubles.filter_map(|trouble| match trouble {
+            Trouble::Failed(error) => Some(error),
+            _ => None,
+        });
+        errors.chain(self.certificates.values())
     }
 
     /// Combines the results of two members. The first keeps its word about an id.
@@ -259,6 +282,12 @@ pub trait Syncing: Send + Sync + 'static {
     async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
         let _ = (connection, route);
         Ok(())
+    }
+
+    /// Reads a certificate with its key, for a document that embeds them. See [`Connector::bundle`].
+    async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
+        let message = format!("Secret {} cannot be read here", used.secret);
+        Err(TykError::new(TykErrorClass::NoConnection, message))
     }
 
     /// Learns what a reconcile leaves alone, before its jobs. Replicas that have joined get a copy of the APIs that the route

@@ -20,9 +20,9 @@ use super::{
     shared::{Seams, Shared},
 };
 use crate::{
-    client::{TykError, http::MayWrite},
+    client::{Bundle, TykError, http::MayWrite},
     objects::Key,
-    verdict::{Connection, Mode},
+    verdict::{CertificateUse, Connection, Mode},
 };
 
 type ActorKey = (String, String, Mode);
@@ -212,6 +212,10 @@ impl Syncing for ActorPool {
                 Err(error)
             }
         }
+    }
+
+    async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
+        self.seams.connector.bundle(used).await
     }
 
     fn forget(&self, route: &Key) {

@@ -4,7 +4,7 @@
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
 //! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`,
 //! `mirror`, `session` and `grpc`.
-//! `needs` tells the model what a definition rules out. `stamp` adds the owner.
+//! `needs` tells the model what a definition rules out. `port` builds the APIs of a Gateway itself. `stamp` adds the owner.
 
 mod api;
 mod assemble;
@@ -18,6 +18,7 @@ mod grpc;
 mod middleware;
 mod mirror;
 pub(crate) mod needs;
+mod port;
 mod redirect;
 mod rewrite;
 mod role;
@@ -35,6 +36,7 @@ pub(crate) use api::canonical;
 pub use api::{EVERY_PATH, EXTENSION, ID, OasApi, Refusal, certificate_id, identity, identity_of};
 pub use assemble::translate;
 pub use certain::is_surely_translatable;
+pub use port::{identify_port, translate_port};
 pub(super) use rewrite::has_group_reference;
 pub use stamp::{Owner, stamp};
 pub use upstream::UNRESOLVED;

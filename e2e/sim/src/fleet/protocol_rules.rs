@@ -57,6 +57,15 @@ pub(super) fn list_wanted(route: &Value, has_authority: bool) -> BTreeSet<String
     strict.chain([format!("{OPEN_PORT} {matched}")]).collect()
 }
 
+/// Describes the port APIs of the Gateway. They have no match, and that of the strict port is a guard.
+pub(super) fn list_port_apis(world: &World) -> BTreeSet<String> {
+    let strict = find_authority(world).map(|_| format!("{STRICT_PORT} guard"));
+    strict
+        .into_iter()
+        .chain([format!("{OPEN_PORT} unknown")])
+        .collect()
+}
+
 /// Returns the creation time of a route, and that of its rival.
 pub(super) fn find_rival<'a>(route: &'a Value, routes: &'a [Value]) -> Option<[&'a str; 2]> {
     let is_contested = |one: &Value| one["metadata"]["name"] == CONTESTED;

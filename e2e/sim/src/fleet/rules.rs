@@ -13,6 +13,9 @@ use crate::{oracle::Judgement, world::World};
 /// The operator knows of a change of the slice after this time.
 const NOTICE: Duration = Duration::from_secs(10);
 
+/// The owner of the Gateway's port APIs, as [`name_route`] names it.
+const PORT_OWNER: &str = "HTTPRoute gateway:edge";
+
 /// One route as the cluster last showed it.
 struct SeenRoute {
     /// Its uid and generation; `None` once it is being deleted.
@@ -154,6 +157,19 @@ impl RouteLog {
     /// A Pod that passes its probe for the first time has every route that was accepted before the Pod began. One that
     /// never hung or restarted has every accepted route.
     pub(super) fn judge_first_probe(&self, world: &World, pod: &Pod, loaded: &BTreeMap<String, Value>) {
+        let has_ports = list_served(loaded).get(PORT_OWNER) == Some(&protocol_rules::list_port_apis(world));
+        let was_promised =
+            |route: &SeenRoute| route.promised_at < pod.born_at && route.promise.iter().flatten().count() > 0;
+        if protocol_rules::has_protocols(world)
+            && !self.has_lost_authority
+            && self.routes.values().any(was_promised)
+            && !has_ports
+        {
+            world.judge.violated(
+                "fleet.marker",
+                format!("{} is ready without its port APIs", pod.name),
+            );
+        }
         self.judge(world, "fleet.marker", pod, loaded, |route| {
             route.promised_at < pod.born_at || !pod.was_troubled
         });
@@ -196,6 +212,9 @@ fn judge_routes(world: &World, judgement: &mut Judgement) -> BTreeMap<String, BT
             );
             wanted.insert(name, list_wanted(world, route));
         }
+    }
+    if protocol_rules::has_protocols(world) {
+        wanted.insert(PORT_OWNER.to_owned(), protocol_rules::list_port_apis(world));
     }
     wanted
 }

@@ -13,7 +13,7 @@
 //! ```text
 //! matches     matches of a rule, and the requests that they take   requests   who must get a request, and who gets it
 //! interpreter the way of a request through the documents           chains     references, copies and leftovers
-//! listener_sets  the ListenerSets of a Gateway, and their conflicts
+//! listener_sets  the ListenerSets of a Gateway, and their conflicts  ports      the APIs that keep ports open
 //! ```
 
 mod backends;
@@ -26,6 +26,7 @@ mod interpreter;
 mod listener_sets;
 mod matches;
 mod platform;
+mod ports;
 mod requests;
 mod routes;
 mod rules;
@@ -121,6 +122,7 @@ fn judge_installation(
     connected::judge(world, installation, &platform, judgement);
     platform::judge_gateways(world, installation, &platform, &routes, &claims, judgement);
     routes::judge_routes(world, installation, &platform, &routes, &claims, judgement);
+    ports::judge(world, installation, &platform, &claims, judgement);
     if installation.tyk.extensions {
         chains::judge(world, installation, &platform, &routes, &claims, judgement);
         requests::judge(world, installation, &platform, &routes, &claims, judgement);

@@ -1,4 +1,4 @@
-//! Deletes the APIs that routes have recorded from Tyk. An annotation only says where to look: the owner key of a document
+//! Deletes the APIs that routes have recorded, and the port APIs of Gateways, from Tyk. An annotation only says where to look: the owner key of a document
 //! decides whether it is deleted. Changes no Kubernetes object.
 
 use std::{
@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::join_all, stream};
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, DynamicObject},
@@ -15,23 +15,27 @@ use kube::{
 use parking_lot::Mutex;
 use routewright_tyk::{
     annotation::{RecordedIds, TykPlace},
-    client::{TykError, TykErrorClass},
+    client::{Listed, Signed, TykError, TykErrorClass},
     contexts::{FollowError, Record, follow_context},
     index::cached::WatchedContext,
+    managed::name_objects,
     markers,
-    objects::{Key, OperatorContext, TYK_GROUP},
+    objects::{Key, OperatorContext, TYK_GROUP, managed::DATA_PLANE_READY},
     sync::{Contexts, Done, Job, Syncing, Trouble},
     translate::Owner,
-    verdict::Connection,
+    verdict::{Connection, Mode},
 };
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    objects::{Objects, PAUSE, text_at},
+    objects::{Objects, PAUSE, key_of, status_list, text_at},
     report::{RemainingApi, Report},
 };
 
 const CONCURRENT_ROUTES: usize = 32;
+/// A Tyk that is down delays the cleanup by this time.
+const LIST_LIMIT: Duration = Duration::from_secs(5);
 
 /// The access of a cleanup to Tyk.
 pub struct TykAccess {
@@ -90,10 +94,8 @@ pub(super) async fn delete_apis(
         })
         .await?;
     }
-    if routes.is_empty() {
-        return Ok(SettledIds::new());
-    }
     let named = list_named_contexts(client, controller).await?;
+    let mut ports = find_port_apis(client, controller, access, &named).await?;
     let deadline = Instant::now() + access.limit;
     let mut settled = SettledIds::new();
     loop {
@@ -103,11 +105,17 @@ pub(super) async fn delete_apis(
             deadline,
             known: Mutex::default(),
         };
-        let done: Vec<Vec<ApiResult>> = stream::iter(&routes)
-            .map(|route| pass.delete_route_apis(route))
-            .buffer_unordered(CONCURRENT_ROUTES)
-            .collect()
-            .await;
+        let mut done: Vec<Vec<ApiResult>> = Vec::new();
+        // A connection that outlives its port keeps the routes that the port had last, so the routes go first.
+        for owners in [&routes, &ports] {
+            let deletions = stream::iter(owners).map(|route| pass.delete_route_apis(route));
+            done.extend(
+                deletions
+                    .buffer_unordered(CONCURRENT_ROUTES)
+                    .collect::<Vec<_>>()
+                    .await,
+            );
+        }
         report.left.clear();
         let mut is_final = true;
         for result in done.into_iter().flatten() {
@@ -123,15 +131,69 @@ pub(super) async fn delete_apis(
             let known = settled.entry(result.left.route.clone()).or_default();
             known.add(&result.place, result.left.id);
         }
-        for route in &mut routes {
+        for route in routes.iter_mut().chain(&mut ports) {
             drop_settled(&mut route.recorded, &route.owner.route, &settled);
         }
         routes.retain(|route| !route.recorded.is_empty());
-        if routes.is_empty() || is_final || Instant::now() + PAUSE >= deadline {
+        if is_final || Instant::now() + PAUSE >= deadline {
             return Ok(settled);
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Lists the open-source gateways of the classes and the managed data planes, because no annotation records port APIs.
+async fn find_port_apis(
+    client: &Client,
+    controller: &str,
+    access: &TykAccess,
+    named: &BTreeSet<Key>,
+) -> Result<Vec<RecordedRoute>, kube::Error> {
+    let Some(prober) = access.sync.prober() else {
+        return Ok(Vec::new());
+    };
+    let mut contexts = named.clone();
+    let gateways = Objects::of_gateway_api(client, "Gateway");
+    gateways
+        .for_each_page(async |page| {
+            let is_managed = |one: &Value| text_at(one, "/type") == DATA_PLANE_READY;
+            let managed = page
+                .iter()
+                .filter(|one| status_list(one, "conditions").iter().any(is_managed));
+            contexts.extend(managed.map(|gateway| name_objects(&key_of(gateway))));
+        })
+        .await?;
+    let list = async |context: &Key| {
+        let connection = follow_context(
+            &*access.contexts,
+            &*access.record,
+            named.contains(context),
+            context,
+        )
+        .await;
+        let connection = connection.ok().filter(|one| one.mode == Mode::OpenSource)?;
+        let listing = async { prober.build_client(&connection).await?.list().await };
+        let Ok(Ok(listed)) = tokio::time::timeout(access.limit.min(LIST_LIMIT), listing).await else {
+            tracing::warn!(%context, "Tyk lists no APIs, so the APIs of its ports and their certificates may stay");
+            return None;
+        };
+        let found = listed.into_iter().filter_map(|Listed { id, signed }| {
+            let Signed::By(owner) = signed else { return None };
+            let is_own = owner.cluster == access.cluster && owner.controller == controller;
+            owner.route.find_gateway().filter(|_| is_own).map(|_| (owner, id))
+        });
+        Some((TykPlace::of(&connection), found.collect::<Vec<_>>()))
+    };
+    let mut owners: HashMap<Owner, RecordedIds> = HashMap::new();
+    for (place, found) in join_all(contexts.iter().map(list)).await.into_iter().flatten() {
+        for (owner, id) in found {
+            owners.entry(owner).or_default().add(&place, id);
+        }
+    }
+    Ok(owners
+        .into_iter()
+        .map(|(owner, recorded)| RecordedRoute { owner, recorded })
+        .collect())
 }
 
 /// Returns the OperatorContexts that the operator's classes name, directly or in `spec.dataPlanes` of their contexts. Other
@@ -235,12 +297,8 @@ impl DeletionPass<'_> {
     ) -> Result<Done, TykError> {
         let connection = self.find_connection(place).await?;
         let job = Job {
-            owner: route.owner.clone(),
-            apis: Vec::new(),
             remove: ids.iter().cloned().collect(),
-            wanted_elsewhere: Vec::new(),
-            certificates: Vec::new(),
-            trusted: false,
+            ..Job::new(route.owner.clone())
         };
         let done = self.access.sync.submit(&connection, job).await;
         self.access.sync.forget(&route.owner.route);

@@ -18,8 +18,8 @@ use routewright_tyk::{
     extension::Extension,
     model::Model,
     objects::{Event, Key, Kind, Object, route::ParentRef},
-    translate::translate,
-    verdict::{Notice, ParentVerdict, RouteVerdict},
+    translate::{translate, translate_port},
+    verdict::{Notice, ParentVerdict, PortDemand, RouteVerdict},
 };
 
 /// Everything that is printed.
@@ -27,6 +27,9 @@ use routewright_tyk::{
 pub struct Answer {
     /// The APIs that Tyk would serve.
     pub apis: Vec<Api>,
+    /// The APIs that belong to a Gateway's port, and to no route.
+    #[serde(rename = "portApis", skip_serializing_if = "Vec::is_empty")]
+    pub port_apis: Vec<PortApi>,
     /// Ingresses and HTTPRoutes that the exposure controllers would write for buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub generated: Vec<Value>,
@@ -72,6 +75,20 @@ pub struct Api {
     /// Methods that are served, in upper case.
     pub methods: Vec<String>,
     /// The Tyk OAS document.
+    pub document: Value,
+}
+
+/// The API that keeps a port open, and holds its certificates.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct PortApi {
+    /// The id of the API in Tyk.
+    pub id: String,
+    /// `namespace/name` of the Gateway.
+    pub gateway: String,
+    /// The port of Tyk; left out for its main port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The Tyk OAS document. The name of a Secret replaces each embedded certificate.
     pub document: Value,
 }
 
@@ -152,6 +169,7 @@ impl Answer {
                     .map(|verdict| format_class(verdict, generation)),
                 Object::Gateway(_) => model.gateway(key).map(|verdict| {
                     self.record_notices(*kind, key, &verdict.notices);
+                    self.translate_ports(&verdict.ports);
                     format_gateway(verdict, generation)
                 }),
                 Object::ListenerSet(_) => model
@@ -216,6 +234,21 @@ impl Answer {
                 one.reason,
                 one.message.clone(),
             );
+        }
+    }
+
+    fn translate_ports(&mut self, demand: &PortDemand) {
+        let Some(ports) = demand.find_served() else { return };
+        for plan in &ports.plans {
+            let api = translate_port(ports, plan, |used| {
+                format!("(the content of Secret {})", used.secret)
+            });
+            self.port_apis.push(PortApi {
+                id: api.id,
+                gateway: ports.gateway.to_string(),
+                port: plan.number,
+                document: api.document,
+            });
         }
     }
 

@@ -19,6 +19,13 @@ pub(super) fn render(answer: &Answer) -> String {
             answer.apis.iter().map(format_api),
         ),
         render_table(
+            "PORTAPI GATEWAY PORT",
+            answer.port_apis.iter().map(|api| {
+                let port = api.port.map_or("main".to_owned(), |port| port.to_string());
+                vec![api.id.clone(), api.gateway.clone(), port]
+            }),
+        ),
+        render_table(
             "GATEWAYCLASS ACCEPTED REASON MESSAGE",
             of("GatewayClass").map(format_class),
         ),

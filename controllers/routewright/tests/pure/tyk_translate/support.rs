@@ -113,6 +113,8 @@ pub(crate) fn certificate(leaf: &str) -> CertificateUse {
         certificate: Certificate {
             leaf: Fingerprint(leaf.to_owned()),
             bundle: Fingerprint(format!("bundle of {leaf}")),
+            expires: None,
+            is_ed25519: false,
             names: Default::default(),
         },
         secret: Key::new("infra", leaf),

@@ -23,6 +23,8 @@ fn pair(name: &str) -> Pair {
         certificate: Certificate {
             leaf: Fingerprint::of(made.cert.der()),
             bundle: Fingerprint::of(bundle.as_bytes()),
+            expires: None,
+            is_ed25519: false,
             names: Default::default(),
         },
         secret: Key::new("shop", name),
@@ -241,6 +243,8 @@ fn rechained(pair: &Pair, secret: &str) -> Pair {
             certificate: Certificate {
                 leaf: pair.used.certificate.leaf.clone(),
                 bundle: Fingerprint::of(&bundle),
+                expires: None,
+                is_ed25519: false,
                 names: Default::default(),
             },
             secret: Key::new("shop", secret),

@@ -28,12 +28,13 @@ use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::Record,
-    index::{Index, Watched},
+    controllers::handshakes::{CERTIFICATE_RETRY, Handshakes},
+    index::{Answer, Index, Watched},
     markers,
     metrics::mark_span_failed,
     objects::Key,
     sync::{Contexts, Done, Job, Syncing},
-    verdict::Connection,
+    verdict::{Connection, PortDemand},
 };
 
 /// After this many failed reconciles, a server error counts as lasting. etcd refuses an object that is too large that way.
@@ -50,6 +51,7 @@ pub struct RouteEffects {
     index: Index,
     events: Arc<dyn EventSink>,
     room: WaitingRoom,
+    handshakes: Handshakes,
     /// The routes whose last jobs removed APIs. The cache may still show a status that vouches for those APIs.
     removals: PerObject<()>,
     /// The same for GRPCRoutes.
@@ -73,8 +75,24 @@ impl RouteEffects {
             index,
             events,
             room: WaitingRoom::new(),
+            handshakes: Handshakes::default(),
             removals: PerObject::default(),
             grpc_removals: PerObject::default(),
+        }
+    }
+
+    pub(in crate::controllers) fn with_handshakes(self, handshakes: Handshakes) -> Self {
+        Self { handshakes, ..self }
+    }
+
+    /// Lets the port APIs come first: the route's present documents may be the only ones that name a certificate.
+    async fn await_port_apis(&self, plan: &RoutePlan) {
+        let gateways: BTreeSet<&Key> = plan.wanted.apis.iter().map(|api| &api.gateway).collect();
+        for gateway in gateways {
+            if matches!(self.index.ports(gateway), Answer::Known(PortDemand::Serve(ports)) if ports.is_embedded)
+            {
+                self.handshakes.await_embedded(gateway).await;
+            }
         }
     }
 
@@ -352,6 +370,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         self.sync.forget(&route);
         self.find_removals(&route).remove(namespace, name);
         self.index.report_failing(&route, BTreeSet::new());
+        self.handshakes.record_faults(&route, Vec::new());
         self.contexts.set_blockers(&route, &BTreeSet::new());
     }
 
@@ -365,6 +384,9 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         let digest = plan.wanted.digest(&plan.owner);
         // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
         let (mut sync_plan, unreached, known) = Box::pin(self.prepare_tasks(plan)).await;
+        if !known.is_empty() && plan.recorded_digest.as_ref() != Some(&digest) {
+            Box::pin(self.await_port_apis(plan)).await;
+        }
         let mut metadata = RouteMetadata::new(&request.object, plan, owner);
         let mut refusal = None;
         if !request.deleting
@@ -402,10 +424,13 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         }
         self.index.report_failing(route, failing);
         self.contexts.set_blockers(route, &result.blocked_on);
+        self.handshakes
+            .record_faults(route, result.certificate_faults.clone());
         // The Retry layer counts the failures and picks the delay.
+        let retry = result.awaits_store.then_some(CERTIFICATE_RETRY);
         let outcome = result
             .failure()
-            .map_or(Outcome::Done, |class| Outcome::Failed { class, retry: None });
+            .map_or(Outcome::Done, |class| Outcome::Failed { class, retry });
         Ok(RouteDone { result, outcome })
     }
 

@@ -9,6 +9,7 @@ use super::sync_plan::{Leftover, Refused, SyncPlan, TykTask};
 use crate::annotation::{RecordedIds, TykPlace};
 use crate::{
     client::{TykError, TykErrorClass},
+    controllers::handshakes::CertificateFault,
     objects::Key,
     sync::{Done, Trouble},
     translate::certificate_id,
@@ -44,6 +45,10 @@ pub(super) struct SyncResult {
     /// Contexts that must change before the deletions can succeed.
     pub(super) blocked_on: BTreeSet<Key>,
     failures: Vec<ErrorClass>,
+    /// The certificates that Tyk answered about, and did not store.
+    pub(super) certificate_faults: Vec<CertificateFault>,
+    /// Tyk's store of certificates fails for now.
+    pub(super) awaits_store: bool,
     /// This process has lost the right to write.
     pub(super) is_fenced: bool,
 }
@@ -125,19 +130,7 @@ impl SyncResult {
             );
         }
         self.record_removals(&task.place, &task.remove, done);
-        let org = &task.connection.org;
-        for used in &task.certificates {
-            let Some(error) = done.certificates.get(&certificate_id(org, &used.certificate)) else {
-                continue;
-            };
-            self.record_failure(error);
-            let message = format!(
-                "the certificate of Secret {} is not in Tyk's store, so that HTTPS does not serve it; the APIs are \
-                 written: {}",
-                used.secret, error.message
-            );
-            self.notes.push(build_warning(CERT_UPLOAD_FAILED, message));
-        }
+        self.record_certificates(task, done);
         if !done.repaired.is_empty() {
             let ids: Vec<String> = done.repaired.iter().cloned().collect();
             self.events.push(Note {
@@ -149,6 +142,32 @@ impl SyncResult {
                     abbreviate(&ids, NAMED)
                 ),
             });
+        }
+    }
+
+    fn record_certificates(&mut self, task: &TykTask, done: &Done) {
+        let org = &task.connection.org;
+        for used in &task.certificates {
+            let Some(error) = done.certificates.get(&certificate_id(org, &used.certificate)) else {
+                continue;
+            };
+            self.record_failure(error);
+            self.awaits_store |= error.class == TykErrorClass::Failing;
+            if matches!(error.class, TykErrorClass::Failing | TykErrorClass::Refused) {
+                let gateways: BTreeSet<&Key> = task.apis.iter().map(|write| &write.gateway).collect();
+                let faults = gateways.into_iter().map(|gateway| CertificateFault {
+                    gateway: gateway.clone(),
+                    used: used.clone(),
+                    why: error.message.clone(),
+                });
+                self.certificate_faults.extend(faults);
+            }
+            let message = format!(
+                "the certificate of Secret {} is not in Tyk's store, so that HTTPS does not serve it; the APIs are \
+                 written: {}",
+                used.secret, error.message
+            );
+            self.notes.push(build_warning(CERT_UPLOAD_FAILED, message));
         }
     }
 
@@ -410,6 +429,8 @@ mod tests {
         Certificate {
             leaf: Fingerprint(String::new()),
             bundle: Fingerprint(String::new()),
+            expires: None,
+            is_ed25519: false,
             names: Default::default(),
         }
     }

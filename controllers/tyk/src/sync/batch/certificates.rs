@@ -7,7 +7,10 @@ use tracing::info;
 use super::Batch;
 use crate::{
     client::{ORG_REMEDY, TykError, TykErrorClass},
-    sync::state::DueCertificate,
+    sync::{
+        document::{self, PackedApi, Summary, WantedVersion},
+        state::{DueCertificate, Write},
+    },
     verdict::CertificateUse,
 };
 
@@ -24,7 +27,7 @@ impl Batch<'_> {
                         uploaded |= new;
                         let mut state = self.shared.state();
                         state.certificates.record_chain(&id, &used, new);
-                        state.record_certificate_stored(&id, self.settings.next_check_at());
+                        state.record_certificate_stored(&id, self.settings);
                     });
                     tried.insert(Arc::clone(&id), outcome.clone());
                     outcome
@@ -38,6 +41,31 @@ impl Batch<'_> {
             }
         }
         uploaded
+    }
+
+    /// Returns the document of a write with its present certificates, if the new ones are not stored.
+    pub(super) fn find_stand_in(&self, write: &Write, shown: &Summary) -> Option<PackedApi> {
+        let missing = self.done.get(write.job).map(|done| &done.certificates);
+        let missing = missing.filter(|missing| !missing.is_empty())?;
+        document::keep_certificates(&write.api, shown, |id| missing.contains_key(id))
+    }
+
+    /// Returns the write of such a document; `None` if Tyk serves it already. The next job finds the difference, and tries again.
+    pub(super) fn write_stand_in(&mut self, write: Write, api: PackedApi, shown: &Summary) -> Option<Write> {
+        let write = Write {
+            wanted: WantedVersion::of(&api, &write.owner, &self.shared.here, shown.nonce),
+            api: Arc::new(api),
+            exists: true,
+            ..write
+        };
+        if shown.mark != Some(write.wanted.hash) {
+            return Some(write);
+        }
+        let next = self.settings.next_check_at();
+        self.shared
+            .state()
+            .record_served(&write.id, &write.wanted, shown.digest, next);
+        None
     }
 
     async fn upload_if_needed(&self, id: &str, used: &CertificateUse) -> Result<bool, TykError> {

@@ -33,6 +33,10 @@ impl Batch<'_> {
                 }
                 Ok(Occupant::Own(document)) => {
                     self.shared.state().record_alias(&document);
+                    if let Some(api) = self.find_stand_in(&write, &document) {
+                        left.extend(self.write_stand_in(write, api, &document));
+                        continue;
+                    }
                     match write.known {
                         // Tyk served an earlier version, so this write is an update.
                         true => left.push(write),

@@ -9,9 +9,9 @@ use reconcile_kit::backoff::doubled;
 use tokio::time::Instant;
 
 use crate::{
-    client::TykErrorClass,
+    client::{TykError, TykErrorClass},
     objects::Key,
-    sync::{Done, Trouble},
+    sync::Done,
 };
 
 /// The wait before a route whose job failed is asked again.
@@ -37,13 +37,14 @@ pub(super) struct Backlog {
 
 /// Whether a later try may succeed although the documents stay as they are.
 fn may_pass(done: &Done) -> bool {
-    let troubles = done.troubled.values().chain(done.remaining.values());
-    let errors = troubles.filter_map(|trouble| match trouble {
-        Trouble::Failed(error) => Some(error),
-        _ => None,
-    });
-    let mut errors = errors.chain(done.certificates.values());
-    errors.any(|error| error.class != TykErrorClass::Refused)
+    done.list_errors()
+        .any(|error| error.class != TykErrorClass::Refused)
+}
+
+/// Whether the member would fail handshakes. A certificate that Tyk refuses is missing on every member, so it does not count.
+fn lacks_certificates(route: &Key, done: &Done) -> bool {
+    let lacks_ports = route.find_gateway().is_some() && !done.troubled.is_empty();
+    lacks_ports || done.certificates.values().any(TykError::is_transient)
 }
 
 impl Backlog {
@@ -94,6 +95,9 @@ impl Backlog {
         let failures = failures.or(is_news.then_some(0)).unwrap_or(MAX_FAILURES);
         if is_down {
             self.open.insert(route.clone(), 0);
+        } else if lacks_certificates(route, done) {
+            self.open.insert(route.clone(), 0);
+            self.moved_at = now;
         } else if may_pass(done) && failures + 1 < MAX_FAILURES {
             self.open.insert(route.clone(), failures + 1);
             (self.moved_at, self.remind_at) = (now, self.remind_at.min(now + RETRY));
@@ -145,7 +149,7 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::TykError;
+    use crate::sync::Trouble;
 
     fn failed(class: TykErrorClass) -> Done {
         Done {
@@ -172,6 +176,23 @@ mod tests {
             backlog.is_empty()
         });
         assert_eq!(emptied, [false, true, true]);
+    }
+
+    #[test]
+    fn a_certificate_holds_the_member_back_while_the_store_fails() {
+        for (class, is_held) in [(TykErrorClass::Failing, true), (TykErrorClass::Refused, false)] {
+            let (mut backlog, route, mut now) = of_one_route();
+            let done = Done {
+                certificates: [("c".to_owned(), TykError::new(class, ""))].into(),
+                ..Done::default()
+            };
+            for _ in 0..20 {
+                backlog.record(&route, &done, false, now);
+                now += REMIND.0;
+                backlog.remind(None, false, now);
+            }
+            assert_eq!(backlog.has(&route), is_held, "{class:?}");
+        }
     }
 
     #[test]

@@ -43,12 +43,8 @@ pub(super) async fn catch_up(member: &Arc<Member>, members: &[Arc<Member>], unto
     }
     if !apis.is_empty() {
         let job = Job {
-            owner: owner.clone(),
             apis,
-            remove: Vec::new(),
-            wanted_elsewhere: Vec::new(),
-            certificates: Vec::new(),
-            trusted: false,
+            ..Job::new(owner.clone())
         };
         is_complete &= member.write_copies(job).await;
     }

@@ -64,18 +64,15 @@ impl MarkerPart {
             info.insert("orgId".to_owned(), json!(org));
         }
         let id = id.to_owned();
+        let owner = Owner {
+            cluster,
+            controller,
+            route: self.key(),
+            uid: String::new(),
+        };
         Job {
-            owner: Owner {
-                cluster,
-                controller,
-                route: self.key(),
-                uid: String::new(),
-            },
             apis: vec![Arc::new(PackedApi::from(OasApi { id, document }))],
-            remove: Vec::new(),
-            wanted_elsewhere: Vec::new(),
-            certificates: Vec::new(),
-            trusted: false,
+            ..Job::new(owner)
         }
     }
 }

@@ -33,6 +33,8 @@ mod marking;
 const GRACE: Duration = Duration::from_secs(5);
 /// For this long after a term begins, jobs wait for the sweep of a member that served before it.
 const FIRST_SWEEP: Duration = Duration::from_secs(10);
+/// A new Pod of a rollout is no trouble for this long.
+const START: Duration = Duration::from_secs(30);
 /// The pause between two looks at jobs that are under way.
 const POLL: Duration = Duration::from_millis(50);
 /// Beyond this size of the documents that nobody waits for, reconciles wait for the member although it is not ready.
@@ -256,6 +258,12 @@ impl Member {
             _ if self.arrival != Arrival::Newcomer && !backlog.has_trouble() => None,
             _ => Some(ReplicaState::Behind),
         }
+    }
+
+    /// Returns the end of its start, while it is a new Pod that gets no traffic yet.
+    pub(super) fn find_end_of_start(&self, now: Instant) -> Option<Instant> {
+        let is_new = self.arrival == Arrival::Newcomer && self.standing() == Standing::Unready;
+        Some(self.joined_at + START).filter(|end| is_new && now < *end)
     }
 
     pub(super) fn forget(&self, route: &Key) {

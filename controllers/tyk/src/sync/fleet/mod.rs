@@ -16,9 +16,9 @@ use tokio::{sync::watch, task::AbortHandle, time::Instant};
 
 use super::{ActorPool, Done, FleetReport, Job, Prober, Routes, Syncing, Untouched, session::fenced_error};
 use crate::{
-    client::TykError,
+    client::{Bundle, TykError},
     objects::Key,
-    verdict::{Connection, Mode},
+    verdict::{CertificateUse, Connection, Mode},
 };
 
 mod backlog;
@@ -206,6 +206,10 @@ impl Syncing for Fleets {
         };
         let probes = members.iter().map(|member| member.pool.reach(connection, route));
         select_ok(probes).await.map(drop)
+    }
+
+    async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
+        self.dashboards.read_bundle(used).await
     }
 
     async fn keep(&self, untouched: Untouched) {

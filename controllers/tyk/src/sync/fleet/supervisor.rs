@@ -268,6 +268,11 @@ impl FleetSupervisor {
         self.has_begun |= members.iter().any(|member| member.is_up());
         times.extend(self.start_trial(&members, now));
         self.announce_health(&members);
+        // A Pod that starts beside ready ones is left out, so that a healthy rollout causes no Warning.
+        if members.iter().any(|member| member.standing() == Standing::Ready) {
+            times.extend(members.iter().filter_map(|member| member.find_end_of_start(now)));
+            members.retain(|member| member.find_end_of_start(now).is_none());
+        }
         self.publish_report(&members);
         times.into_iter().min()
     }

@@ -1,7 +1,7 @@
 //! The certificates in Tyk's store, and the routes that need them. No key material is kept.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -13,7 +13,7 @@ use crate::{
 #[derive(Debug, Default)]
 pub(crate) struct CertificateRecords {
     /// `true`: known or trusted to be stored. `false`: known to be missing, which overrules a trusted job.
-    stored: HashMap<Arc<str>, bool>,
+    stored: BTreeMap<Arc<str>, bool>,
     /// The Secret and the chain that is stored under an id. The id covers only the leaf.
     chains: HashMap<Arc<str>, (Key, Fingerprint)>,
     by_route: HashMap<Key, BTreeSet<Arc<str>>>,
@@ -26,6 +26,12 @@ impl CertificateRecords {
 
     pub(super) fn is_stored(&self, id: &str) -> Option<bool> {
         self.stored.get(id).copied()
+    }
+
+    /// Whether no stored certificate has a smaller id.
+    pub(super) fn is_first(&self, id: &str) -> bool {
+        let mut stored = self.stored.iter().filter(|(_, is_stored)| **is_stored);
+        stored.next().is_some_and(|(first, _)| **first == *id)
     }
 
     /// Whether the Secret that supplied the stored chain now holds another chain for the same leaf. Another Secret's chain

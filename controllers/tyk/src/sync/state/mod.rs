@@ -256,8 +256,13 @@ impl SyncState {
         is_total
     }
 
-    pub(super) fn record_certificate_stored(&mut self, id: &Arc<str>, next: Instant) {
+    pub(super) fn record_certificate_stored(&mut self, id: &Arc<str>, settings: &SyncSettings) {
         self.certificates.record_stored(id);
+        // Tyk hides an empty store behind its cache for minutes, so one certificate is looked for more often.
+        let next = match self.certificates.is_first(id) {
+            true => settings.next_check_at().min(Instant::now() + settings.canary),
+            false => settings.next_check_at(),
+        };
         self.schedule.cancel_certificate(id);
         self.schedule.insert(Check::Certificate(Arc::clone(id)), next);
     }

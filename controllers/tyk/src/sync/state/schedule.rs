@@ -72,6 +72,14 @@ impl CheckSchedule {
         self.checks.retain(|(_, other)| *other != check);
     }
 
+    /// Makes the check of every certificate due: a store that has lost one has usually lost all.
+    pub(crate) fn hasten_certificates(&mut self, now: Instant) {
+        let is_later = |(at, check): &(Instant, Check)| *at > now && matches!(check, Check::Certificate(_));
+        let later: Vec<_> = self.checks.extract_if(.., is_later).collect();
+        self.checks
+            .extend(later.into_iter().map(|(_, check)| (now, check)));
+    }
+
     pub(crate) fn next_at(&self, now: Instant) -> Option<Instant> {
         let (due, _) = self.checks.first()?;
         Some(if self.early > 0 { now } else { *due })

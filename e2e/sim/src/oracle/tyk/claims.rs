@@ -64,8 +64,21 @@ pub(super) struct Claims {
     crowded: BTreeSet<(usize, usize)>,
 }
 
-/// The documents of every Tyk.
+impl Held<'_> {
+    /// Returns the name of the Gateway whose port API this is.
+    pub(super) fn find_gateway(&self) -> Option<&str> {
+        self.owner.as_ref()?.name.strip_prefix("gateway:")
+    }
+}
+
+/// The documents of every Tyk, except the port APIs of this installation, which take no request.
 pub(super) fn held<'a>(world: &World<'a>, installation: &Installation<'_>) -> Vec<Held<'a>> {
+    let mut all = list_documents(world, installation);
+    all.retain(|one| one.find_gateway().is_none());
+    all
+}
+
+pub(super) fn list_documents<'a>(world: &World<'a>, installation: &Installation<'_>) -> Vec<Held<'a>> {
     let mut all = Vec::new();
     for (url, documents) in &world.snapshot.tyk {
         for document in documents {

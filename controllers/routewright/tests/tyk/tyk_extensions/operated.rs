@@ -1,0 +1,270 @@
+//! The operator as it ships, on the in-process API server, with a gateway whose Redis a story can stop. Asserts nothing
+//! about routes.
+
+use std::{
+    io::{Read as _, Write as _},
+    net::TcpStream,
+    process::{Child, Command, Stdio},
+    time::{Duration, Instant},
+};
+
+use fake_apiserver::ApiServer;
+use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
+use routewright::app::{App, Options, Overrides};
+use routewright_tyk::{Settings, controllers};
+use routewright_tyk_double::{self as double, Fault};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use super::{
+    site::service,
+    wire::{self, Echo},
+};
+use crate::{
+    support,
+    tyk_gateway::{Given, PORTS, Switches, TykGateway, allowed_port},
+    tyk_objects,
+};
+
+/// The credential of [`tyk_objects::secret`].
+const SECRET: &str = "s3cret-credential";
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// Waits until `look` returns `wanted`.
+#[track_caller]
+pub(crate) fn await_text(wanted: &str, look: impl Fn() -> String) {
+    let end = Instant::now() + LIMIT;
+    loop {
+        let found = look();
+        if found.starts_with(wanted) {
+            return;
+        }
+        assert!(Instant::now() < end, "waited for {wanted:?}, and found {found:?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+/// A Redis that keeps nothing across a restart.
+pub(crate) struct Redis {
+    port: u16,
+    process: Option<Child>,
+}
+
+impl Redis {
+    fn start(&mut self) {
+        let mut command = Command::new("redis-server");
+        command.args([
+            "--bind",
+            "127.0.0.1",
+            "--save",
+            "",
+            "--port",
+            &self.port.to_string(),
+        ]);
+        self.process = Some(command.stdout(Stdio::null()).spawn().unwrap());
+        await_text("+PONG", || self.ask("PING").unwrap_or_default());
+    }
+
+    fn ask(&self, command: &str) -> std::io::Result<String> {
+        let mut socket = TcpStream::connect(("127.0.0.1", self.port))?;
+        socket.write_all(format!("{command}\r\nQUIT\r\n").as_bytes())?;
+        let mut answer = String::new();
+        socket.read_to_string(&mut answer).map(|_| answer)
+    }
+
+    fn stop(&mut self) {
+        if let Some(mut process) = self.process.take() {
+            process.kill().unwrap();
+            process.wait().unwrap();
+        }
+    }
+}
+
+impl Drop for Redis {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+pub(crate) enum Tyk {
+    StandIn(double::Running),
+    Real(TykGateway, Redis),
+}
+
+pub(crate) struct Operated {
+    pub(crate) server: ApiServer,
+    pub(crate) tyk: Tyk,
+    /// The ports of Tyk behind the listener ports 80 and 443.
+    pub(crate) http: u16,
+    pub(crate) https: u16,
+    app: Option<App>,
+    pub(crate) runtime: Runtime,
+}
+
+/// Runs a story against the stand-in, and against a Tyk Gateway if one is given. `settings` is the context's `spec.gateway`.
+pub(crate) fn on_each_tyk(settings: &Value, story: impl Fn(&mut Operated)) {
+    for given in [None].into_iter().chain(Given::to_start().ok().map(Some)) {
+        println!("against {given:?}");
+        story(&mut Operated::begin(given.as_ref(), settings));
+    }
+}
+
+impl Operated {
+    /// The Gateway `infra/edge` has ports of its own, and the Service `shop/echo` answers with its name.
+    pub(crate) fn begin(given: Option<&Given>, settings: &Value) -> Self {
+        let runtime = Runtime::new().unwrap();
+        let tyk = match given {
+            None => {
+                let double = double::Double::gateway().secret(SECRET);
+                let double = double.switches(double::Switches::EXTENDED).ports(PORTS);
+                Tyk::StandIn(runtime.block_on(double.start()).unwrap())
+            }
+            Some(given) => {
+                let port = allowed_port();
+                let mut redis = Redis { port, process: None };
+                redis.start();
+                let adjust = |config: &mut Value| config["storage"]["port"] = json!(port);
+                Tyk::Real(
+                    TykGateway::start_with(given, Switches::Extended, SECRET, &adjust),
+                    redis,
+                )
+            }
+        };
+        let mut site = Self {
+            server: runtime.block_on(async { tyk_objects::installed() }),
+            tyk,
+            http: allowed_port(),
+            https: allowed_port(),
+            app: None,
+            runtime,
+        };
+        let ports = json!([
+            {"port": 80, "protocol": "HTTP", "targetPort": site.http},
+            {"port": 443, "protocol": "HTTPS", "targetPort": site.https}]);
+        site.edit_context(json!({
+            "env": {"url": format!("http://{}", site.address())}, "gateway": settings,
+            "dataPlanes": [{"gateways": ["infra/edge"], "ports": ports}]}));
+        let exposed = json!([{"name": "http", "port": 80}, {"name": "https", "port": 443}]);
+        site.server
+            .edit("Service", "tyk", "gateway", json!({"spec": {"ports": exposed}}));
+        for object in service("shop/echo", &Echo::start("echo").authority) {
+            site.server.create(object);
+        }
+        site.start();
+        site
+    }
+
+    pub(crate) fn address(&self) -> std::net::SocketAddr {
+        match &self.tyk {
+            Tyk::StandIn(running) => running.address(),
+            Tyk::Real(gateway, _) => gateway.address,
+        }
+    }
+
+    pub(crate) fn start(&mut self) {
+        let options = Options {
+            tyk: controllers::Options {
+                enabled: true,
+                cluster: Some("cluster-1".into()),
+                settings: Settings {
+                    extensions: "all".parse().unwrap(),
+                    ..Settings::default()
+                },
+                ..Default::default()
+            },
+            ..support::options()
+        };
+        let _inside = self.runtime.enter();
+        let client = self.server.client_as(support::OPERATOR);
+        let app = routewright::app::start(
+            client,
+            Leadership::always(),
+            Metrics::default(),
+            &options,
+            Overrides::default(),
+        );
+        self.app = Some(app.unwrap());
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.runtime.block_on(self.app.take().unwrap().shutdown());
+    }
+
+    pub(crate) fn edit_context(&self, spec: Value) {
+        self.server
+            .edit("OperatorContext", "tyk", "main", json!({"spec": spec}));
+    }
+
+    pub(crate) fn control(&self, method: &str, target: &str) -> Value {
+        let answer = wire::send(
+            self.address(),
+            method,
+            target,
+            &[("x-tyk-authorization", SECRET)],
+            b"",
+        );
+        serde_json::from_str(&answer.body).unwrap()
+    }
+
+    pub(crate) fn list_documents(&self) -> Vec<Value> {
+        self.control("GET", "/tyk/apis/oas")
+            .as_array()
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn list_stored(&self) -> Vec<Value> {
+        self.control("GET", "/tyk/certs?org_id=o1")["certs"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn stop_redis(&mut self) {
+        match &mut self.tyk {
+            Tyk::Real(_, redis) => redis.stop(),
+            Tyk::StandIn(running) => {
+                let down = "storage: Redis is either down or was not configured";
+                running
+                    .handle()
+                    .inject(Fault::on("POST", "/tyk/certs").always().status(403, down));
+            }
+        }
+    }
+
+    pub(crate) fn start_redis(&mut self) {
+        match &mut self.tyk {
+            Tyk::Real(_, redis) => redis.start(),
+            Tyk::StandIn(running) => running.handle().clear_faults(),
+        }
+    }
+
+    pub(crate) fn empty_redis(&self) {
+        match &self.tyk {
+            Tyk::Real(_, redis) => assert!(redis.ask("FLUSHALL").unwrap().starts_with("+OK")),
+            Tyk::StandIn(_) => {
+                for id in self.list_stored() {
+                    self.control("DELETE", &format!("/tyk/certs/{}", id.as_str().unwrap()));
+                }
+            }
+        }
+    }
+
+    /// Returns `reason: message` of Programmed of the Gateway's last listener, once that is for the present generation.
+    pub(crate) fn read_programmed(&self) -> String {
+        let gateway = self.server.get("Gateway", "infra", "edge").unwrap();
+        let listener = gateway["status"]["listeners"]
+            .as_array()
+            .and_then(|all| all.last());
+        let mut conditions = listener
+            .and_then(|one| one["conditions"].as_array())
+            .into_iter()
+            .flatten();
+        let generation = &gateway["metadata"]["generation"];
+        let found =
+            conditions.find(|one| one["type"] == "Programmed" && one["observedGeneration"] == *generation);
+        found.map_or_else(String::new, |one| {
+            format!("{}: {}", one["reason"], one["message"]).replace('"', "")
+        })
+    }
+}

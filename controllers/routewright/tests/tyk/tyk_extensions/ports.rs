@@ -1,0 +1,329 @@
+//! Stories about a listener's certificates and its port, told by the whole operator.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rcgen::{CertificateParams, KeyPair};
+use serde_json::{Value, json};
+
+use super::{
+    operated::{Operated, Tyk, await_text, on_each_tyk},
+    pki::{Authority, Identity, TlsClient},
+    site::{edge, yaml},
+};
+use crate::{tyk_gateway::Given, tyk_objects::route_named};
+
+const HOSTS: [&str; 3] = ["a.shop.test", "b.shop.test", "c.shop.test"];
+
+fn embedded() -> Value {
+    json!({"embedCertificates": true})
+}
+
+fn stored() -> Value {
+    json!({"noDefaultCertificate": true})
+}
+
+fn put(site: &Operated, object: Value) {
+    let [kind, namespace, name] = ["/kind", "/metadata/namespace", "/metadata/name"]
+        .map(|at| object.pointer(at).unwrap().as_str().unwrap().to_owned());
+    match site.server.get(&kind, &namespace, &name) {
+        Some(_) => drop(site.server.edit(&kind, &namespace, &name, object)),
+        None => drop(site.server.create(object)),
+    }
+}
+
+fn set_listeners(site: &Operated, listeners: &str) {
+    let spec = edge(yaml(listeners))["spec"].clone();
+    site.server
+        .edit("Gateway", "infra", "edge", json!({"spec": spec}));
+}
+
+/// Issues the listener's certificate by a new CA, and returns a client that trusts only that CA.
+fn renew(site: &Operated) -> TlsClient {
+    let authority = Authority::new("servers");
+    put(
+        site,
+        authority.issue_server(&["*.shop.test"]).to_secret("infra/cert"),
+    );
+    TlsClient::new(&authority, None)
+}
+
+fn add_route(site: &Operated, name: &str, host: Option<&str>) {
+    let mut route = route_named(name, "", &["/"]);
+    route["spec"]["hostnames"] = json!(Vec::from_iter(host));
+    route["spec"]["rules"][0]["backendRefs"][0]["name"] = json!("echo");
+    put(site, route);
+}
+
+const HTTPS: &str = "[{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]";
+
+fn serve_https(site: &Operated) -> TlsClient {
+    let client = renew(site);
+    set_listeners(site, HTTPS);
+    add_route(site, "r", Some(HOSTS[0]));
+    await_text("echo", || visit(site, &client, HOSTS[0]));
+    await_text("Programmed", || site.read_programmed());
+    client
+}
+
+fn visit(site: &Operated, client: &TlsClient, host: &str) -> String {
+    client.ask(site.https, host, &format!("{host}/"))
+}
+
+#[test]
+fn a_listener_without_a_hostname_shakes_hands_once_it_is_programmed() {
+    for settings in [embedded(), stored()] {
+        on_each_tyk(&settings, |site| {
+            let client = renew(site);
+            set_listeners(site, HTTPS);
+            await_text("Programmed", || site.read_programmed());
+            assert_eq!(visit(site, &client, HOSTS[0]), "404");
+            add_route(site, "r", None);
+            await_text("echo", || visit(site, &client, HOSTS[1]));
+        });
+    }
+}
+
+#[test]
+fn an_embedded_certificate_is_renewed_without_redis_and_its_key_stays_in_one_document() {
+    on_each_tyk(&embedded(), |site| {
+        serve_https(site);
+        assert_eq!(site.list_stored(), [Value::Null; 0]);
+        site.stop_redis();
+        let client = renew(site);
+        await_text("echo", || visit(site, &client, HOSTS[0]));
+        let documents = site.list_documents();
+        let holders = documents
+            .iter()
+            .filter(|one| one.to_string().contains("PRIVATE KEY"));
+        let owners: Vec<_> = holders
+            .map(|one| &one["x-routewright-owner"]["route"]["name"])
+            .collect();
+        assert_eq!(owners, ["gateway:edge"]);
+        for kind in ["Gateway", "HTTPRoute", "Event"] {
+            assert!(!json!(site.server.list(kind, "")).to_string().contains("BEGIN"));
+        }
+        assert_eq!(site.read_programmed(), "Programmed: ");
+        site.server.delete("Gateway", "infra", "edge");
+        await_text("[]", || json!(site.list_documents()).to_string());
+    });
+}
+
+#[test]
+fn a_stored_certificate_stays_until_its_successor_is_stored() {
+    on_each_tyk(&stored(), |site| {
+        let old = serve_https(site);
+        site.stop_redis();
+        let new = renew(site);
+        await_text(
+            "Pending: Tyk does not have the certificate of Secret infra/cert",
+            || site.read_programmed(),
+        );
+        // An edit of the route arrives all the same.
+        let rules = json!([{"matches": [{"path": {"value": "/new"}}], "backendRefs": [{"name": "echo", "port": 80}]}]);
+        site.server
+            .edit("HTTPRoute", "shop", "r", json!({"spec": {"rules": rules}}));
+        await_text("404", || visit(site, &old, HOSTS[0]));
+        site.start_redis();
+        await_text("404", || visit(site, &new, HOSTS[0]));
+        await_text("Programmed", || site.read_programmed());
+    });
+}
+
+#[test]
+fn an_empty_store_is_filled_while_tyk_still_has_its_cache() {
+    on_each_tyk(&stored(), |site| {
+        serve_https(site);
+        site.empty_redis();
+        await_text("1", || site.list_stored().len().to_string());
+    });
+}
+
+#[test]
+fn a_paused_route_does_not_keep_a_renewal_from_any_host() {
+    for settings in [embedded(), stored()] {
+        on_each_tyk(&settings, |site| {
+            let annotate = |name: &str, value: &str| json!({"metadata": {"annotations": {name: value}}});
+            site.server.edit(
+                "Gateway",
+                "infra",
+                "edge",
+                annotate("routewright.dev/allow-pause", "true"),
+            );
+            let old = serve_https(site);
+            for (name, host) in [("s", HOSTS[1]), ("t", HOSTS[2])] {
+                add_route(site, name, Some(host));
+                await_text("echo", || visit(site, &old, host));
+            }
+            for name in ["r", "s", "t"] {
+                site.server.edit(
+                    "HTTPRoute",
+                    "shop",
+                    name,
+                    annotate("routewright.dev/reconcile", "paused"),
+                );
+                let status = || site.server.get("HTTPRoute", "shop", name).unwrap()["status"].to_string();
+                await_text("true", || status().contains("Paused").to_string());
+            }
+            let new = renew(site);
+            for host in HOSTS {
+                await_text("echo", || visit(site, &new, host));
+            }
+        });
+    }
+}
+
+#[test]
+fn the_move_from_the_store_into_the_document_fails_no_handshake() {
+    on_each_tyk(&json!({}), |site| {
+        let client = serve_https(site);
+        // An earlier version wrote no port API.
+        site.stop();
+        for document in site.list_documents() {
+            if document["x-routewright-owner"]["route"]["name"] == "gateway:edge" {
+                site.control(
+                    "DELETE",
+                    &format!("/tyk/apis/oas/{}", document["info"]["title"].as_str().unwrap()),
+                );
+            }
+        }
+        site.control("GET", "/tyk/reload/?block=true");
+        site.edit_context(json!({"gateway": embedded()}));
+        let id = site.list_stored()[0].to_string();
+        let (is_done, port) = (AtomicBool::new(false), site.https);
+        std::thread::scope(|scope| {
+            let visitor = scope.spawn(|| {
+                let visits = std::iter::repeat_with(|| client.ask(port, HOSTS[0], "a.shop.test/"));
+                let mut visits = visits
+                    .take(20_000)
+                    .take_while(|_| !is_done.load(Ordering::SeqCst));
+                visits.find(|answer| answer != "echo")
+            });
+            site.start();
+            await_text("false", || {
+                json!(site.list_documents()).to_string().contains(&id).to_string()
+            });
+            is_done.store(true, Ordering::SeqCst);
+            assert_eq!(visitor.join().unwrap(), None);
+        });
+    });
+}
+
+#[test]
+fn a_restart_writes_nothing_and_keeps_programmed() {
+    let mut site = Operated::begin(None, &embedded());
+    serve_https(&site);
+    let status = |site: &Operated| site.server.get("Gateway", "infra", "edge").unwrap()["status"].clone();
+    await_text("1", || {
+        status(&site)["listeners"][0]["attachedRoutes"].to_string()
+    });
+    site.stop();
+    let Tyk::StandIn(running) = &site.tyk else {
+        panic!()
+    };
+    let tyk = running.handle().clone();
+    let (before, mark, asked) = (tyk.counts().writes, site.server.mark(), tyk.requests().len());
+    site.start();
+    let read_port = |one: &Value| one["x-routewright-owner"]["route"]["name"] == "gateway:edge";
+    let document = site.list_documents().into_iter().find(read_port).unwrap();
+    let id = document["info"]["title"].as_str().unwrap();
+    await_text("true", || {
+        format!("{:?}", &tyk.requests()[asked..]).contains(id).to_string()
+    });
+    site.stop();
+    assert_eq!(tyk.counts().writes, before);
+    let writes = crate::support::lines(&site.server.writes_since(mark));
+    assert_eq!(writes.iter().find(|line| line.contains("gateways/status")), None);
+}
+
+#[test]
+fn a_listener_whose_certificate_cannot_work_is_not_programmed() {
+    let site = Operated::begin(None, &embedded());
+    serve_https(&site);
+    let issue = |key: KeyPair, year: i32| {
+        let mut params = CertificateParams::new([HOSTS[0].to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let certificate = params.self_signed(&key).unwrap().pem();
+        let key = key.serialize_pem();
+        put(&site, Identity { certificate, key }.to_secret("infra/cert"));
+    };
+    issue(KeyPair::generate().unwrap(), 2020);
+    let start = "Invalid: the certificate of Secret infra/cert";
+    await_text(
+        &format!("{start} expired at 2020-01-01T00:00:00Z; renew it"),
+        || site.read_programmed(),
+    );
+    issue(KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap(), 3000);
+    await_text(&format!("{start} has an Ed25519 key"), || site.read_programmed());
+    renew(&site);
+    await_text("Programmed", || site.read_programmed());
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn an_embedded_certificate_lets_only_known_clients_in() {
+    let settings = json!({"embedCertificates": true, "noDefaultCertificate": true});
+    let mut site = Operated::begin(Some(&Given::to_start().unwrap()), &settings);
+    site.stop_redis();
+    let (servers, clients) = (Authority::new("servers"), Authority::new("clients"));
+    put(&site, servers.issue_server(&HOSTS).to_secret("infra/cert"));
+    put(&site, clients.to_config_map("infra/clients"));
+    let frontend =
+        yaml("{default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: clients}]}}}");
+    site.server.edit(
+        "Gateway",
+        "infra",
+        "edge",
+        json!({"spec": {"tls": {"frontend": frontend}}}),
+    );
+    set_listeners(&site, HTTPS);
+    let known = TlsClient::new(&servers, Some(&clients.issue_client()));
+    let stranger = TlsClient::new(&servers, None);
+    await_text("404", || visit(&site, &known, HOSTS[0]));
+    assert_eq!(visit(&site, &stranger, HOSTS[0]), "refused");
+    add_route(&site, "r", None);
+    await_text("echo", || visit(&site, &known, HOSTS[0]));
+    assert_eq!(visit(&site, &stranger, HOSTS[0]), "refused");
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn an_open_connection_of_http2_follows_the_routes() {
+    let site = Operated::begin(Some(&Given::to_start().unwrap()), &json!({}));
+    await_text("1", || site.list_documents().len().to_string());
+    let sender = site.runtime.block_on(async {
+        let socket = tokio::net::TcpStream::connect(("127.0.0.1", site.http))
+            .await
+            .unwrap();
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(socket))
+            .await
+            .unwrap();
+        tokio::spawn(connection);
+        sender
+    });
+    let ask = || {
+        let request = hyper::Request::get(format!("http://{}/", HOSTS[0]))
+            .body(String::new())
+            .unwrap();
+        let answer = site.runtime.block_on(sender.clone().send_request(request));
+        answer.map_or("closed".to_owned(), |answer| answer.status().to_string())
+    };
+    // The port's only route comes, goes, and comes again.
+    add_route(&site, "r", Some(HOSTS[0]));
+    await_text("200", ask);
+    site.server.delete("HTTPRoute", "shop", "r");
+    await_text("404", ask);
+    await_text("0", || site.server.list("HTTPRoute", "").len().to_string());
+    add_route(&site, "r", Some(HOSTS[0]));
+    await_text("200", ask);
+    // When the listener goes, then the connection keeps no route.
+    renew(&site);
+    set_listeners(&site, HTTPS);
+    await_text("false", || {
+        std::net::TcpStream::connect(("127.0.0.1", site.http))
+            .is_ok()
+            .to_string()
+    });
+    assert_ne!(ask(), "200 OK");
+}

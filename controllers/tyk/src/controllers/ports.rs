@@ -1,0 +1,291 @@
+//! `tyk-ports`: writes the port APIs of each Gateway to Tyk. Writes nothing to Kubernetes: the results go to [`Handshakes`].
+//!
+//! No annotation records these APIs. Sync knows their ids, and its sweep finds those that an earlier process has left.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use reconcile_kit::{
+    Controller, Effects, End, ErrorClass, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request, Undone,
+    status::{StatusContract, StatusMode},
+};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    handshakes::{CERTIFICATE_RETRY, CertificateFault, Handshakes},
+    report::report_without_status,
+};
+use crate::{
+    client::{TykError, TykErrorClass},
+    index::{Answer, Index, WatchedGateway},
+    objects::Key,
+    sync::{Done, Job, PackedApi, Syncing, Trouble, Untouched},
+    translate::{Owner, certificate_id, identify_port, translate_port},
+    verdict::{CertificateUse, Connection, GatewayPorts, PortDemand},
+};
+
+pub(super) const CONTRACT: StatusContract = StatusContract {
+    manager: "routewright-tyk-ports",
+    conditions: &[],
+    fields: &[],
+    mode: StatusMode::Force,
+};
+
+/// The pause between two looks at the routes of a port that is to close, and the longest wait for them.
+const CLOSING: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
+
+pub(super) struct PortController(pub Index);
+
+impl Controller for PortController {
+    type Object = WatchedGateway;
+    type Plan = Answer<PortDemand>;
+    type Done = Outcome;
+    const NAME: &'static str = "tyk-ports";
+
+    async fn plan(&self, request: &Request<WatchedGateway>) -> Result<Plan<Self::Plan>, ReconcileError> {
+        Ok(Plan::new(self.0.ports(&request.object.key())))
+    }
+
+    fn report(&self, _: &WatchedGateway, end: End<'_, Self>) -> Report {
+        match end {
+            End::Settled {
+                plan: Answer::None | Answer::Known(_),
+                done,
+                ..
+            } => Report::untouched(done.clone()),
+            end => report_without_status(end),
+        }
+    }
+}
+
+/// Certificates with their keys, as PEM.
+type Bundles = BTreeMap<CertificateUse, Arc<str>>;
+
+#[derive(Clone)]
+pub(super) struct PortEffects {
+    index: Index,
+    sync: Arc<dyn Syncing>,
+    handshakes: Handshakes,
+    controller: String,
+    /// The embedded certificates of each Gateway, so that a change of one listener reads only its own Secret.
+    bundles: Arc<Mutex<BTreeMap<Key, Bundles>>>,
+}
+
+impl PortEffects {
+    pub(super) fn new(
+        index: Index,
+        sync: Arc<dyn Syncing>,
+        handshakes: Handshakes,
+        controller: String,
+    ) -> Self {
+        Self {
+            index,
+            sync,
+            handshakes,
+            controller,
+            bundles: Arc::default(),
+        }
+    }
+
+    async fn read_bundles(&self, ports: &GatewayPorts) -> Result<Bundles, TykError> {
+        let known = self
+            .bundles
+            .lock()
+            .get(&ports.gateway)
+            .cloned()
+            .unwrap_or_default();
+        let mut bundles = Bundles::new();
+        for used in ports.list_certificates().filter(|_| ports.is_embedded) {
+            let bundle = match known.get(used).or(bundles.get(used)) {
+                Some(bundle) => Arc::clone(bundle),
+                None => String::from_utf8_lossy(&self.sync.read_bundle(used).await?.0).into(),
+            };
+            bundles.insert(used.clone(), bundle);
+        }
+        self.bundles.lock().insert(ports.gateway.clone(), bundles.clone());
+        Ok(bundles)
+    }
+
+    /// Tyk closes a port with its last API, and a connection of HTTP/2 then keeps the routes that the port had before. So the
+    /// routes go first.
+    async fn await_routes(&self, connection: &Connection) {
+        let end = Instant::now() + CLOSING.1;
+        while Instant::now() < end && self.index.find_unsettled_route(connection, None).is_some() {
+            sleep(CLOSING.0).await;
+        }
+    }
+
+    /// Leaves the removal of all port APIs of a Gateway to sync, which retries it in the background.
+    async fn retire(&self, gateway: &Key) {
+        let owner = gateway.to_port_owner();
+        for (connection, _) in self.sync.known_ids(&owner) {
+            self.await_routes(&connection).await;
+        }
+        // A Gateway of the same name may have come meanwhile.
+        if !matches!(self.index.ports(gateway), Answer::Known(PortDemand::Serve(_))) {
+            self.sync.forget(&owner);
+            self.bundles.lock().remove(gateway);
+            self.handshakes.forget_ports(gateway);
+        }
+    }
+
+    async fn serve(&self, owner: &Owner, ports: &Arc<GatewayPorts>) -> Result<Outcome, TykError> {
+        let bundles = self.read_bundles(ports).await?;
+        let embed = |used: &CertificateUse| bundles.get(used).map(ToString::to_string).unwrap_or_default();
+        let apis = ports.plans.iter().map(|plan| translate_port(ports, plan, embed));
+        let stored: BTreeSet<_> = ports.list_certificates().filter(|_| !ports.is_embedded).collect();
+        let job = Job {
+            apis: apis.map(|api| Arc::new(PackedApi::from(api))).collect(),
+            certificates: stored.into_iter().cloned().collect(),
+            ..Job::new(owner.clone())
+        };
+        let done = self.sync.submit(&ports.connection, job.clone()).await;
+        if let Some(fenced) = done
+            .list_errors()
+            .find(|error| error.class == TykErrorClass::Fenced)
+        {
+            return Err(fenced.clone());
+        }
+        self.handshakes.record_ports(ports, list_faults(ports, &done));
+        // A Tyk that the Gateway has left keeps its ports until the new one serves.
+        if done.troubled.is_empty() && !self.remove_unwanted(&ports.connection, &job).await {
+            return Ok(Outcome::Waiting {
+                reason: "removal",
+                retry: CLOSING.1,
+            });
+        }
+        let is_refused = done
+            .list_errors()
+            .all(|error| error.class == TykErrorClass::Refused);
+        Ok(match done.is_clean() {
+            true => Outcome::Done,
+            false => Outcome::Failed {
+                class: ErrorClass::Transient,
+                retry: (!is_refused).then_some(CERTIFICATE_RETRY),
+            },
+        })
+    }
+
+    /// Returns whether all port APIs are gone that the Gateway's job for its own Tyk does not write.
+    async fn remove_unwanted(&self, own: &Connection, written: &Job) -> bool {
+        let mut is_done = true;
+        for (connection, mut ids) in self.sync.known_ids(&written.owner.route) {
+            // A job replaces the owner's last one, which a starting replica may still need.
+            let mut job = written.clone();
+            if connection.tyk() == own.tyk() {
+                ids.retain(|id| written.apis.iter().all(|api| api.id != *id));
+            } else {
+                job = Job::new(job.owner);
+                job.wanted_elsewhere = written
+                    .apis
+                    .iter()
+                    .map(|api| (own.digest(), api.id.clone()))
+                    .collect();
+            }
+            if ids.is_empty()
+                || self
+                    .index
+                    .is_plane_gone(&connection.context, &connection.digest())
+            {
+                continue;
+            }
+            job.remove = ids.into_iter().collect();
+            self.await_routes(&connection).await;
+            is_done &= self.sync.submit(&connection, job).await.remaining.is_empty();
+        }
+        is_done
+    }
+
+    /// Lets new replicas copy the APIs that this reconcile does not write, and stop waiting for a job.
+    async fn leave_untouched(&self, owner: Owner) {
+        let mut kept = Vec::new();
+        for (connection, ids) in self.sync.known_ids(&owner.route) {
+            kept.extend(ids.into_iter().map(|id| (connection.digest(), id)));
+        }
+        let busy = Vec::new();
+        self.sync.keep(Untouched { owner, kept, busy }).await;
+    }
+}
+
+/// Lists the certificates that Tyk does not serve after a job.
+fn list_faults(ports: &GatewayPorts, done: &Done) -> Vec<CertificateFault> {
+    let mut faults = Vec::new();
+    for plan in &ports.plans {
+        let id = identify_port(ports, plan);
+        let of_api = done.troubled.get(&id).map(|trouble| match trouble {
+            Trouble::Failed(error) => error.message.clone(),
+            Trouble::Foreign { owner } => {
+                format!("the id {id} is taken by an API of {owner}; delete it in Tyk")
+            }
+            _ => format!("Tyk took {id} and does not serve it; the log of the gateway says why"),
+        });
+        for used in &plan.certificates {
+            let stored = certificate_id(&ports.connection.org, &used.certificate);
+            let of_upload = done.certificates.get(&stored).map(|error| error.message.clone());
+            faults.extend(of_upload.or(of_api.clone()).map(|why| CertificateFault {
+                gateway: ports.gateway.clone(),
+                used: used.clone(),
+                why,
+            }));
+        }
+    }
+    faults
+}
+
+impl Effects<PortController> for PortEffects {
+    fn finalizer(&self) -> Option<&str> {
+        None
+    }
+
+    fn on_gone(&self, namespace: &str, name: &str) {
+        let effects = self.clone();
+        let gateway = Key::new(namespace, name);
+        tokio::spawn(async move { effects.retire(&gateway).await });
+    }
+
+    async fn perform(
+        &self,
+        request: &Request<WatchedGateway>,
+        plan: &Answer<PortDemand>,
+        _: &OwnerPatch,
+    ) -> Result<Outcome, ReconcileError> {
+        let gateway = request.object.key();
+        let unknown = || ReconcileError::new(ErrorClass::NotReady, "the cluster's id is not known yet");
+        let owner = Owner {
+            cluster: self.index.cluster().ok_or_else(unknown)?,
+            controller: self.controller.clone(),
+            route: gateway.to_port_owner(),
+            uid: String::new(),
+        };
+        match plan {
+            Answer::Pending(..) => {}
+            Answer::Known(PortDemand::Keep) => self.leave_untouched(owner).await,
+            Answer::Known(PortDemand::Serve(ports)) => {
+                return self.serve(&owner, ports).await.map_err(|error| {
+                    let class = match error.class {
+                        TykErrorClass::Fenced => ErrorClass::Shutdown,
+                        // The Secret has changed, and the index is about to read it.
+                        TykErrorClass::NoConnection => ErrorClass::NotReady,
+                        _ => ErrorClass::Transient,
+                    };
+                    ReconcileError::new(class, error.message)
+                });
+            }
+            Answer::None | Answer::Known(PortDemand::None) => self.retire(&gateway).await,
+        }
+        Ok(Outcome::Done)
+    }
+
+    async fn undo(
+        &self,
+        _: &Request<WatchedGateway>,
+        _: &Answer<PortDemand>,
+        _: &OwnerPatch,
+    ) -> Result<Undone<Outcome>, ReconcileError> {
+        Ok(Undone::Released)
+    }
+}

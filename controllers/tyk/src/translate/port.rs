@@ -1,0 +1,52 @@
+//! Builds the document of a port API. The caller supplies the text of each certificate, so no key passes through the model.
+
+use serde_json::json;
+
+use super::api::{EXTENSION, ID, OasApi, certificate_id, identity_of};
+use crate::verdict::{CertificateUse, GatewayPorts, PortApiPlan};
+
+/// Returns the id of a port API. It does not depend on the protocol, so one write changes that.
+pub fn identify_port(ports: &GatewayPorts, plan: &PortApiPlan) -> String {
+    let key = format!("port {}", plan.number.unwrap_or_default());
+    identity_of(&ports.gateway.to_port_owner(), &ports.gateway, None, &key)
+}
+
+/// Builds a port API. `embed` returns a certificate with its key as PEM, and is called only if the Gateway embeds those.
+pub fn translate_port(
+    ports: &GatewayPorts,
+    plan: &PortApiPlan,
+    embed: impl Fn(&CertificateUse) -> String,
+) -> OasApi {
+    let id = identify_port(ports, plan);
+    let org = &ports.connection.org;
+    // The pattern matches no path. Without a domain and with a short path, the API comes last, so its certificates win.
+    let path = format!("/{{p{}:a^/}}", id.trim_start_matches(ID));
+    let name_certificate = |used: &CertificateUse| match ports.is_embedded {
+        true => embed(used),
+        false => certificate_id(org, &used.certificate),
+    };
+    let certificates: Vec<String> = plan.certificates.iter().map(name_certificate).collect();
+    let protocol = if plan.is_secure { "https" } else { "http" };
+    let domain = json!({"enabled": true, "name": "", "certificates": certificates});
+    let mut server = json!({
+        "listenPath": {"value": path, "strip": false},
+        "port": plan.number,
+        "protocol": plan.number.map(|_| protocol),
+        "customDomain": (!certificates.is_empty()).then_some(domain),
+        "clientCertificates": plan.authorities.as_deref().map(|all| json!({"enabled": true, "allowlist": all})),
+    });
+    let mut info = json!({
+        "id": id, "name": id, "state": {"active": true}, "orgId": (!org.is_empty()).then_some(org),
+    });
+    for fields in [&mut server, &mut info]
+        .into_iter()
+        .filter_map(|part| part.as_object_mut())
+    {
+        fields.retain(|_, value| !value.is_null());
+    }
+    let document = json!({
+        "openapi": "3.0.3", "info": {"title": id, "version": "1.0.0"}, "paths": {},
+        EXTENSION: {"info": info, "server": server, "upstream": {"url": "http://127.0.0.1:1"}},
+    });
+    OasApi { id, document }
+}

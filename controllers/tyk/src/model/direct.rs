@@ -39,11 +39,16 @@ pub(super) fn try_publish(
     let (Some((index, mut plan)), Some(ranked)) = (plan_direct(apis, leaves, branches), &front.ranked) else {
         return false;
     };
-    let versioning = plan
+    let needs = plan
         .base
         .as_ref()
-        .and_then(|base| DefinitionNeeds::of(&base.document.value()).versioning);
-    apis.extend(publish(&mut plan, front, ranked.entrance.clone(), versioning));
+        .map(|base| DefinitionNeeds::of(&base.document.value()));
+    apis.extend(publish(
+        &mut plan,
+        front,
+        ranked.entrance.clone(),
+        &needs.unwrap_or_default(),
+    ));
     apis.get_mut(index).map(|old| *old = plan).is_some()
 }
 

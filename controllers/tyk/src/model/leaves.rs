@@ -90,7 +90,7 @@ impl LeafPlanner<'_> {
             let role = Role::QueryCarrier(identity(&plan), preflight);
             plans.push(derive_plan(frame, &key, own, role));
         } else if own != Entrance::Internal {
-            plans.extend(publish(&mut plan, frame, own, self.needs.versioning.clone()));
+            plans.extend(publish(&mut plan, frame, own, self.needs));
         }
         for label in main.action.spare_labels.iter().filter(|_| plan.base.is_some()) {
             plans.push(plan_spare(&plan, &append(&group.key, label)));
@@ -295,7 +295,7 @@ pub(super) fn publish(
     plan: &mut ApiPlan,
     front: &ApiPlan,
     entrance: Entrance,
-    versioning: Option<Arc<str>>,
+    needs: &DefinitionNeeds,
 ) -> Option<ApiPlan> {
     let (has_base, leaf_id) = (plan.base.is_some(), || identity(plan));
     let RankedApi {
@@ -306,11 +306,13 @@ pub(super) fn publish(
     else {
         return None;
     };
-    if has_base || !leaf.keeps_path {
+    // The public copy for preflights would authenticate under another id.
+    let is_rankable = !has_base || (needs.can_be_public && leaf.preflight.is_none());
+    if !is_rankable || !leaf.keeps_path {
         let forwarder = Forwarder {
             leaf: leaf_id(),
             preflight: leaf.preflight.clone(),
-            versioning,
+            versioning: needs.versioning.clone(),
         };
         return Some(derive_plan(
             front,

@@ -142,7 +142,7 @@ impl Summary {
             is_as_sent: false,
             dropped: None,
             place: Placement::of(document),
-            is_internal: part(document, "/info/state/internal") == Some(&Value::Bool(true)),
+            is_internal: is_internal(document),
             certificates: list_certificates(document),
         }
     }
@@ -177,6 +177,7 @@ pub(crate) struct WantedVersion {
     pub(super) path: String,
     /// See [`NONCE`].
     pub(super) nonce: u32,
+    pub(super) is_internal: bool,
 }
 
 impl WantedVersion {
@@ -190,6 +191,7 @@ impl WantedVersion {
             place: Placement::of(document),
             path: path(document).unwrap_or_default().to_owned(),
             nonce,
+            is_internal: is_internal(document),
         }
     }
 }
@@ -265,6 +267,10 @@ fn short(hex: &str) -> Option<u128> {
 /// Digest of all of a document as Tyk shows it.
 pub(super) fn shown_digest(document: &Value) -> u128 {
     short(&digest(document)).unwrap_or_default()
+}
+
+fn is_internal(document: &Value) -> bool {
+    part(document, "/info/state/internal") == Some(&Value::Bool(true))
 }
 
 fn path(document: &Value) -> Option<&str> {

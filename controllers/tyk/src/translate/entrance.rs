@@ -180,6 +180,10 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
         }
         // A version in the path begins behind the listen path.
         Role::Forwarder(_) if kind == PathKind::Prefix && folder.is_empty() => root("a^/|".to_owned()),
+        // A key's `allowed_urls` count from the end of the listen path, so that must not take a letter.
+        Role::Leaf(_) if plan.base.is_some() && kind == PathKind::Prefix && folder.is_empty() => {
+            root("a^/|".to_owned())
+        }
         Role::ClientGuard(_) => root("a^/".to_owned()),
         _ => match_path(&plan.path, kind),
     }

@@ -21,6 +21,8 @@ pub(crate) struct DefinitionNeeds {
     pub(crate) versioning: Option<Arc<str>>,
     /// An operation is refused in the same words as a method outside an allow list.
     pub(crate) blocks: bool,
+    /// The definition means the same behind a listen path with a rank, so its leaf needs no forwarder.
+    pub(crate) can_be_public: bool,
     /// Tyk serves batches only beside a public listen path.
     pub(crate) has_batches: bool,
     /// Tyk asks for a client certificate only for a public API.
@@ -41,6 +43,29 @@ fn has_operation(root: &Map<String, Value>, middleware: &str) -> bool {
 /// Whether a document has middleware for which Tyk finds the operation by the request's URL.
 pub(super) fn has_scopes(root: &Map<String, Value>) -> bool {
     has_operation(root, "scopeCheck") || has_operation(root, "exchange")
+}
+
+/// Operations, streams, batches and the metadata of a protected resource count from a literal listen path. A public API that
+/// names client certificates would change the handshakes of its whole port.
+fn depends_on_entrance(root: &Map<String, Value>) -> bool {
+    let has_paths = root
+        .get("paths")
+        .and_then(Value::as_object)
+        .is_some_and(|paths| !paths.is_empty());
+    let has_streams = root
+        .keys()
+        .any(|key| key.to_lowercase().starts_with("x-tyk-stream"));
+    // Tyk reads keys in any case, and a word in a value only costs the forwarder.
+    let server = base::pointer(root, &[EXTENSION, "server"]).map(Value::to_string);
+    let server = server.unwrap_or_default().to_lowercase();
+    let has_word = ["certificate", "batchprocessing", "protectedresource"]
+        .iter()
+        .any(|word| server.contains(word));
+    has_paths
+        || has_streams
+        || has_word
+        || !server.is_ascii()
+        || base::entries(root).is_some_and(|all| !all.is_empty())
 }
 
 impl DefinitionNeeds {
@@ -71,6 +96,7 @@ impl DefinitionNeeds {
             rewrites: has_operation(root, "urlRewrite"),
             caches: is_on(find(&["middleware", "global", "cache"])),
             has_cors: is_on(find(&["middleware", "global", "cors"])),
+            can_be_public: versioning.is_none() && !depends_on_entrance(root),
             versioning: versioning.map(source),
             blocks: has_operation(root, "block") || has_operation(root, "internal"),
             has_batches: is_on(find(&["server", "batchProcessing"])),

@@ -207,3 +207,68 @@ fn a_paused_route_keeps_its_backends_and_does_not_block_a_neighbour() {
         site.expect(&[("X-Other", "1")], &[("GET shop.test/orders/beta", "a")]);
     });
 }
+
+/// [`with_key`] without its operation.
+fn with_bare_key() -> [Value; 2] {
+    let mut objects = with_key();
+    let mut document = yaml(objects[0]["data"]["oas.yaml"].as_str().unwrap());
+    (document["paths"], document["x-tyk-api-gateway"]["middleware"]) = (json!({}), json!({}));
+    objects[0]["data"]["oas.yaml"] = json!(document.to_string());
+    objects
+}
+
+#[test]
+fn a_definition_without_paths_needs_no_forwarder_and_no_neighbour_takes_its_path() {
+    on_each_gateway("all", |site| {
+        site.apply([route(
+            "red/shop",
+            1,
+            spec(&["shop.test"], &[("a", "{path: {value: /admin}}")]),
+        )]);
+        site.apply(with_key());
+        let key = create_key(site);
+        assert_eq!(site.cluster.verdict("red/shop").apis.len(), 2);
+        // When the definition loses its paths, then one API is left, which the older key names
+        site.apply(with_bare_key());
+        assert_eq!(site.cluster.verdict("red/shop").apis.len(), 1);
+        // And neighbours with shorter paths and wider hosts change none of its documents
+        let everything = [("b", "{path: {value: /}}")];
+        let neighbours = [("blue/same", "shop.test"), ("blue/wide", "*.test")];
+        assert_eq!(
+            site.apply(neighbours.map(|(name, host)| route(name, 0, spec(&[host], &everything)))),
+            2
+        );
+        site.expect(
+            &[],
+            &[
+                ("GET shop.test/admin/x", "401"),
+                ("GET shop.test/admin", "401"),
+                ("GET shop.test/adminx", "b"),
+            ],
+        );
+        site.expect(&[("Authorization", &key)], &[("GET shop.test/admin/x", "a")]);
+    });
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn the_allowed_urls_of_a_key_count_from_the_path_of_the_route() {
+    super::site::on_a_real_gateway("all", |site| {
+        site.apply(with_bare_key());
+        for folder in ["", "/admin"] {
+            let matched = format!("{{path: {{value: '/{}'}}}}", folder.trim_start_matches('/'));
+            site.apply([route("red/shop", 1, spec(&["shop.test"], &[("a", &matched)]))]);
+            let id = identity(&site.cluster.verdict("red/shop").apis[0]);
+            let urls = json!([{"url": "/list", "methods": ["GET"]}]);
+            let session = json!({"access_rights": {&id: {"api_id": id, "versions": ["Default"], "allowed_urls": urls}}});
+            let created = site
+                .gateway
+                .control("POST", "/tyk/keys/create", session.to_string().as_bytes());
+            let created: Value = serde_json::from_str(&created.body).unwrap();
+            let key = [("Authorization", created["key"].as_str().unwrap())];
+            for (path, wanted) in [("/list", "a"), ("/xlist", "403"), ("/other", "403")] {
+                site.expect(&key, &[(&format!("GET shop.test{folder}{path}"), wanted)]);
+            }
+        }
+    });
+}

@@ -1,7 +1,7 @@
 //! The order of writes and deletions in one batch.
 
 use routewright_tyk::{sync::Job, translate::OasApi};
-use routewright_tyk_double::Double;
+use routewright_tyk_double::{Double, Fault};
 use serde_json::json;
 
 use super::stage::{BOTH, Stage, api, id, job, name_versions, removal, version};
@@ -45,6 +45,23 @@ fn replacing(n: u32, job: Job) -> Job {
         remove: vec![id(n)],
         ..job
     }
+}
+
+#[tokio::test]
+async fn a_public_api_stays_public_until_its_successor_is_written() {
+    let stage = Stage::new(BOTH[0]).await;
+    stage.clean(job("a", vec![api(3, "/a")])).await;
+    // When the dispatcher cannot be written, then the leaf is not hidden behind it
+    stage
+        .tyk()
+        .inject(Fault::on("POST", "/tyk/apis").always().status(400, "no"));
+    take_changes(&stage);
+    assert!(!stage.submit(job("a", chain(3))).await.is_clean());
+    assert!(!take_changes(&stage).contains(&"write 3".to_owned()));
+    stage.tyk().clear_faults();
+    let next = stage.again();
+    next.clean(job("a", chain(3))).await;
+    assert_eq!(take_changes(&stage), ["write 2", "write 1", "write 3"]);
 }
 
 #[tokio::test]

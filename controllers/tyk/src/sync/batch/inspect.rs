@@ -21,7 +21,7 @@ impl Batch<'_> {
     /// Returns the writes to send.
     pub(super) async fn inspect_writes(&mut self, writes: Vec<Write>) -> Vec<Write> {
         let mut left = Vec::new();
-        for (write, answer) in self.read_before_writes(writes).await {
+        for (mut write, answer) in self.read_before_writes(writes).await {
             match Occupant::of(answer, &write.owner) {
                 Err(error) => self.fail_write(&write, error),
                 Ok(Occupant::Nothing) => left.push(Write {
@@ -33,6 +33,7 @@ impl Batch<'_> {
                 }
                 Ok(Occupant::Own(document)) => {
                     self.shared.state().record_alias(&document);
+                    write.hides = write.wanted.is_internal && !document.is_internal;
                     if let Some(api) = self.find_stand_in(&write, &document) {
                         left.extend(self.write_stand_in(write, api, &document));
                         continue;

@@ -184,10 +184,13 @@ impl Batch<'_> {
         let removals = self.inspect_removals(removals).await;
         let (before, after) = order::split_removals(removals, &writes, self.mode, &self.shared.state());
         self.send_removals(before, accepted).await;
+        let (hiding, writes) = writes.into_iter().partition(|write| write.hides);
         for layer in order::layer_writes(writes) {
             let written = self.write_documents(layer, &accepted.going).await;
             accepted.writes.extend(written);
         }
+        let written = self.hide_documents(hiding, &accepted.going).await;
+        accepted.writes.extend(written);
         self.send_removals(after, accepted).await;
         true
     }

@@ -103,6 +103,31 @@ impl Batch<'_> {
         written
     }
 
+    /// Makes public APIs internal, once Tyk has accepted the APIs that take their place. Without those, their requests would
+    /// fall through to a shorter path, perhaps one without authentication.
+    pub(super) async fn hide_documents(
+        &mut self,
+        writes: Vec<Write>,
+        going: &BTreeSet<Arc<str>>,
+    ) -> Vec<Write> {
+        let mut free = Vec::new();
+        for write in writes {
+            let mut troubles = self
+                .done
+                .get(write.job)
+                .into_iter()
+                .flat_map(|done| done.troubled.values());
+            match troubles
+                .find(|trouble| matches!(trouble, Trouble::Failed(_)))
+                .cloned()
+            {
+                Some(trouble) => self.report_trouble(&write, trouble),
+                None => free.push(write),
+            }
+        }
+        self.write_documents(free, going).await
+    }
+
     /// Checks that Tyk serves each written document under its path.
     pub(super) async fn verify_writes(&mut self, writes: Vec<Write>) {
         let mut left = writes;

@@ -39,6 +39,8 @@ pub(crate) struct Write {
     /// Tyk is known to have no document under this id.
     pub(crate) lacking: bool,
     pub(crate) exists: bool,
+    /// The write turns a public API into an internal one.
+    pub(crate) hides: bool,
 }
 
 #[derive(Debug)]
@@ -137,6 +139,7 @@ impl SyncState {
                 last_served: old.and_then(|old| old.last_served.as_deref().copied()),
                 lacking: false,
                 exists: false,
+                hides: false,
             };
             match old.map(|old| (&old.state, old.hash == write.wanted.hash)) {
                 Some((DocumentState::Served(_) | DocumentState::Trusted, true)) => {

@@ -29,5 +29,6 @@ mod tyk;
 mod tyk_fleet;
 mod tyk_managed;
 mod tyk_quick_start;
+mod tyk_week;
 mod upgrade;
 mod website;

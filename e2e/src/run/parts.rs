@@ -130,6 +130,7 @@ pub(super) static PARTS: [SuitePart; 15] = [
         scenarios("disturbed::conformity"),
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
+        scenarios("tyk_week::"),
         tests("tyk", ""),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),

@@ -1,10 +1,11 @@
 //! Managed data planes on a cluster that has only the CRDs of Gateway API, installed by the real Helm. The Pods run the
 //! stand-in, or the Tyk Gateway that `TYK_GATEWAY_BIN` gives.
 
-mod traffic;
+pub(crate) mod traffic;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use routewright_e2e::base::sh::say;
 use routewright_e2e::base::wait;
@@ -17,15 +18,15 @@ use routewright_e2e::{Cluster, Result, scenario};
 use serde_json::{Value, json};
 
 use crate::chart::release::{self, Release, rights};
-use traffic::{HOST, Visitor};
+use traffic::{HOST, Protocol, Visitor};
 
 const KINDS: &str = "deployments,pods,services,secrets,networkpolicies,poddisruptionbudgets,operatorcontexts";
 
-struct Site {
-    cluster: &'static Cluster,
-    stage: Stage,
-    release: Release,
-    values: Value,
+pub(crate) struct Site {
+    pub(crate) cluster: &'static Cluster,
+    pub(crate) stage: Stage,
+    pub(crate) release: Release,
+    pub(crate) values: Value,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,11 +49,11 @@ async fn a_gateway_and_a_route_are_enough_to_be_served() {
         site.release.install(site.values.clone()).await?;
         // When a user writes a Gateway and its routes, then HTTPS is served and HTTP redirects to it
         let address = site.publish().await?;
-        let visitor = Visitor::new(cluster, address, &certificate)?;
-        visitor.wait_until_served().await?;
+        let visitor = Visitor::new(cluster, address, [80, 443], &[&certificate])?;
+        visitor.wait_until_served(Protocol::Https).await?;
         site.check_redirect(address, 80).await?;
         // And no request fails during a new listener, the loss of Redis, a bad image and an upgrade
-        let stream = visitor.start_stream();
+        let stream = visitor.start_stream(Protocol::Https, Duration::from_millis(20));
         site.add_listener(address).await?;
         site.replace_redis().await?;
         site.change_image().await?;
@@ -66,22 +67,22 @@ async fn a_gateway_and_a_route_are_enough_to_be_served() {
     .await;
 }
 
-fn gateway(name: &str, listeners: Value) -> Value {
+pub(crate) fn gateway(name: &str, listeners: Value) -> Value {
     json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "Gateway", "metadata": {"name": name},
         "spec": {"gatewayClassName": "tyk-managed", "infrastructure": {"labels": {"team": "shop"}}, "listeners": listeners},
     })
 }
 
-fn plain(port: u16) -> Value {
+pub(crate) fn plain(port: u16) -> Value {
     json!({"name": format!("http-{port}"), "protocol": "HTTP", "port": port})
 }
 
-fn secure() -> Value {
+pub(crate) fn secure() -> Value {
     json!({"name": "https", "protocol": "HTTPS", "port": 443, "hostname": HOST, "tls": {"certificateRefs": [{"name": "shop"}]}})
 }
 
-fn route(name: &str, listener: &str, rule: Value) -> Value {
+pub(crate) fn route(name: &str, listener: &str, rule: Value) -> Value {
     json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": {"name": name},
         "spec": {"parentRefs": [{"name": "public", "sectionName": listener}], "hostnames": [HOST], "rules": [rule]},
@@ -96,12 +97,12 @@ fn redirect(port: u16) -> Value {
 }
 
 impl Site {
-    fn kubectl(&self, words: &str) -> Result<String> {
+    pub(crate) fn kubectl(&self, words: &str) -> Result<String> {
         self.cluster
             .kubectl(["-n", self.stage.ns()].into_iter().chain(words.split(' ')))
     }
 
-    fn create(&self, api: &str, kind: &str, name: &str, spec: Value) -> Result<()> {
+    pub(crate) fn create(&self, api: &str, kind: &str, name: &str, spec: Value) -> Result<()> {
         let metadata = json!({"name": name, "namespace": self.stage.ns()});
         let object = json!({"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec});
         self.cluster.apply(&object.to_string()).map(drop)
@@ -119,15 +120,19 @@ impl Site {
             self.stage.ns()
         ))?;
         let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
-        let data = json!({"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()});
-        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"},
-            "type": "kubernetes.io/tls", "stringData": data});
-        self.stage.apply(secret).await?;
+        self.set_certificate(&made).await?;
         Ok(made.cert.pem())
     }
 
+    pub(crate) async fn set_certificate(&self, made: &rcgen::CertifiedKey<rcgen::KeyPair>) -> Result<()> {
+        let data = json!({"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()});
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "shop"},
+            "type": "kubernetes.io/tls", "stringData": data});
+        self.stage.apply(secret).await.map(drop)
+    }
+
     /// Waits for Programmed at the Gateway's generation: True without `part`, else False with `part` in its message.
-    async fn wait_for_programmed(&self, name: &str, part: Option<&str>) -> Result<Value> {
+    pub(crate) async fn wait_for_programmed(&self, name: &str, part: Option<&str>) -> Result<Value> {
         let what = format!("Programmed with the fault {part:?}");
         let find = |gateway: &Value| {
             let mut conditions = gateway["status"]["conditions"].as_array()?.iter();
@@ -201,20 +206,19 @@ impl Site {
         Ok(())
     }
 
-    /// The loss raises a Warning, and Tyk's Pods stay.
-    async fn replace_redis(&self) -> Result<()> {
+    /// The loss of the keys is reported, and Tyk's Pods stay.
+    pub(crate) async fn replace_redis(&self) -> Result<()> {
         let before = self.list_pods()?;
         let deleted = self.kubectl("delete pods -l routewright.dev/data-plane=public-tyk-redis -o name")?;
         assert_ne!(deleted.trim(), "");
-        wait::eventually("the Warning about lost keys", SOON, || async {
+        wait::eventually("a Warning about the lost data", SOON, || async {
             let events = self
-                .kubectl("get events --field-selector reason=RedisDataLost,type=Warning -o name")
+                .kubectl("get events --field-selector type=Warning")
                 .map_err(|e| e.to_string())?;
-            (!events.trim().is_empty())
-                .then_some(())
-                .ok_or("no event".to_owned())
+            events.contains("RedisDataLost").then_some(()).ok_or(events)
         })
         .await?;
+        self.wait_for_programmed("public", None).await?;
         assert_eq!(self.list_pods()?, before);
         Ok(())
     }

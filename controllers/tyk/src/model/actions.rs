@@ -89,6 +89,11 @@ impl Action {
     }
 }
 
+/// Whether a listen path can express the rank of a path.
+pub(super) fn is_rankable(path: &str) -> bool {
+    path.len() <= MAX_PATH && count_segments(path) <= MAX_SEGMENTS
+}
+
 /// Returns the protocol towards a hop, or towards a backend that is not resolved.
 fn find_plain_transport(leaf: &Leaf) -> Transport {
     leaf.grpc.map_or(Transport::Http, |_| Transport::H2c)
@@ -176,8 +181,7 @@ impl ActionPlanner<'_> {
 
     /// Refuses a rule that exceeds a limit or needs a setting that the gateways lack.
     fn check_rule(&self, rule: &Rule) -> Result<(), String> {
-        let is_long = |one: &Match| one.path.len() > MAX_PATH || count_segments(&one.path) > MAX_SEGMENTS;
-        if let Some(index) = rule.matches.iter().position(is_long) {
+        if let Some(index) = rule.matches.iter().position(|one| !is_rankable(&one.path)) {
             return Err(format!(
                 "matches[{index}].path.value: must have at most {MAX_PATH} bytes and {MAX_SEGMENTS} segments with the \
                  extension precedence"

@@ -11,6 +11,7 @@ use super::{
     backend::Resolved,
     choice::{Choice, FORWARDER, append},
     claims::{ApiAddress, Claim, Claimant},
+    closing::{self, Closing},
     decisions::{Contribution, Load, PLACE_LIMIT},
     doors::{Door, Doors},
     draft::{Base, DraftGateway, build_claimant, certificates, read_record},
@@ -32,11 +33,16 @@ use super::{
 use crate::{
     annotation::RecordedIds,
     extension::Extension,
-    objects::{HttpRoute, route::Method},
+    objects::{
+        HttpRoute,
+        route::{Match, Method, Rule},
+    },
     ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
     translate::{identity_of, needs::DefinitionNeeds},
     verdict::{ApiPlan, Connection},
 };
+
+type ActionsByPort = BTreeMap<Option<TykPort>, Vec<Action>>;
 
 /// The rules of a route as they apply on one Gateway.
 pub(super) struct Matching<'a> {
@@ -44,8 +50,10 @@ pub(super) struct Matching<'a> {
     route: &'a HttpRoute,
     gateway: &'a GatewayFacts,
     doors: Doors<'a>,
-    /// The actions of each served rule, by port.
-    actions: BTreeMap<usize, BTreeMap<Option<TykPort>, Vec<Action>>>,
+    /// The actions of each rule that gets APIs.
+    actions: BTreeMap<usize, ActionsByPort>,
+    /// The rules that answer 500 in place of dropped ones.
+    stand_ins: BTreeMap<usize, Rule>,
     /// The index of each dropped rule, and why.
     pub(super) dropped: Vec<(usize, String)>,
     needs: DefinitionNeeds,
@@ -84,43 +92,90 @@ impl<'a> Matching<'a> {
         gateway: &'a GatewayFacts,
         doors: Doors<'a>,
         resolved: &[Vec<Resolved>],
+        closing: Closing,
     ) -> Self {
-        let (mut actions, mut dropped) = (BTreeMap::new(), Vec::new());
-        for (index, (rule, resolved)) in route.rules.iter().zip(resolved).enumerate() {
-            let refusals = rule.list_refusals(view.settings.extensions);
-            if !refusals.is_empty() {
-                dropped.push((index, rules::describe_refusals(rule, &refusals)));
-            }
-            let Some(rule) = rule.closed.as_deref().or(refusals.is_empty().then_some(rule)) else {
-                continue;
-            };
-            let by_port = doors.iter().map(|(port, door)| {
-                let port = *port;
-                let actions = ActionPlanner { view, route, gateway, port, door }.plan_actions(rule, resolved)?;
-                for (at, matched) in rule.matches.iter().enumerate() {
-                    let choice = Choice { position: (index, at), rule, matched, actions: &actions, port };
-                    if !Load::default().try_add(&list_nameless_branches(&choice), PLACE_LIMIT) {
-                        let limit = PLACE_LIMIT.bytes >> 10;
-                        return Err(format!("matches[{at}]: its conditions exceed {limit} KiB in Tyk; use fewer or shorter ones"));
-                    }
-                }
-                Ok((port, actions))
-            });
-            match by_port.collect() {
-                Ok(by_port) => _ = actions.insert(index, by_port),
-                Err(why) => dropped.push((index, format!("spec.rules[{index}].{why}"))),
-            }
-        }
-        Self {
+        let mut matching = Self {
             view,
             route,
             gateway,
             doors,
-            actions,
-            dropped,
+            actions: BTreeMap::new(),
+            stand_ins: BTreeMap::new(),
+            dropped: Vec::new(),
             needs: DefinitionNeeds::default(),
             record: read_record(view.settings, route).unwrap_or_default(),
+        };
+        if !closing.is_route_refused {
+            matching.serve_rules(resolved);
         }
+        matching.close_rules(closing);
+        matching
+    }
+
+    fn serve_rules(&mut self, resolved: &[Vec<Resolved>]) {
+        for (index, (rule, resolved)) in self.route.rules.iter().zip(resolved).enumerate() {
+            let refusals = rule.list_refusals(self.view.settings.extensions);
+            if !refusals.is_empty() {
+                self.dropped.push((index, rules::describe_refusals(&refusals)));
+                continue;
+            }
+            match self.plan_rule(index, rule, resolved) {
+                Ok(by_port) => _ = self.actions.insert(index, by_port),
+                Err(why) => self.dropped.push((index, format!("spec.rules[{index}].{why}"))),
+            }
+        }
+    }
+
+    fn close_rules(&mut self, closing: Closing) {
+        let rules = self.route.rules.iter().enumerate();
+        let (served, others): (Vec<_>, Vec<_>) =
+            rules.partition(|(index, _)| self.actions.contains_key(index));
+        let served: Vec<&Match> = served.iter().flat_map(|(_, rule)| &rule.matches).collect();
+        for (index, rule) in others {
+            let mut stand_ins = closing.list_stand_ins(rule, &served).into_iter();
+            let planned = stand_ins.find_map(|one| Some((self.plan_rule(index, &one, &[]).ok()?, one)));
+            if let Some((by_port, stand_in)) = planned {
+                self.actions.insert(index, by_port);
+                self.stand_ins.insert(index, stand_in);
+                closing::note_rule(&mut self.dropped, index);
+            }
+        }
+    }
+
+    /// Returns the actions of a rule, or why it is dropped, beginning with a field path inside the rule.
+    fn plan_rule(&self, index: usize, rule: &Rule, resolved: &[Resolved]) -> Result<ActionsByPort, String> {
+        let Self {
+            view, route, gateway, ..
+        } = *self;
+        let mut by_port = ActionsByPort::new();
+        for (port, door) in &self.doors {
+            let port = *port;
+            let actions = ActionPlanner {
+                view,
+                route,
+                gateway,
+                port,
+                door,
+            }
+            .plan_actions(rule, resolved)?;
+            for (at, matched) in rule.matches.iter().enumerate() {
+                let choice = Choice {
+                    position: (index, at),
+                    rule,
+                    matched,
+                    actions: &actions,
+                    port,
+                };
+                if !Load::default().try_add(&list_nameless_branches(&choice), PLACE_LIMIT) {
+                    let limit = PLACE_LIMIT.bytes >> 10;
+                    return Err(format!(
+                        "matches[{at}]: its conditions exceed {limit} KiB in Tyk; use fewer or shorter ones"
+                    ));
+                }
+            }
+            by_port.insert(port, actions);
+        }
+        Ok(by_port)
     }
 
     /// Takes the attached definition into account, also for a route that is paused.
@@ -137,9 +192,9 @@ impl<'a> Matching<'a> {
         !self.actions.is_empty()
     }
 
-    /// Lists the indices of the rules that get APIs.
-    pub(super) fn list_rules(&self) -> impl Iterator<Item = &usize> {
-        self.actions.keys()
+    /// Whether some API does more than answer 500 in place of a dropped rule.
+    pub(super) fn is_serving(&self) -> bool {
+        self.actions.len() > self.stand_ins.len()
     }
 
     /// Lists the matches on one port. Of two equal matches, the first one counts.
@@ -149,7 +204,7 @@ impl<'a> Matching<'a> {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
                 continue;
             };
-            let rule = rule.closed.as_deref().unwrap_or(rule);
+            let rule = self.stand_ins.get(index).unwrap_or(rule);
             for (at, matched) in rule.matches.iter().enumerate() {
                 let choice = Choice {
                     position: (*index, at),

@@ -17,6 +17,7 @@ mod choice;
 mod claims;
 mod class;
 mod client_certificates;
+mod closing;
 mod connection;
 mod context_use;
 mod data_planes;

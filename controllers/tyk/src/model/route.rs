@@ -8,6 +8,7 @@ use std::{
 use super::{
     backend::{self, Resolved},
     claims::{ApiAddress, Claim},
+    closing::{self, Closing},
     doors,
     draft::{Base, Draft, DraftGateway, build_claimant, certificates, read_record},
     facts::{Attached, DocumentFault, GatewayFacts},
@@ -28,7 +29,7 @@ use crate::{
     markers,
     objects::{HttpRoute, Key},
     translate::identity_of,
-    verdict::{ApiPlan, Notice, Target},
+    verdict::{ApiPlan, Disposition, Notice, Target},
 };
 
 /// The rules of a route on one Gateway, before any plan is built.
@@ -39,18 +40,19 @@ enum Arranged<'a> {
 }
 
 impl Arranged<'_> {
-    /// Whether no rule gets an API, except to answer 500 in place of a refused filter.
-    fn is_closed(&self, route: &HttpRoute) -> bool {
-        let is_closed = |index: &usize| route.rules.get(*index).is_some_and(|rule| rule.closed.is_some());
+    fn has_apis(&self) -> bool {
         match self {
-            Self::ByPath(rules) => rules
-                .groups
-                .values()
-                .flat_map(|group| &group.rules)
-                .all(is_closed),
-            Self::ByMatch(matching) => matching.list_rules().all(is_closed),
+            Self::ByPath(rules) => !rules.groups.is_empty(),
+            Self::ByMatch(matching) => matching.has_rules(),
         }
     }
+}
+
+/// A Gateway that the route attaches to, with the route's rules there.
+struct Arrangement<'a> {
+    gateway: &'a GatewayFacts,
+    rules: Arranged<'a>,
+    base: Base,
 }
 
 /// Drafts the answer for a route; `None` if no parent is ours.
@@ -82,8 +84,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         return None;
     }
     let resolved = backend::resolve_all(view, route);
-    let attachment = view.attached(TargetKind::Route, own);
-    let mut planner = RoutePlanner {
+    let new_planner = || RoutePlanner {
         view,
         route,
         parents: &parents,
@@ -93,24 +94,22 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         notices: BTreeSet::new(),
     };
     // Arrange the rules by Gateway and check the route's size before any plan is built.
-    let mut wanted = Vec::new();
-    for (key, facts) in facts {
-        if attached_parents(&parents, &key).next().is_some() {
-            let attached = attachment.or_else(|| view.attached(TargetKind::Gateway, &key));
-            let base = match planner.decide_pause(facts) {
-                true => Err(ParentRefusal::pause()),
-                false => base(attached),
-            };
-            wanted.push((key, facts, planner.arrange_rules(facts, &base, attached), base));
-        }
+    let mut planner = new_planner();
+    let mut wanted = planner.arrange_gateways(&facts, true);
+    if planner.size.excess().is_some() {
+        // The APIs for dropped rules must not take the served rules offline.
+        planner = new_planner();
+        wanted = planner.arrange_gateways(&facts, false);
     }
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
     let mut notices = std::mem::take(&mut planner.notices);
-    for (key, facts, rules, base) in wanted {
-        let mut draft = planner.draft_gateway(facts, rules, base);
+    let mut closer = new_planner();
+    for Arrangement { gateway, rules, base } in wanted {
+        let mut draft = planner.draft_gateway(gateway, rules, base);
         draft.forbid_keeping(policies.first());
-        add_warnings(facts, &draft, &mut notices);
-        gateways.insert(key, draft);
+        let draft = closer.close_gateway(gateway, &draft).unwrap_or(draft);
+        add_warnings(gateway, &draft, &mut notices);
+        gateways.insert(gateway.key.clone(), draft);
     }
     let warn = |(reason, message)| Notice::warning(reason, message);
     Some(Draft {
@@ -233,12 +232,72 @@ impl<'a> RoutePlanner<'a> {
         false
     }
 
+    fn find_definition(&self, gateway: &GatewayFacts) -> Option<&'a Attached> {
+        let own = self.view.attached(TargetKind::Route, &self.route.meta.key);
+        own.or_else(|| self.view.attached(TargetKind::Gateway, &gateway.key))
+    }
+
+    /// Arranges the rules on each Gateway that admits the route. `heeds_definitions`: a definition closes dropped rules.
+    fn arrange_gateways(
+        &mut self,
+        gateways: &BTreeMap<Key, &'a GatewayFacts>,
+        heeds_definitions: bool,
+    ) -> Vec<Arrangement<'a>> {
+        let mut wanted = Vec::new();
+        for gateway in gateways.values().copied() {
+            if attached_parents(self.parents, &gateway.key).next().is_none() {
+                continue;
+            }
+            let definition = self.find_definition(gateway);
+            let base = match self.decide_pause(gateway) {
+                true => Err(ParentRefusal::pause()),
+                false => base(definition),
+            };
+            let closing = Closing {
+                has_definition: heeds_definitions && definition.is_some(),
+                is_route_refused: false,
+            };
+            let rules = self.arrange_rules(gateway, &base, definition, closing);
+            wanted.push(Arrangement { gateway, rules, base });
+        }
+        wanted
+    }
+
+    /// Replaces a draft that removes the route's APIs by one whose protected matches answer 500. These APIs need no definition.
+    fn close_gateway(&mut self, gateway: &'a GatewayFacts, refused: &DraftGateway) -> Option<DraftGateway> {
+        let refusal = refused.refusal.as_ref();
+        let mut refusal = refusal
+            .filter(|one| one.disposition == Disposition::Remove)?
+            .clone();
+        // Without its refused hostnames, the route would take every host.
+        let mut problems = self.route.problems.iter();
+        if self.route.hostnames.is_empty() && problems.any(|one| one.path.starts_with("spec.hostnames")) {
+            return None;
+        }
+        let closing = Closing {
+            has_definition: self.find_definition(gateway).is_some(),
+            is_route_refused: true,
+        };
+        let rules = self.arrange_rules(gateway, &Ok(None), None, closing);
+        if !rules.has_apis() || self.size.excess().is_some() {
+            return None;
+        }
+        let draft = self.plan_rules(gateway, rules, Ok(None));
+        refusal.disposition = Disposition::Serve;
+        closing::note_route(&mut refusal.message);
+        draft.failed.is_empty().then_some(DraftGateway {
+            refusal: Some(refusal),
+            ..draft
+        })
+    }
+
     /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.
     fn arrange_rules(
         &mut self,
         gateway: &'a GatewayFacts,
         base: &Base,
         definition: Option<&Attached>,
+        closing: Closing,
     ) -> Arranged<'a> {
         let parents = || attached_parents(self.parents, &gateway.key);
         let attached =
@@ -253,7 +312,7 @@ impl<'a> RoutePlanner<'a> {
                 );
                 self.notices.insert(("IsolationIncomplete", message));
             }
-            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved)
+            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved, closing)
                 .with_definition(definition);
             matching.add_size(&mut self.size, base);
             return Arranged::ByMatch(matching);
@@ -263,7 +322,7 @@ impl<'a> RoutePlanner<'a> {
         let entrances: Entrances = listeners.map(|l| (l.secure, l.port)).collect();
         let reach: BTreeSet<&Option<String>> = parents().flat_map(|(_, parent)| &parent.reach).collect();
         let back = |destination: rules::Destination<'_>| redirects_back(gateway, &reach, destination);
-        let rules = rules::group(self.route, &entrances, &back);
+        let rules = rules::group(self.route, &entrances, &back, closing);
         let document = base.as_ref().ok().and_then(Option::as_ref);
         self.size
             .add_gateway(reach.len(), &rules, self.resolved, document);
@@ -277,12 +336,14 @@ impl<'a> RoutePlanner<'a> {
                 ..DraftGateway::default()
             };
         }
-        let is_closed = rules.is_closed(self.route);
-        let draft = match rules {
+        self.plan_rules(gateway, rules, base)
+    }
+
+    fn plan_rules(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+        match rules {
             Arranged::ByPath(rules) => self.plan_gateway(gateway, rules, base),
             Arranged::ByMatch(matching) => matching.plan_gateway(base),
-        };
-        DraftGateway { is_closed, ..draft }
+        }
     }
 
     /// Why nothing of the route can be served.
@@ -290,12 +351,15 @@ impl<'a> RoutePlanner<'a> {
         if !self.route.problems.is_empty() {
             return Some(text::list(self.route.problems.iter().map(ToString::to_string)));
         }
-        let (has_rules, dropped) = match rules {
-            Arranged::ByPath(rules) => (!rules.groups.is_empty(), &rules.dropped),
-            Arranged::ByMatch(matching) => (matching.has_rules(), &matching.dropped),
+        if let Some(excess) = self.size.excess().filter(|_| rules.has_apis()) {
+            return Some(excess);
+        }
+        let (is_serving, dropped) = match rules {
+            Arranged::ByPath(rules) => (rules.is_serving(), &rules.dropped),
+            Arranged::ByMatch(matching) => (matching.is_serving(), &matching.dropped),
         };
-        match (has_rules, dropped.is_empty()) {
-            (true, _) => self.size.excess(),
+        match (is_serving, dropped.is_empty()) {
+            (true, _) => None,
             (false, true) => Some("spec.rules: there is no rule".to_owned()),
             (false, false) => Some(text::list(dropped.iter().map(|(_, why)| why.clone()))),
         }
@@ -304,7 +368,7 @@ impl<'a> RoutePlanner<'a> {
     fn plan_gateway(&self, gateway: &GatewayFacts, rules: Rules<'_>, base: Base) -> DraftGateway {
         let route = self.route;
         let mut draft = DraftGateway::default();
-        let Rules { groups, dropped } = rules;
+        let Rules { groups, dropped, .. } = rules;
         draft.dropped = dropped;
         let hosts = list_hosts(self.parents, &gateway.key);
         let listeners: BTreeSet<usize> = attached_parents(self.parents, &gateway.key)

@@ -1,9 +1,15 @@
 //! Rules of one route, put together by path: one API holds one upstream and one operation per method. A rule that does
 //! not go with an earlier one of its path is dropped whole.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use super::redirect::{Entrances, Origin};
+use super::{
+    closing::{self, Closing},
+    redirect::{Entrances, Origin},
+};
 use crate::{
     extension::Extensions,
     objects::{
@@ -112,6 +118,16 @@ pub(super) struct Rules<'a> {
     pub(super) groups: BTreeMap<&'a str, Group<'a>>,
     /// Index of the rule, and why: each text begins with a field path.
     pub(super) dropped: Vec<(usize, String)>,
+    /// The indices of the rules that are not dropped by themselves.
+    served: BTreeSet<usize>,
+}
+
+impl Rules<'_> {
+    /// Whether some API does more than answer 500 in place of a dropped rule.
+    pub(super) fn is_serving(&self) -> bool {
+        let mut rules = self.groups.values().flat_map(|group| &group.rules);
+        rules.any(|index| self.served.contains(index))
+    }
 }
 
 /// Where a redirect leads: is it HTTPS, the port, the host.
@@ -122,46 +138,66 @@ pub(super) fn group<'a>(
     route: &'a HttpRoute,
     entrances: &Entrances,
     back: &dyn Fn(Destination<'_>) -> bool,
+    closing: Closing,
 ) -> Rules<'a> {
     let namespace = route.meta.key.namespace.as_str();
     let mut all = Rules::default();
-    for (index, rule) in route.rules.iter().enumerate() {
+    for (index, rule) in route
+        .rules
+        .iter()
+        .enumerate()
+        .filter(|_| !closing.is_route_refused)
+    {
         let refusals = rule.list_refusals(Extensions::default());
         if !refusals.is_empty() {
-            all.dropped.push((index, describe_refusals(rule, &refusals)));
+            all.dropped.push((index, describe_refusals(&refusals)));
             continue;
         }
         match admit(&all.groups, route, namespace, rule, entrances, back) {
-            Ok(operation) => add_rule(&mut all.groups, index, rule, &operation),
+            Ok(operation) => {
+                add_rule(&mut all.groups, index, rule, &operation);
+                all.served.insert(index);
+            }
             Err(why) => all.dropped.push((index, format!("spec.rules[{index}].{why}"))),
         }
     }
+    let served_paths: BTreeSet<&str> = all.groups.keys().copied().collect();
+    // The route's API for the same path has the definition. A part of `/` must not take a whole host offline.
+    let is_spared = |one: &Match| {
+        let path = find_prefix(one);
+        served_paths.contains(path) || (path == "/" && one.refinement.is_some())
+    };
     for (index, rule) in route.rules.iter().enumerate() {
-        for matched in rule.closed.iter().flat_map(|closed| &closed.matches) {
-            close_path(&mut all, route, index, matched);
+        if all.served.contains(&index) {
+            continue;
+        }
+        for matched in closing.list_matches(rule, is_spared) {
+            close_path(&mut all, index, matched);
+            closing::note_rule(&mut all.dropped, index);
         }
     }
     all
 }
 
 /// Explains why a rule is dropped.
-pub(super) fn describe_refusals(rule: &Rule, refusals: &[Problem]) -> String {
-    let why = super::text::list(refusals.iter().map(ToString::to_string));
-    match rule.closed {
-        Some(_) => format!("{why}; until then, requests for the rule's valid matches get an error"),
-        None => why,
+pub(super) fn describe_refusals(refusals: &[Problem]) -> String {
+    super::text::list(refusals.iter().map(ToString::to_string))
+}
+
+/// Returns the prefix that all requests of a match lie in.
+fn find_prefix(matched: &Match) -> &str {
+    match matched.path.trim_end_matches('/') {
+        "" => "/",
+        path => path,
     }
 }
 
 /// Keeps the requests of a protected match from every backend. One API serves a path, so the whole path answers 500, unless
 /// its API already answers 404 to those requests.
-fn close_path<'a>(all: &mut Rules<'a>, route: &HttpRoute, index: usize, matched: &'a Match) {
-    let path = match matched.path.trim_end_matches('/') {
-        "" => "/",
-        path => path,
-    };
+fn close_path<'a>(all: &mut Rules<'a>, index: usize, matched: &'a Match) {
+    let path = find_prefix(matched);
     if let Some(group) = all.groups.get(path) {
-        let is_open = |rule: &usize| route.rules.get(*rule).is_some_and(|rule| rule.closed.is_none());
+        let is_open = |rule: &usize| all.served.contains(rule);
         let takes_requests = match matched.method {
             Some(method) => group.operations.contains_key(&method),
             // A match with a method comes before a plain prefix.

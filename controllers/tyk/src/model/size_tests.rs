@@ -45,10 +45,12 @@ fn the_documents_of_a_route_are_bounded_in_bytes() {
     let world = with_document(16, 16, 4 * 1024);
     assert_eq!(accepted(&world, "r"), "True Accepted");
     assert_eq!(world.places("r").len(), 256);
-    // with one of 60 KiB none is, and the message has the numbers and what to do
+    // with one of 60 KiB they only answer 500, and the message has the numbers and what to do
     let world = with_document(16, 16, 60 * 1024);
     assert_eq!(accepted(&world, "r"), "False UnsupportedValue");
-    assert_eq!(disposition(&world, "r"), Disposition::Remove);
+    assert_eq!(disposition(&world, "r"), Disposition::Serve);
+    let mut apis = world.route("r").apis.iter();
+    assert!(apis.all(|plan| plan.base.is_none() && plan.targets.is_empty()));
     let told = message(&world.parent("r").conditions, "Accepted");
     for words in [
         "bytes of documents in Tyk, 2097152 are the most: 256 APIs, each with the 61475 bytes of TykOasApiDefinition shop/d",
@@ -141,7 +143,8 @@ fn the_estimate_of_a_document_is_near_its_size() {
         ),
     ] {
         let object = with_rules("r", &["a.example.com"], rules);
-        let groups = super::rules::group(&object, &[(false, 80)].into(), &|_| false).groups;
+        let groups =
+            super::rules::group(&object, &[(false, 80)].into(), &|_| false, Default::default()).groups;
         let [(path, group)] = groups.iter().collect::<Vec<_>>()[..] else {
             panic!("one path")
         };

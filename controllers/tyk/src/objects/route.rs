@@ -3,6 +3,7 @@
 
 mod backend;
 mod cors;
+mod cover;
 mod filters;
 mod grpc;
 mod matches;
@@ -82,7 +83,8 @@ impl ParentRef {
 /// One rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
-    /// Matches in order; PathPrefix `/` when left out. Not complete when there are problems.
+    /// Matches in order; PathPrefix `/` when left out. With problems, they take at least the requests of the written matches,
+    /// as far as those are known.
     pub matches: Vec<Match>,
     /// Filters. Not complete when there are problems.
     pub filters: Arc<Filters>,
@@ -99,8 +101,8 @@ pub struct Rule {
     pub needs: Vec<Need>,
     /// Why the rule cannot be served with any extensions.
     pub problems: Vec<Problem>,
-    /// Takes the place of a rule whose refused filter might protect it: the same matches without a backend, which answers 500.
-    pub closed: Option<Box<Rule>>,
+    /// The rule or one of its backends has a filter that may decide who gets access, and that Tyk cannot apply.
+    pub has_custom_filter: bool,
 }
 
 impl Rule {

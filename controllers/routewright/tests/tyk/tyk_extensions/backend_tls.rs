@@ -163,7 +163,7 @@ fn a_broken_definition_keeps_no_plain_text_alive_under_a_policy() {
             "a",
             "{hostname: a.red.svc, wellKnownCACertificates: System}",
         )]);
-        site.expect(&[], &[("GET shop.test/", "404")]);
+        site.expect(&[], &[("GET shop.test/", "500")]);
         assert!(
             site.cluster
                 .conditions("red/shop")

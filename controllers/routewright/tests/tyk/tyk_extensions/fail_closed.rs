@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    attached::with_key,
+    attached::{create_key, with_key},
     site::{Cluster, edge, object, on_each_gateway, route, spec, yaml},
 };
 use crate::tyk_gateway::allowed_port;
@@ -109,6 +109,159 @@ fn a_narrow_protected_match_closes_its_whole_path_only_without_extensions() {
             ];
             site.expect(&[], &cases);
         });
+    }
+}
+
+/// Builds the route `red/open`, which serves every path of `shop.test` and is the oldest.
+fn open_host() -> Value {
+    route("red/open", 1, spec(&["shop.test"], &[("a", "{}")]))
+}
+
+#[test]
+fn a_protected_rule_with_a_refused_path_answers_500() {
+    let deep = "/deep".repeat(33);
+    let long_value = |n| format!("{{name: h{n}, value: {}}}", "v".repeat(4_000));
+    let heavy = [0, 1, 2, 3, 4].map(long_value).join(",");
+    for (extensions, neighbour) in [("", "500"), ("precedence", "a"), ("all", "a")] {
+        for has_definition in [false, true] {
+            on_each_gateway(extensions, |site| {
+                let mut spec = spec(
+                    &["shop.test"],
+                    &[
+                        ("b", "{path: {value: /files/top%20secret}}"),
+                        ("b", r"{path: {type: RegularExpression, value: '/users/x\pL+'}}"),
+                        ("b", &format!("{{path: {{type: Exact, value: {deep}}}}}")),
+                        ("b", &format!("{{path: {{value: /heavy}}, headers: [{heavy}]}}")),
+                    ],
+                );
+                if has_definition {
+                    site.cluster.set(with_key());
+                } else {
+                    for rule in spec["rules"].as_array_mut().unwrap() {
+                        rule["filters"] = yaml(CUSTOM);
+                    }
+                }
+                site.apply([open_host(), route("red/shop", 2, spec)]);
+                let cases = [
+                    ("GET shop.test/", "a"),
+                    ("GET shop.test/files/top%20secret", "500"),
+                    ("POST shop.test/files/top%20secret/x", "500"),
+                    ("GET shop.test/files/other", neighbour),
+                    ("GET shop.test/users/xy", "500"),
+                    ("GET shop.test/users/y", neighbour),
+                    (&format!("GET shop.test{deep}"), "500"),
+                    ("GET shop.test/deep", "a"),
+                    // The rule never took a request without the headers.
+                    ("GET shop.test/heavy", if has_definition { "a" } else { "500" }),
+                ];
+                site.expect(&[], &cases);
+                let dav = site.ask("PROPFIND shop.test/files/top%20secret", &[]);
+                assert!(dav.status >= 400, "{}", dav.body);
+            });
+        }
+    }
+}
+
+#[test]
+fn a_dropped_rule_of_a_route_with_a_definition_reaches_no_open_route() {
+    for extensions in ["", "all"] {
+        on_each_gateway(extensions, |site| {
+            let rules = [
+                ("b", "{path: {value: /orders}}"),
+                ("b", "{path: {value: /admin}}"),
+                ("b", "{path: {value: /orders}, method: POST}"),
+                ("b", "{headers: [{name: canary, value: '1'}]}"),
+            ];
+            let mut spec = spec(&["shop.test"], &rules);
+            for index in 1..rules.len() {
+                spec["rules"][index]["retry"] = json!({"attempts": 2});
+            }
+            // Without a definition, Gateway API lets the requests of a dropped rule fall through.
+            site.apply([open_host(), route("red/shop", 0, spec)]);
+            site.expect(&[], &[("GET shop.test/admin", "a")]);
+
+            site.apply(with_key());
+            site.expect(&[], &[("GET shop.test/admin", "401")]);
+            let key = create_key(site);
+            let cases = [
+                ("GET shop.test/admin", "500"),
+                ("POST shop.test/orders", "b"),
+                ("GET shop.test/", "a"),
+            ];
+            site.expect(&[("Authorization", &key), ("canary", "1")], &cases);
+            let conditions = site.cluster.conditions("red/shop");
+            assert_eq!(conditions.matches("get an error").count(), 1, "{conditions}");
+        });
+    }
+}
+
+#[test]
+fn a_route_that_is_refused_as_a_whole_keeps_its_protected_paths() {
+    for extensions in ["", "all"] {
+        on_each_gateway(extensions, |site| {
+            let rules = [("b", "{path: {value: /pages}}"), ("b", "{path: {value: /admin}}")];
+            let mut shop = guard_last("red/shop", &rules);
+            shop["spec"]["future"] = json!(true);
+            site.apply([open_host(), shop.clone()]);
+            site.expect(
+                &[],
+                &[("GET shop.test/admin", "500"), ("GET shop.test/pages", "a")],
+            );
+            let conditions = site.cluster.conditions("red/shop");
+            let refusal =
+                "Accepted=UnsupportedValue: spec.future: is not supported; remove the field; until then";
+            assert!(conditions.starts_with(refusal), "{conditions}");
+
+            site.apply(with_key());
+            site.expect(&[], &[("GET shop.test/pages", "500"), ("GET shop.test/", "a")]);
+
+            // A route without a valid hostname must not take every host.
+            shop["spec"]["hostnames"] = json!(["10.0.0.1"]);
+            site.apply([shop]);
+            assert_eq!(site.cluster.verdict("red/shop").apis, []);
+        });
+    }
+}
+
+#[test]
+fn a_route_over_a_limit_is_closed_if_that_fits_and_a_closed_rule_takes_no_route_over_it() {
+    let hosts: Vec<String> = (0..16).map(|n| format!("h{n}.test")).collect();
+    let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
+    let with_paths = |served: usize, dropped: usize| {
+        let build_matches = |name: &str, count| {
+            Vec::from_iter((0..count).map(|n| json!({"path": {"value": format!("/{name}{n}")}})))
+        };
+        let mut spec = spec(&hosts, &[("a", "{}"), ("a", "{}")]);
+        spec["rules"][0]["matches"] = json!(build_matches("served", served));
+        spec["rules"][1]["matches"] = json!(build_matches("dropped", dropped));
+        spec["rules"][1]["retry"] = json!({"attempts": 2});
+        route("red/shop", 1, spec)
+    };
+    for extensions in ["", "all"] {
+        let mut cluster = Cluster::new(extensions);
+        cluster.set(with_key().into_iter().chain([with_paths(16, 1)]));
+        let conditions = cluster.conditions("red/shop");
+        assert!(conditions.starts_with("Accepted=Accepted"), "{conditions}");
+        assert!(!conditions.contains("get an error"), "{conditions}");
+
+        let [mut large, _] = with_server(&json!({}));
+        large["data"]["oas.yaml"] =
+            json!(json!({"x-pad": "a".repeat(60_000), "x-tyk-api-gateway": {}}).to_string());
+        cluster.set([large, with_paths(4, 1)]);
+        let conditions = cluster.conditions("red/shop");
+        assert!(
+            conditions.starts_with("Accepted=UnsupportedValue: spec: comes to about"),
+            "{conditions}"
+        );
+        let apis = &cluster.verdict("red/shop").apis;
+        assert_eq!(apis.len(), 16 * 5);
+        assert!(
+            apis.iter()
+                .all(|plan| plan.targets.is_empty() && plan.base.is_none())
+        );
+
+        cluster.set([with_paths(17, 1)]);
+        assert_eq!(cluster.verdict("red/shop").apis, []);
     }
 }
 

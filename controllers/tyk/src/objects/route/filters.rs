@@ -76,13 +76,14 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
     (filters, places)
 }
 
-/// Whether a list has a filter that may decide who gets access: ExternalAuth, ExtensionRef, or one of an unknown type.
-pub(super) fn might_protect(list: Field<'_>) -> bool {
-    // The caller has reported the refusals already.
-    let (is_found, _) = list.collect(|list| {
-        list.items()
-            .any(|at| find_settings(&at.field("type").decode::<String>(), at).is_none())
-    });
+/// Whether a rule or one of its backends has a filter that may decide who gets access: ExternalAuth, ExtensionRef, or one of an
+/// unknown type.
+pub(super) fn might_protect(rule: Field<'_>) -> bool {
+    let is_custom = |at: Field<'_>| find_settings(&at.field("type").decode::<String>(), at).is_none();
+    let has_custom = |owner: Field<'_>| owner.field("filters").items().any(is_custom);
+    // Reading the filters reports the refusals.
+    let (is_found, _) =
+        rule.collect(|rule| has_custom(rule) || rule.field("backendRefs").items().any(has_custom));
     is_found
 }
 

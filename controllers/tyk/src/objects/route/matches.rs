@@ -109,14 +109,15 @@ fn read_values(
         let name = name_at.accept(check_name(name))?;
         let value = at.require("value", value_at.text().unwrap_or_default().to_owned())?;
         let is_regex = at.field("type").text() == Some("RegularExpression");
-        value_at.accept(match is_regex {
+        let checked = value_at.accept(match is_regex {
             true => check_pattern(&value).map(drop),
             false => text::check_safe(&value).map(drop),
-        })?;
+        });
+        // Any value covers a refused one.
         Some(ValueMatch {
             name,
-            value,
-            is_regex,
+            value: checked.map_or_else(|| ".*".to_owned(), |()| value),
+            is_regex: is_regex || checked.is_none(),
         })
     });
     values.sort_by(|a, b| a.name.cmp(&b.name));

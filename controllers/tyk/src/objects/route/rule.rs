@@ -5,6 +5,7 @@ use gateway_api::httproutes as api;
 use super::{
     BackendRef, Filters, Match, PathRewrite, Rule,
     backend::check_namespace,
+    cover::cover_refused,
     filters::{might_protect, read_filters},
     grpc,
     matches::read_match,
@@ -56,9 +57,17 @@ pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
             }
         }
         let (matches, backends) = (at.field("matches"), at.field("backendRefs"));
-        rule.matches = matches.read_each(|at| match is_grpc {
-            true => grpc::read_call_match(at),
-            false => read_match(at, &needs),
+        let has_custom_filter = might_protect(at);
+        let mut covers = Vec::new();
+        rule.matches = matches.read_each(|at| {
+            let matched = match is_grpc {
+                true => grpc::read_call_match(at),
+                false => read_match(at, &needs),
+            };
+            if matched.is_none() {
+                covers.extend(cover_refused(at.value, is_grpc, has_custom_filter));
+            }
+            matched
         });
         if matches.items().len() == 0 {
             let path = "/".to_owned();
@@ -76,14 +85,8 @@ pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
         at.limit("backendRefs", MAX_BACKENDS);
         check_combination(&rule, matches, backends);
         check_session(&rule, at.field("sessionPersistence"));
-        let mut owners = backends.items().chain([at]);
-        if !rule.matches.is_empty() && owners.any(|owner| might_protect(owner.field("filters"))) {
-            let matches = rule.matches.clone();
-            rule.closed = Some(Box::new(Rule {
-                matches,
-                ..Rule::default()
-            }));
-        }
+        rule.matches.append(&mut covers);
+        rule.has_custom_filter = has_custom_filter;
     });
     rule.needs = needs.into_list();
     rule

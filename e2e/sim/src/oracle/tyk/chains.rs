@@ -105,7 +105,6 @@ impl Chain<'_> {
         let (route, host) = (self.route, &api.held.host);
         let path = api.find_folder();
         let path = path.as_deref();
-        let matches = || route.rules.kept.iter().flat_map(|rule| &rule.matches);
         route
             .parents
             .iter()
@@ -128,8 +127,9 @@ impl Chain<'_> {
                     one.valid != Tri::No
                         && (one.port, Some(*name), Some("/")) == (api.port, host.as_deref(), path)
                 });
+                let mut matches = route.list_rules(parent).flat_map(|rule| &rule.matches);
                 (is_guard && may_serve)
-                    || matches().any(|one| path.is_none_or(|path| one.path == path) && is_claimed(one.key()))
+                    || matches.any(|one| path.is_none_or(|path| one.path == path) && is_claimed(one.key()))
             })
     }
 

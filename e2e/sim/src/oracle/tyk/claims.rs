@@ -163,7 +163,7 @@ impl Claims {
             for (number, parent) in route.parents.iter().enumerate() {
                 let mut places = BTreeMap::new();
                 for one in parent.yields.iter() {
-                    for path in route.paths() {
+                    for path in route.paths(parent) {
                         let place = Place {
                             gateway: parent.gateway,
                             port: one.port,
@@ -322,7 +322,7 @@ fn contenders<'b>(routes: &'b [Route<'_>]) -> Vec<Contender<'b>> {
                 Apis::Removed => continue,
             };
             for one in &parent.yields {
-                for path in route.paths() {
+                for path in route.paths(parent) {
                     let place = Place {
                         gateway: parent.gateway,
                         port: one.port,

@@ -197,6 +197,7 @@ fn judge_upstream(
         .rules
         .kept
         .iter()
+        .chain(&route.rules.closed)
         .filter(|rule| rule.paths.contains_key(&place.path))
         .collect();
     let Some(first) = rules.first() else { return };
@@ -359,8 +360,8 @@ fn may_have(
     route: &Route<'_>,
     held: &Held<'_>,
 ) -> bool {
-    let paths = route.paths();
     route.parents.iter().any(|parent| {
+        let paths = route.paths(parent);
         let open = parent.open.is_some();
         if open && (parent.yields.is_empty() || route.rules.open.is_some()) {
             return true;

@@ -111,6 +111,23 @@ impl Match {
         })
     }
 
+    pub(super) fn is_prefix(&self) -> bool {
+        !self.is_exact && self.regex.is_none()
+    }
+
+    pub(super) fn has_values(&self) -> bool {
+        !self.headers.is_empty() || !self.query.is_empty()
+    }
+
+    /// Whether the match takes every request of another one with the same path.
+    pub(super) fn includes(&self, other: &Self) -> bool {
+        let is_alike = self.is_exact == other.is_exact && self.regex == other.regex;
+        self.path == other.path
+            && !self.has_values()
+            && (self.is_prefix() || is_alike)
+            && (self.method.is_none() || self.method == other.method)
+    }
+
     /// Returns a text that is equal for two matches that take the same requests.
     pub(super) fn key(&self) -> String {
         format!("{self:?}")

@@ -155,8 +155,10 @@ impl<'a> Plane<'a> {
 
     fn add_matches(&self, all: &mut Vec<Candidate<'a>>, index: usize, parent: &'a Parent<'a>) {
         let (route, gateway) = (&self.routes[index], self.platform.gateways[parent.gateway].object);
-        let has_authentication = definitions::has_authentication(self.world, route.object, gateway);
-        for rule in route.rules.kept.iter().filter(|_| parent.apis != Apis::Removed) {
+        // A route without a served rule only answers 500.
+        let has_authentication = !route.rules.kept.is_empty()
+            && definitions::has_authentication(self.world, route.object, gateway);
+        for rule in route.list_rules(parent).filter(|_| parent.apis != Apis::Removed) {
             let (shares, sure) = backends::shares(self.world, self.installation, route.object, rule.backends);
             let answer = match rule.redirect {
                 Some(status) => Answer::Status(status),

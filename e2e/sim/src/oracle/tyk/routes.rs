@@ -13,7 +13,7 @@ use super::{
     claims::Claims,
     definitions::{self, Attached},
     platform::{ClassState, Gateway, Platform, allows, judge_condition},
-    rules::{self, Rules},
+    rules::{self, Rule, Rules},
 };
 
 /// More APIs than these and the route is refused.
@@ -64,10 +64,21 @@ pub(super) struct Route<'a> {
     pub(super) parents: Vec<Parent<'a>>,
 }
 
-impl Route<'_> {
-    /// Paths of the APIs: those of the rules that are kept, and all that are written if the rules are open.
-    pub(super) fn paths(&self) -> BTreeSet<String> {
-        let mut paths: BTreeSet<String> = self.rules.paths().into_keys().collect();
+impl<'a> Route<'a> {
+    /// Lists the rules that have APIs through a parent.
+    pub(super) fn list_rules<'s>(
+        &'s self,
+        parent: &Parent<'_>,
+    ) -> impl Iterator<Item = &'s Rule<'a>> + use<'s, 'a> {
+        let has_definition = parent.definition != Attached::None;
+        let closed = self.rules.closed.iter().filter(move |_| has_definition);
+        self.rules.kept.iter().chain(closed)
+    }
+
+    /// Paths of a parent's APIs: those of its rules, and all that are written if the rules are open.
+    pub(super) fn paths(&self, parent: &Parent<'_>) -> BTreeSet<String> {
+        let paths = self.list_rules(parent).flat_map(|rule| rule.paths.keys());
+        let mut paths: BTreeSet<String> = paths.cloned().collect();
         if self.rules.open.is_some() {
             paths.extend(self.rules.literal.iter().cloned());
         }
@@ -257,6 +268,9 @@ fn late_reasons(rules: &Rules<'_>, is_paused: bool, parent: &mut Parent<'_>) {
     }
     if rules.kept.is_empty() {
         parent.accepted.push("UnsupportedValue");
+        if parent.definition != Attached::None && !rules.closed.is_empty() {
+            parent.apis = Apis::Written;
+        }
         return;
     }
     let (reason, apis) = match parent.definition {
@@ -452,7 +466,10 @@ fn shared_planes(platform: &Platform<'_>, parents: &mut [Parent<'_>]) {
         if taken.iter().all(|taken| *taken == Tri::No) {
             continue;
         }
-        if taken.iter().all(|taken| *taken == Tri::Yes) {
+        if parent.accepted == ["UnsupportedValue"] {
+            // Its APIs only answer 500, and the reason stays.
+            parent.apis = Apis::Open;
+        } else if taken.iter().all(|taken| *taken == Tri::Yes) {
             parent.accepted = vec!["DataPlaneShared"];
             parent.apis = Apis::Removed;
         } else {

@@ -44,6 +44,8 @@ pub(super) struct Rule<'a> {
 pub(super) struct Rules<'a> {
     pub(super) kept: Vec<Rule<'a>>,
     pub(super) dropped: usize,
+    /// Rules without a backend, which take the place of dropped ones where a definition is attached.
+    pub(super) closed: Vec<Rule<'a>>,
     /// Decoded with extensions.
     pub(super) is_extended: bool,
     /// Why the rules cannot be judged.
@@ -65,10 +67,12 @@ pub(super) fn rules<'a>(route: Object<'a>, settings: Option<&[&Value]>) -> Rules
     let mut all = Rules {
         kept: Vec::new(),
         dropped: 0,
+        closed: Vec::new(),
         is_extended: settings.is_some(),
         open: None,
         literal: BTreeSet::new(),
     };
+    let mut lost = Vec::new();
     for value in list(route.spec(), "/rules") {
         let matches = list(value, "/matches");
         let path = |one: &Value| text(one, "/path/value").unwrap_or("/").to_owned();
@@ -86,16 +90,49 @@ pub(super) fn rules<'a>(route: Object<'a>, settings: Option<&[&Value]>) -> Rules
         }
         match decode(value, settings) {
             Decoded::Open(reason) => all.open = Some(reason),
-            Decoded::Dropped => all.dropped += 1,
+            Decoded::Dropped => lost.push(value),
             Decoded::Rule(rule) => {
                 match all.is_extended || all.kept.iter().all(|earlier| agree(route, earlier, &rule)) {
                     true => all.kept.push(rule),
-                    false => all.dropped += 1,
+                    false => lost.push(value),
                 }
             }
         }
     }
+    all.dropped = lost.len();
+    let matches = lost.into_iter().flat_map(match_all);
+    let matches = matches.filter_map(|one| Match::decode(&one).ok());
+    all.closed = matches.filter_map(|one| close(&all, one)).collect();
     all
+}
+
+/// Returns the rule that answers 500 for a dropped match. A match with headers or parameters has none, nor has a match whose
+/// path the route serves. Without extensions the whole prefix is closed, but never `/` for a part of it.
+fn close<'a>(all: &Rules<'a>, matched: Match) -> Option<Rule<'a>> {
+    let mut kept = all.kept.iter();
+    let is_spared = match all.is_extended {
+        true => kept.any(|rule| rule.matches.iter().any(|one| one.includes(&matched))),
+        false => {
+            kept.any(|rule| rule.paths.contains_key(&matched.path))
+                || (matched.path == "/" && !matched.is_prefix())
+        }
+    };
+    if is_spared || matched.has_values() {
+        return None;
+    }
+    let key = if all.is_extended {
+        matched.key()
+    } else {
+        matched.path.clone()
+    };
+    Some(Rule {
+        paths: [(key, None)].into(),
+        matches: Vec::from_iter(all.is_extended.then_some(matched)),
+        redirect: None,
+        backends: list(&Value::Null, "/backendRefs"),
+        filters: BTreeSet::new(),
+        rewrite: Rewrite::None,
+    })
 }
 
 fn decode<'a>(value: &'a Value, settings: Option<&[&Value]>) -> Decoded<'a> {

@@ -27,7 +27,7 @@ use crate::{
 /// The combined draft for all parents that name one Gateway.
 #[derive(Debug, Default)]
 pub(super) struct DraftGateway {
-    /// No rule is supported, or the attached definition cannot be used.
+    /// No rule is supported, or the attached definition cannot be used. With `Disposition::Serve`, every plan answers 500.
     pub(super) refusal: Option<ParentRefusal>,
     /// Sorted by host and path.
     pub(super) plans: Vec<(ApiPlan, Claim, Parents)>,
@@ -41,8 +41,6 @@ pub(super) struct DraftGateway {
     pub(super) taken: BTreeSet<TakenHost>,
     /// Planned with extensions: a claim is a match, which may have several APIs.
     pub(super) is_ranked: bool,
-    /// Every API stands for a dropped rule and answers 500. They are written, although the route is not accepted.
-    pub(super) is_closed: bool,
     /// Why a claim has no document, by the claim's path.
     pub(super) failed: BTreeMap<String, String>,
     /// Rules by path, for messages.

@@ -222,19 +222,12 @@ fn judge(
     notes.extend(to_own);
     let mut dropped = gateway.dropped.clone();
     dropped.extend(to_others);
-    Ok(report_rules(gateway, notes, dropped))
+    Ok(report_rules(notes, dropped))
 }
 
 /// Builds the conditions of a parent whose APIs are written.
-fn report_rules(gateway: &DraftGateway, notes: Vec<String>, mut dropped: Vec<(usize, String)>) -> Acceptance {
+fn report_rules(notes: Vec<String>, mut dropped: Vec<(usize, String)>) -> Acceptance {
     dropped.sort();
-    if gateway.is_closed {
-        let message = text::list(dropped.into_iter().map(|(_, why)| why));
-        return (
-            Condition::new("Accepted", false, "UnsupportedValue", message),
-            None,
-        );
-    }
     let partially = (!dropped.is_empty()).then(|| {
         let describe = |(rule, why)| format!("Dropped Rule {rule}: {why}");
         let message = text::list_of(RULES, dropped.into_iter().map(describe));

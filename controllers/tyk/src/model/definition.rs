@@ -7,13 +7,14 @@ use reconcile_kit::{Condition, ConditionStatus};
 use super::{
     facts::{Attached, DocumentFault},
     graph::TargetKind,
+    limited::CHOSEN_ADDRESS,
     store, text,
     view::View,
 };
 use crate::{
     extension::Extension,
     objects::{Key, Kind, TykOasApiDefinition},
-    translate,
+    translate::{self, needs::DefinitionNeeds},
     verdict::{BaseDocument, DefinitionVerdict},
 };
 
@@ -109,8 +110,9 @@ pub(super) fn evaluate(view: &View<'_>, definition: &TykOasApiDefinition) -> Opt
     let mut ours = false;
     let mut is_reporter = None;
     let mut messages: Vec<(&'static str, String)> = Vec::new();
+    let mut has_address_lists = false;
     match document(view, definition) {
-        Ok(_) => {}
+        Ok(base) => has_address_lists = DefinitionNeeds::of(&base.document.value()).has_address_lists,
         Err(DocumentFault::Unresolved(why)) => messages.push(("BaseDocumentUnresolved", why)),
         Err(DocumentFault::Invalid(why)) => messages.push(("DocumentInvalid", why)),
     }
@@ -165,12 +167,15 @@ pub(super) fn evaluate(view: &View<'_>, definition: &TykOasApiDefinition) -> Opt
     // Most severe first; within one reason, in the order of the spec.
     messages.sort_by_key(|(r, _)| SEVERITY.iter().position(|reason| reason == r));
     let wrong = |r: &str| r != "Attached";
-    let message = text::list(
+    let mut message = text::list(
         messages
             .iter()
             .filter(|(r, _)| !wrong(reason) || wrong(r))
             .map(|(_, message)| message.clone()),
     );
+    if has_address_lists {
+        message = format!("{message}; {CHOSEN_ADDRESS}");
+    }
     Some(DefinitionVerdict {
         condition: Condition::new("Accepted", reason == "Attached", reason, message),
         ours,

@@ -37,7 +37,12 @@ enum Limit {
     BlockedAs404,
     Batches,
     ClientCertificates,
+    ClientAddress,
 }
+
+/// Warns of a definition's IP lists, in the status of the definition and of its routes.
+pub(super) const CHOSEN_ADDRESS: &str = "a client can pass the definition's ipAccessControl, because Tyk takes its address from \
+    X-Real-IP or X-Forwarded-For (let a proxy in front overwrite X-Real-IP, or restrict the sources at the load balancer)";
 
 impl Limit {
     /// Says what happens to the requests for `path`, and what ends that.
@@ -106,6 +111,7 @@ impl Limit {
             Self::ClientCertificates => {
                 "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
             }
+            Self::ClientAddress => CHOSEN_ADDRESS,
         };
         format!("{self:?}: {sentence}")
     }
@@ -350,6 +356,7 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
                 Limit::ClientCertificates,
                 is_ranked && needs.has_client_certificates,
             ),
+            (Limit::ClientAddress, needs.has_address_lists),
         ];
         limits
             .into_iter()

@@ -27,6 +27,8 @@ pub(crate) struct DefinitionNeeds {
     pub(crate) has_batches: bool,
     /// Tyk asks for a client certificate only for a public API.
     pub(crate) has_client_certificates: bool,
+    /// Tyk admits or blocks clients by an address that it reads from their headers.
+    pub(crate) has_address_lists: bool,
 }
 
 /// Whether an object has `enabled: true`. Tyk reads the key in any case.
@@ -101,6 +103,7 @@ impl DefinitionNeeds {
             blocks: has_operation(root, "block") || has_operation(root, "internal"),
             has_batches: is_on(find(&["server", "batchProcessing"])),
             has_client_certificates: is_on(find(&["server", "clientCertificates"])),
+            has_address_lists: is_on(find(&["server", "ipAccessControl"])),
         }
     }
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     attached::{create_key, with_key},
-    site::{Cluster, edge, object, on_each_gateway, route, spec, yaml},
+    site::{Cluster, edge, object, on_a_real_gateway, on_each_gateway, parse_key, route, spec, yaml},
 };
 use crate::tyk_gateway::allowed_port;
 
@@ -347,6 +347,55 @@ fn a_definition_chooses_neither_protocol_nor_port() {
                 site.expect(&[], &[("GET other.test/", "a"), ("GET shop.test/orders", "b")]);
                 let conditions = site.cluster.conditions("red/shop");
                 assert!(conditions.starts_with(accepted), "{conditions}");
+            }
+        });
+    }
+}
+
+#[test]
+fn an_ip_list_is_reported_on_the_route_and_on_the_definition() {
+    for extensions in ["", "all"] {
+        for is_enabled in [true, false] {
+            let mut cluster = Cluster::new(extensions);
+            let lists = json!({"ipAccessControl": {"enabled": is_enabled, "allow": ["192.0.2.1"]}});
+            cluster.set(with_server(&lists));
+            cluster.set([route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")]))]);
+            assert_eq!(
+                cluster.limits("red/shop"),
+                Vec::from_iter(is_enabled.then_some("ClientAddress"))
+            );
+            let accepted = &cluster
+                .model
+                .definition(&parse_key("red/access"))
+                .unwrap()
+                .condition;
+            assert_eq!(accepted.reason, "Attached");
+            assert_eq!(accepted.message.contains("overwrite X-Real-IP"), is_enabled);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn an_ip_list_holds_behind_a_proxy_that_overwrites_the_address() {
+    const LISTED: &str = "192.0.2.1";
+    const OTHER: &str = "192.0.2.2";
+    for extensions in ["", "all"] {
+        on_a_real_gateway(extensions, |site| {
+            site.cluster
+                .set([route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")]))]);
+            for (list, listed, other) in [("allow", "a", "403"), ("block", "403", "a")] {
+                site.apply(with_server(
+                    &json!({"ipAccessControl": {"enabled": true, list: [LISTED]}}),
+                ));
+                let expect =
+                    |headers: &[(&str, &str)], answer| site.expect(headers, &[("GET shop.test/", answer)]);
+                // Without a proxy, the client chooses.
+                expect(&[], other);
+                expect(&[("X-Forwarded-For", LISTED)], listed);
+                // The proxy's header outweighs the client's.
+                expect(&[("X-Real-IP", OTHER), ("X-Forwarded-For", LISTED)], other);
+                expect(&[("X-Real-IP", LISTED), ("X-Forwarded-For", OTHER)], listed);
             }
         });
     }

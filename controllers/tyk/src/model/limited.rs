@@ -15,6 +15,9 @@ use crate::{
 /// The type of the condition.
 pub const LIMITED: &str = "routewright.dev/Limited";
 
+/// The milliseconds after which Tyk ends a request with the settings that Routewright ships.
+const GATEWAY_TIMEOUT: u32 = 3_600_000;
+
 /// A way in which Tyk departs from Gateway API. The name begins its sentence in the condition's message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Limit {
@@ -30,6 +33,7 @@ enum Limit {
     GrpcCodecs,
     MirroredBodies,
     UpgradeCookie,
+    LongTimeout,
     SeparateKeys,
     EncodedSlash,
     AmbiguousScopes,
@@ -93,6 +97,10 @@ impl Limit {
             Self::UpgradeCookie => {
                 "a WebSocket handshake follows a session, but begins none (load a page of the rule first)"
             }
+            Self::LongTimeout => &format!(
+                "requests for {path} end at Tyk's own timeouts, one hour with Routewright's settings (raise proxy_default_timeout, \
+                 and read_timeout and write_timeout of http_server_options)"
+            ),
             Self::SeparateKeys => &format!(
                 "the rules for {path} have several API ids, which keys need and limits count one by one (see \"API ids\" in the \
                  manual)"
@@ -273,7 +281,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
     ]
 }
 
-fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 8] {
+fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 9] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
     let is_scripted = leaf
         .location
@@ -303,6 +311,7 @@ fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 8] {
         ),
         (Limit::MirroredBodies, leaf.mirroring.is_some()),
         (Limit::UpgradeCookie, leaf.sessions.is_some()),
+        (Limit::LongTimeout, leaf.timeout > Some(GATEWAY_TIMEOUT)),
         (
             Limit::TokensInUrl,
             is_rewritten || operations().any(|one| one.full_path.is_some()),

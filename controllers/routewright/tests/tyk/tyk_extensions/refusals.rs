@@ -184,3 +184,21 @@ fn bad_input_drops_its_rule_and_names_the_field() {
         );
     }
 }
+
+#[test]
+fn a_timeout_above_that_of_the_gateway_is_reported() {
+    for (timeouts, limits) in [
+        ("{request: 1h}", &[][..]),
+        ("{request: 1h1ms}", &["LongTimeout"]),
+        ("{backendRequest: 2h}", &["LongTimeout"]),
+        ("{request: 2h, backendRequest: 5m}", &[]),
+    ] {
+        let mut cluster = Cluster::new("timeouts");
+        cluster.set([route(
+            "red/r",
+            1,
+            json!({"rules": [{"timeouts": yaml(timeouts)}]}),
+        )]);
+        assert_eq!(cluster.limits("red/r"), limits, "{timeouts}");
+    }
+}

@@ -152,6 +152,8 @@ pub struct Leaf {
     pub location: Option<Location>,
     /// The value of `X-Forwarded-Proto`; `None` on Tyk's main port, which serves any listener.
     pub protocol: Option<&'static str>,
+    /// The port demands client certificates, so a backend might trust a header that describes one.
+    pub has_verified_clients: bool,
     /// The filter whose headers Tyk adds to every answer.
     pub cors: Option<Arc<Cors>>,
     /// The API that gets the preflights which reach this leaf directly.

@@ -122,6 +122,7 @@ impl LeafPlanner<'_> {
                 .choice
                 .port
                 .map(|port| if port.is_secure { "https" } else { "http" });
+            leaf.has_verified_clients = main.choice.port.is_some_and(|port| port.verifies_clients);
         }
         if leaf
             .location

@@ -40,12 +40,26 @@ pub(super) fn build_own_proxy(port: u16) -> Value {
     json!({"enabled": true, "url": format!("http://127.0.0.1:{port}")})
 }
 
-/// Makes a header middleware set one more header, in place of any other value for the name.
-pub(super) fn set_header(transform: &mut JsonMap, name: &str, value: &str) {
+/// Enables a header middleware. The changes of a disabled one stay without effect.
+fn enable_transform(transform: &mut JsonMap) {
     if transform.get("enabled") != Some(&Value::Bool(true)) {
         transform.clear();
         transform.insert("enabled".to_owned(), true.into());
     }
+}
+
+/// Makes a header middleware remove one more header. Tyk removes before it sets, so a value of the middleware stays.
+pub(super) fn remove_header(transform: &mut JsonMap, name: &str) {
+    enable_transform(transform);
+    match transform.get_mut("remove") {
+        Some(Value::Array(names)) => names.push(name.into()),
+        _ => _ = transform.insert("remove".to_owned(), json!([name])),
+    }
+}
+
+/// Makes a header middleware set one more header, in place of any other value for the name.
+pub(super) fn set_header(transform: &mut JsonMap, name: &str, value: &str) {
+    enable_transform(transform);
     let mut headers = match transform.remove("add") {
         Some(Value::Array(headers)) => headers,
         _ => Vec::new(),

@@ -10,7 +10,7 @@ use super::{
     base, cors,
     edit::{
         JsonMap, build_own_proxy, build_versioning, find_global, find_operation, refuse_other_methods,
-        set_header,
+        remove_header, set_header,
     },
     entrance::set_entrance,
     grpc,
@@ -24,6 +24,7 @@ use crate::{
 };
 
 const FORWARDED_PROTO: &str = "X-Forwarded-Proto";
+const FORWARDED_CERTIFICATE: &str = "X-Forwarded-Client-Cert";
 
 /// Adapts a document that holds what the plan means without extensions.
 pub(super) fn apply_role(
@@ -155,6 +156,9 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf, entrance: &Entran
             FORWARDED_PROTO,
             protocol,
         );
+    }
+    if leaf.has_verified_clients {
+        remove_header(find_global(extension, REQUEST_HEADERS)?, FORWARDED_CERTIFICATE);
     }
     if let Some(type_) = leaf.grpc {
         grpc::apply_calls(extension, plan, type_, matches!(entrance, Entrance::Hop(..)))?;

@@ -114,6 +114,44 @@ impl Parties {
 
 #[test]
 #[ignore = "needs a Tyk Gateway"]
+fn a_client_cannot_describe_its_own_certificate_on_a_port_that_demands_one() {
+    const NAME: &str = "x-forwarded-client-cert";
+    on_a_real_gateway("all", |site| {
+        let parties = Parties::set_up(site);
+        let [strict, open] = parties.ports;
+        let rules = yaml(&format!(
+            "
+- {{}}
+- matches: [{{path: {{value: /hop}}}}]
+  filters: [{{type: URLRewrite, urlRewrite: {{hostname: inner.test}}}}]
+- matches: [{{queryParams: [{{name: q, value: '1'}}]}}]
+  filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{remove: [x-other]}}}}]
+- matches: [{{path: {{value: /set}}}}]
+  filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{set: [{{name: {NAME}, value: route}}]}}}}]"
+        ));
+        let mut shop = route("red/shop", 1, json!({"hostnames": ["shop.test"], "rules": rules}));
+        for rule in shop["spec"]["rules"].as_array_mut().unwrap() {
+            rule["backendRefs"] = json!([{"name": "a", "port": 80}]);
+        }
+        site.apply([shop]);
+        for (port, path, wanted) in [
+            (strict, "/", None),
+            (strict, "/hop", None),
+            (strict, "/?q=1", None),
+            (strict, "/set", Some("route")),
+            (open, "/", Some("client")),
+        ] {
+            let url = format!("shop.test{path}");
+            let answer = parties
+                .member
+                .send(port, "shop.test", &url, &format!("{NAME}: client\r\n"));
+            assert_eq!(answer.unwrap().echo()["headers"][NAME].as_str(), wanted, "{path}");
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
 fn only_clients_of_the_ca_pass_and_the_other_port_stays_open() {
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);

@@ -140,17 +140,20 @@ impl TlsClient {
 
     /// Returns the backend's name, the status code, or `refused`. An IP address as `server` sends no server name.
     pub(crate) fn ask(&self, port: u16, server: &str, url: &str) -> String {
+        let answer = self.send(port, server, url, "");
+        answer.map_or("refused".to_owned(), |answer| answer.name_backend())
+    }
+
+    /// Sends a GET with further header `lines`, each with its line break.
+    pub(crate) fn send(&self, port: u16, server: &str, url: &str, lines: &str) -> Option<wire::Answer> {
         let (host, target) = url.split_at(url.find('/').unwrap());
-        let exchange = || {
-            let socket = TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], port))).ok()?;
-            socket.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-            let session = ClientConnection::new(Arc::clone(&self.0), server.to_owned().try_into().unwrap());
-            let mut stream = StreamOwned::new(session.unwrap(), socket);
-            let request = format!("GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-            stream.write_all(request.as_bytes()).ok()?;
-            wire::read_answer(&mut BufReader::new(stream), false)
-        };
-        exchange().map_or("refused".to_owned(), |answer| answer.name_backend())
+        let socket = TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], port))).ok()?;
+        socket.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        let session = ClientConnection::new(Arc::clone(&self.0), server.to_owned().try_into().unwrap());
+        let mut stream = StreamOwned::new(session.unwrap(), socket);
+        let request = format!("GET {target} HTTP/1.1\r\nHost: {host}\r\n{lines}Connection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).ok()?;
+        wire::read_answer(&mut BufReader::new(stream), false)
     }
 }
 

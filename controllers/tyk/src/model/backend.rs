@@ -8,7 +8,7 @@ use super::{backend_tls, facts::Fault, grants, text, view::View};
 use crate::{
     extension::Extension,
     objects::{
-        HttpRoute, Key, Service,
+        EndpointSlice, HttpRoute, Key, Service,
         core::ServicePort,
         route::{BackendRef, Mirror, Rule},
         text::is_label,
@@ -242,8 +242,25 @@ pub(super) fn find_transport(view: &View<'_>, route: &Key, backend: &BackendRef)
     Some(choose_transport(view, route, &service.key, port).ok()?.0)
 }
 
-/// Ready addresses of a Service, each once. A Pod with two addresses counts with the family of the cluster IP.
+/// Returns the ready addresses of a Service. Without any, it returns those that still serve while they terminate, as kube-proxy does.
 fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Option<String>> {
+    let mut found = list_addresses(view, service, port, |slice| &slice.ready);
+    if found.is_empty() {
+        found = list_addresses(view, service, port, |slice| &slice.draining);
+    }
+    if found.is_empty() {
+        return vec![None];
+    }
+    found.into_iter().map(Some).collect()
+}
+
+/// Lists the addresses that `pick` takes from each slice. A Pod with two addresses counts with the family of the cluster IP.
+fn list_addresses(
+    view: &View<'_>,
+    service: &Service,
+    port: &ServicePort,
+    pick: fn(&EndpointSlice) -> &[String],
+) -> BTreeSet<String> {
     let family = service
         .cluster_ip
         .as_deref()
@@ -252,7 +269,7 @@ fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Opti
     let mut found = BTreeSet::new();
     for slice in view.slices(&service.key) {
         for (_, number) in slice.ports.iter().filter(|(name, _)| *name == port.name) {
-            found.extend(slice.ready.iter().filter(has_family).map(|address| {
+            found.extend(pick(slice).iter().filter(has_family).map(|address| {
                 if address.contains(':') {
                     format!("[{address}]:{number}")
                 } else {
@@ -261,8 +278,5 @@ fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Opti
             }));
         }
     }
-    if found.is_empty() {
-        return vec![None];
-    }
-    found.into_iter().map(Some).collect()
+    found
 }

@@ -129,6 +129,7 @@ pub(super) fn slice(
         // the port of the Pods, under the name of the Service's port
         ports: vec![(format!("p{number}"), number + 1_000)],
         ready: ready.iter().map(|a| (*a).to_owned()).collect(),
+        draining: Vec::new(),
     }
 }
 

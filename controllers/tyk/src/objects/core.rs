@@ -64,6 +64,8 @@ pub struct EndpointSlice {
     pub(crate) ports: Vec<(String, u16)>,
     /// Addresses of endpoints that are ready (`ready` absent counts as ready), in order, the first of each endpoint.
     pub(crate) ready: Vec<String>,
+    /// The same for endpoints that are not ready because they terminate, and that still serve.
+    pub(crate) draining: Vec<String>,
 }
 
 /// The facts derived from a Secret; its bytes are not kept.
@@ -144,17 +146,25 @@ impl EndpointSlice {
             Some((port.name.unwrap_or_default(), at.check_port(port.port)?))
         });
         let has_ips = Field::root(value, "addressType").text() != Some("FQDN");
-        // Endpoints are many and change often, so only the two fields in use are decoded.
-        let ready = endpoints.read_each(|at| {
-            let is_ready = at.field("conditions").field("ready").value.as_bool() != Some(false);
-            let address: IpAddr = at.field("addresses").items().next()?.text()?.parse().ok()?;
-            (has_ips && is_ready).then(|| address.to_string())
-        });
+        // Endpoints are many and change often, so only the fields in use are decoded.
+        let (mut ready, mut draining) = (Vec::with_capacity(endpoints.items().len()), Vec::new());
+        for at in endpoints.items().filter(|_| has_ips) {
+            let is = |name, wanted| at.field("conditions").field(name).value.as_bool() == Some(wanted);
+            let address = at.value.pointer("/addresses/0").and_then(Value::as_str);
+            let address = address.and_then(|text| text.parse::<IpAddr>().ok());
+            let address = address.as_ref().map(IpAddr::to_string);
+            if !is("ready", false) {
+                ready.extend(address);
+            } else if is("terminating", true) && is("serving", true) {
+                draining.extend(address);
+            }
+        }
         Ok(Self {
             key: Meta::decode(value, Scope::Namespaced)?.key,
             service: service.and_then(Value::as_str).map(str::to_owned),
             ports,
             ready,
+            draining,
         })
     }
 }

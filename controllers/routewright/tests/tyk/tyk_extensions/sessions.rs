@@ -6,8 +6,8 @@ use routewright_tyk::objects::Kind;
 use serde_json::{Value, json};
 
 use super::{
-    grpc::service_of_pods,
-    site::{Site, on_each_gateway, route, yaml},
+    grpc::{grpc_route, service_of_pods},
+    site::{Cluster, Site, on_each_gateway, route, yaml},
     wire::Echo,
 };
 
@@ -71,6 +71,65 @@ fn a_session_stays_with_its_pod_until_that_pod_goes() {
     });
 }
 
+/// Builds the Service `red/web` whose Pods have these addresses, and these conditions in their slices.
+fn with_conditions(pods: &[(&str, &str)]) -> Vec<Value> {
+    let mut objects = service_of_pods(
+        "red/web",
+        &Vec::from_iter(pods.iter().map(|(address, _)| *address)),
+    );
+    for (slice, (_, conditions)) in objects[1..].iter_mut().zip(pods) {
+        slice["endpoints"][0]["conditions"] = yaml(conditions);
+    }
+    objects
+}
+
+const READY: &str = "{ready: true}";
+const DRAINING: &str = "{ready: false, serving: true, terminating: true}";
+const STOPPED: &str = "{ready: false, serving: false, terminating: true}";
+
+#[test]
+fn a_session_stays_on_the_last_pod_while_that_pod_drains() {
+    on_each_gateway(EXTENSIONS, |site| {
+        let pod = Echo::start("p0").authority;
+        site.cluster.set(with_conditions(&[(&pod, READY)]));
+        site.apply([build_route("sessionPersistence: {sessionName: cart}")]);
+        let cookie = visit(site, "a=b").1.unwrap();
+        let (pair, _) = cookie.split_once("; ").unwrap();
+        site.apply(with_conditions(&[(&pod, DRAINING)]));
+        assert_eq!(visit(site, pair), ("p0".to_owned(), None));
+        site.apply(with_conditions(&[(&pod, STOPPED)]));
+        assert_eq!(visit(site, pair).0, "500");
+    });
+}
+
+#[test]
+fn calls_reach_a_draining_pod_only_while_no_pod_is_ready() {
+    let mut cluster = Cluster::new("grpc-routes");
+    cluster.set([grpc_route(
+        "red/calls",
+        1,
+        "rpc.test",
+        "[{backendRefs: [{name: web}]}]",
+    )]);
+    for (second, wanted) in [
+        (READY, "10.1.0.2:1"),
+        (STOPPED, "10.1.0.1:1"),
+        ("{ready: false}", "10.1.0.1:1"),
+    ] {
+        cluster.set(with_conditions(&[
+            ("10.1.0.1:1", DRAINING),
+            ("10.1.0.2:1", second),
+        ]));
+        let targets = cluster
+            .verdict("grpc:red/calls")
+            .apis
+            .iter()
+            .flat_map(|plan| &plan.targets);
+        let found = Vec::from_iter(targets.map(|target| target.authority.as_deref()));
+        assert_eq!(found, [Some(wanted)], "{second}");
+    }
+}
+
 #[test]
 fn the_first_request_and_later_ones_reach_the_pod_alike() {
     on_each_gateway(EXTENSIONS, |site| {
@@ -120,7 +179,7 @@ fn a_session_that_tyk_cannot_keep_is_refused_with_its_field() {
         ),
         (EXTENSIONS, "{}", "hopPort"),
     ] {
-        let mut cluster = super::site::Cluster::new(extensions);
+        let mut cluster = Cluster::new(extensions);
         cluster.set(service_of_pods("red/web", &["127.0.0.1:1"]));
         cluster.set([build_route(&format!("sessionPersistence: {session}"))]);
         let conditions = cluster.conditions("red/shop");

@@ -81,13 +81,7 @@ fn add_protocols(r: &mut Random, mut object: Object) -> Object {
             }
         }
         Object::HttpRoute(route) if r.chance(20) => {
-            route.rules[0].session = Some(
-                SessionCookie {
-                    name: None,
-                    max_age: None,
-                }
-                .into(),
-            );
+            route.rules[0].session = Some(SessionCookie::default().into());
         }
         Object::ReferenceGrant(grant) if r.chance(20) => grant.from[0].1 = "GRPCRoute".into(),
         Object::TykOasApiDefinition(definition) if r.chance(20) => {

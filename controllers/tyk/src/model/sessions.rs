@@ -88,15 +88,19 @@ impl SessionPods {
 }
 
 /// Returns the name and the attributes of a rule's cookie. `rule` tells the rule from all others.
+///
+/// The cookie has no `SameSite`. With `Strict`, a client that returns from a login page on another site would send no cookie, and
+/// the new one would move its session to another Pod.
 pub(super) fn describe_cookie(cookie: &SessionCookie, rule: [&str; 3], is_secure: bool) -> (String, String) {
     let name = cookie
         .name
         .clone()
         .unwrap_or_else(|| format!("rw-{}", hash_fields(rule, 6)));
     let lifetime = cookie.max_age.map(|seconds| format!("; Max-Age={seconds}"));
+    let path = cookie.path.as_deref().unwrap_or("/");
     let secure = if is_secure { "; Secure" } else { "" };
     (
         name,
-        format!("Path=/; HttpOnly{secure}{}", lifetime.unwrap_or_default()),
+        format!("Path={path}; HttpOnly{secure}{}", lifetime.unwrap_or_default()),
     )
 }

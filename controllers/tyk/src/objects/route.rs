@@ -126,8 +126,10 @@ impl Rule {
 /// The cookie that keeps a client on one Pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SessionCookie {
-    /// sessionName; `None` for a name that follows from the rule.
+    /// cookie.name or sessionName; `None` for a name that follows from the rule.
     pub name: Option<String>,
+    /// cookie.path; `None` for `/`.
+    pub path: Option<String>,
     /// The lifetime in seconds; `None` until the browser closes.
     pub max_age: Option<u32>,
 }

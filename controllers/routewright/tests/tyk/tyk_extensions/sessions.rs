@@ -157,6 +157,26 @@ filters:
 }
 
 #[test]
+fn a_session_outlasts_the_change_to_the_form_of_gateway_api_1_7() {
+    on_each_gateway(EXTENSIONS, |site| {
+        start_pods(site);
+        site.apply([build_route("sessionPersistence: {sessionName: cart}")]);
+        let (pod, cookie) = visit(site, "a=b");
+        let (pair, _) = cookie.as_ref().unwrap().split_once("; ").unwrap();
+        let defaulted =
+            "sessionPersistence: {type: Cookie, cookie: {name: cart, path: /, lifetimeType: Session}}";
+        assert_eq!(site.apply([build_route(defaulted)]), 0);
+
+        site.apply([build_route(
+            "sessionPersistence: {absoluteTimeout: 1m, cookie: {name: cart, path: /cart, lifetimeType: Permanent}}",
+        )]);
+        assert_eq!(visit(site, pair), (pod, None));
+        let fresh = visit(site, "a=b").1.unwrap();
+        assert!(fresh.ends_with("; Path=/cart; HttpOnly; Max-Age=60"), "{fresh}");
+    });
+}
+
+#[test]
 fn a_session_that_tyk_cannot_keep_is_refused_with_its_field() {
     for (extensions, session, field) in [
         ("all", "{}", "enable the extension session-persistence"),
@@ -176,6 +196,31 @@ fn a_session_that_tyk_cannot_keep_is_refused_with_its_field() {
             EXTENSIONS,
             "{sessionName: $secret_env.a}",
             "sessionPersistence.sessionName",
+        ),
+        (
+            EXTENSIONS,
+            "{cookie: {name: 'a b'}}",
+            "sessionPersistence.cookie.name",
+        ),
+        (
+            EXTENSIONS,
+            "{cookie: {path: '/; Domain=b'}}",
+            "sessionPersistence.cookie.path",
+        ),
+        (
+            EXTENSIONS,
+            "{cookie: {path: /$secret_env.a}}",
+            "sessionPersistence.cookie.path",
+        ),
+        (
+            EXTENSIONS,
+            "{cookie: {}, sessionName: a}",
+            "sessionPersistence.sessionName",
+        ),
+        (
+            EXTENSIONS,
+            "{cookie: {}, absoluteTimeout: 1h}",
+            "cookie.lifetimeType: Permanent",
         ),
         (EXTENSIONS, "{}", "hopPort"),
     ] {

@@ -4,7 +4,7 @@ use reconcile_kit::Condition;
 
 use super::{facts::Fault, listener::report_fault, text, view::View};
 use crate::{
-    objects::{BackendTlsPolicy, Key},
+    objects::{BackendTlsPolicy, Key, Kind, gateway_tls::CertificateRef},
     verdict::PolicyVerdict,
 };
 
@@ -64,22 +64,68 @@ fn judge_target(view: &View<'_>, own: &Key, (service, section): &(Key, Option<St
     }
 }
 
+fn judge_authority(view: &View<'_>, namespace: &str, reference: &CertificateRef) -> Option<Fault> {
+    if !reference.group.is_empty() || reference.kind != "ConfigMap" {
+        let kind = text::cut(reference.kind.clone(), 63);
+        return Some((
+            "InvalidKind",
+            format!("kind {kind} is no ConfigMap of the core group"),
+        ));
+    }
+    let key = Key::new(namespace, &reference.name);
+    let why = match view.config_map(&key).map(|found| &found.authorities) {
+        Some(Some(Ok(_))) => return None,
+        Some(Some(Err(why))) => format!("has a ca.crt that {why}"),
+        Some(None) => "has no key ca.crt".to_owned(),
+        None => view.absence(Kind::ConfigMap, &key).to_owned(),
+    };
+    Some(("InvalidCACertificateRef", format!("ConfigMap {key} {why}")))
+}
+
+/// Lists the invalid references to CAs. Tyk can use none of the valid ones either.
+fn list_invalid_authorities(view: &View<'_>, policy: &BackendTlsPolicy) -> Vec<Fault> {
+    let judge = |(index, reference)| {
+        let (reason, why) = judge_authority(view, &policy.meta.key.namespace, reference)?;
+        Some((
+            reason,
+            format!("spec.validation.caCertificateRefs[{index}]: {why}"),
+        ))
+    };
+    policy.authorities.iter().enumerate().filter_map(judge).collect()
+}
+
 /// Computes the verdict of a policy for the Gateways whose routes use its Services.
 pub(super) fn evaluate(view: &View<'_>, policy: &BackendTlsPolicy, mut gateways: Vec<Key>) -> PolicyVerdict {
-    gateways.truncate(MAX_ANCESTORS);
+    let unlisted = gateways.split_off(gateways.len().min(MAX_ANCESTORS));
     let mut targets = policy.targets.iter();
     let of_target = targets.find_map(|target| judge_target(view, &policy.meta.key, target));
+    let invalid = list_invalid_authorities(view, policy);
+    let has_no_authority = !invalid.is_empty() && invalid.len() == policy.authorities.len();
     let fault = match check_policy(view, policy) {
+        Err(why) if has_no_authority => Some(("NoValidCACertificate", why)),
         Err(why) => Some(("Invalid", why)),
         Ok(()) => of_target.map(|(reason, why)| (reason, format!("spec.targetRefs: {why}"))),
     };
-    let accepted = report_fault(
+    let mut accepted = report_fault(
         "Accepted",
         fault,
         "verified with the gateways' system CAs".to_owned(),
     );
+    if !unlisted.is_empty() {
+        accepted.message += &format!(
+            "; status.ancestors takes {MAX_ANCESTORS} entries, and the same holds for these Gateways: {}",
+            text::list(unlisted.iter().map(ToString::to_string))
+        );
+    }
+    let resolved = match invalid.first() {
+        None => Condition::new("ResolvedRefs", true, "ResolvedRefs", ""),
+        Some((reason, _)) => {
+            let message = text::list(invalid.iter().map(|(_, why)| why.clone()));
+            Condition::new("ResolvedRefs", false, reason, message)
+        }
+    };
     PolicyVerdict {
         gateways,
-        conditions: vec![accepted, Condition::new("ResolvedRefs", true, "ResolvedRefs", "")],
+        conditions: vec![accepted, resolved],
     }
 }

@@ -229,6 +229,7 @@ impl Model {
             CellKind::Gateway => Some((Kind::Gateway, cell.key)),
             CellKind::Route => Some((Kind::of_route(&cell.key), cell.key)),
             CellKind::Definition => Some((Kind::TykOasApiDefinition, cell.key)),
+            CellKind::Policy => Some((Kind::BackendTlsPolicy, cell.key)),
             _ => None,
         };
         // The stage of a Gateway decides its ListenerSets too.

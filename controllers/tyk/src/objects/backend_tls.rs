@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::{
     DecodeError, Key, Meta, Problem, Scope,
     field::{Field, non_empty},
+    gateway_tls::CertificateRef,
     text::parse_hostname,
 };
 
@@ -17,6 +18,8 @@ pub struct BackendTlsPolicy {
     pub(crate) targets: Vec<(Key, Option<String>)>,
     /// spec.validation.hostname
     pub(crate) hostname: String,
+    /// spec.validation.caCertificateRefs, which only the status needs.
+    pub(crate) authorities: Vec<CertificateRef>,
     /// The fields that Tyk cannot enforce.
     pub(crate) problems: Vec<Problem>,
 }
@@ -33,7 +36,12 @@ impl BackendTlsPolicy {
                 read_validation(spec.field("validation")),
             )
         });
+        let spec = Field::root(value, "spec");
+        let validation = spec.field("validation");
         Ok(Self {
+            authorities: validation
+                .field("caCertificateRefs")
+                .read_each(CertificateRef::read),
             meta,
             targets,
             hostname: hostname.unwrap_or_default(),

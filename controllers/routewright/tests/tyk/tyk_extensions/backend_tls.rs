@@ -117,7 +117,10 @@ fn the_gateway_shows_its_client_certificate() {
 #[test]
 fn the_backend_of_a_refused_policy_gets_no_plain_text() {
     on_each_gateway(EXTENSIONS, |site| {
-        site.apply([route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")]))]);
+        site.apply([
+            route("red/shop", 1, spec(&["shop.test"], &[("a", "{}")])),
+            Authority::new("private").to_config_map("red/ca"),
+        ]);
         site.expect(&[], &[("GET shop.test/", "a")]);
         for (validation, field) in [
             (
@@ -215,4 +218,69 @@ fn the_oldest_policy_wins_and_every_kind_of_reference_uses_tls() {
             "{rules}"
         );
     }
+}
+
+#[test]
+fn an_invalid_ca_has_the_reasons_of_gateway_api() {
+    let mut cluster = Cluster::new(EXTENSIONS);
+    cluster.set(lead_to(80, None));
+    cluster.set([
+        Authority::new("private").to_config_map("red/ca"),
+        object("v1", "ConfigMap", "red/empty", 0, Value::Null),
+    ]);
+    let none = "NoValidCACertificate";
+    for (references, accepted, resolved, says) in [
+        ("{kind: ConfigMap, name: ca}", "Invalid", "ResolvedRefs", ""),
+        (
+            "{kind: ConfigMap, name: absent}",
+            none,
+            "InvalidCACertificateRef",
+            "[0]: ConfigMap red/absent does not exist",
+        ),
+        (
+            "{kind: ConfigMap, name: empty}",
+            none,
+            "InvalidCACertificateRef",
+            "has no key ca.crt",
+        ),
+        ("{kind: Secret, name: ca}", none, "InvalidKind", "kind Secret"),
+        (
+            "{kind: ConfigMap, name: ca}, {kind: ConfigMap, name: absent}",
+            "Invalid",
+            "InvalidCACertificateRef",
+            "[1]",
+        ),
+    ] {
+        let validation = format!("{{hostname: {NAME}, caCertificateRefs: [{references}]}}");
+        cluster.set([build_policy("red/p", 1, "safe", &validation)]);
+        let conditions = &cluster.model.policy(&parse_key("red/p")).unwrap().conditions;
+        assert_eq!([conditions[0].reason, conditions[1].reason], [accepted, resolved]);
+        assert!(conditions[0].message.contains("wellKnownCACertificates: System"));
+        assert!(conditions[1].message.contains(says), "{}", conditions[1].message);
+    }
+    cluster.delete(Kind::ConfigMap, "red/ca");
+    assert!(read_verdict(&cluster, "red/p").starts_with(none));
+}
+
+#[test]
+fn a_policy_names_the_gateways_that_its_status_has_no_room_for() {
+    let mut cluster = Cluster::new(EXTENSIONS);
+    let [service, mut shop] = lead_to(80, None);
+    let names = Vec::from_iter((10..27).map(|number| format!("g{number}")));
+    for name in &names {
+        let mut gateway = edge(yaml("[{name: http, port: 80, protocol: HTTP}]"));
+        gateway["metadata"]["name"] = json!(name);
+        cluster.set([gateway]);
+    }
+    shop["spec"]["parentRefs"] = names
+        .iter()
+        .map(|name| json!({"namespace": "infra", "name": name}))
+        .collect();
+    cluster.set([service, shop, require_system_cas("red/p", 1)]);
+    assert_eq!(
+        cluster.model.policy(&parse_key("red/p")).unwrap().gateways.len(),
+        16
+    );
+    let verdict = read_verdict(&cluster, "red/p");
+    assert!(verdict.ends_with("these Gateways: infra/g26"), "{verdict}");
 }

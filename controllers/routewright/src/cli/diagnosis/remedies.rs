@@ -39,6 +39,7 @@ const LISTENERS: &str = "Correct the listeners that are not valid.";
 const CLASS: &str = "Repair the OperatorContext of the GatewayClass, or ask the owner of the class to.";
 const AUTHORITIES: &str =
     "Point caCertificateRefs at a ConfigMap with CA certificates as PEM in its key ca.crt.";
+const SYSTEM_CAS: &str = "Add the CA to the system CAs of Tyk, and replace caCertificateRefs with wellKnownCACertificates: System.";
 const HUNG_POD: &str =
     "Read the log of the Pod that the message names, or delete that Pod. Routewright retries.";
 const RESUME: &str = r#"{"metadata":{"annotations":{"routewright.dev/reconcile":null}}}"#;
@@ -226,6 +227,9 @@ const ROUTE_STEPS: &[StepRow] = &[
 #[rustfmt::skip]
 const POLICY_STEPS: &[StepRow] = &[
     ("Invalid", "", Edit, FIELD),
+    ("NoValidCACertificate", "", Edit, SYSTEM_CAS),
+    ("InvalidCACertificateRef", "", Edit, SYSTEM_CAS),
+    ("InvalidKind", "", Edit, SYSTEM_CAS),
     ("Conflicted", "", Plain, "Delete one of the two policies that have the same target."),
     ("TargetNotFound", "", Edit, "Create the Service, or correct spec.targetRefs."),
 ];

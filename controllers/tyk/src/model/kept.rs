@@ -92,6 +92,14 @@ impl<'a> Kept<'a> {
             keys.extend(backends.map(|backend| self.choice.name_hop(&label, backend)));
             let mut words = mirrors::list_words(self.choice.rule);
             words.extend(self.choice.rule.session.iter().map(|_| NEW_SESSIONS.to_owned()));
+            words.extend(
+                self.choice
+                    .rule
+                    .filters
+                    .mirrors
+                    .first()
+                    .map(|_| mirrors::SAMPLE.to_owned()),
+            );
             keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
         }
         keys

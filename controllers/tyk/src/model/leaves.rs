@@ -14,7 +14,9 @@ use super::{
 use crate::{
     digest::hash_fields,
     objects::{route::Method, text::trim_path},
-    ranked::{Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Way},
+    ranked::{
+        Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
+    },
     translate::{identity, identity_of, needs::DefinitionNeeds},
     verdict::{ApiPlan, OperationPlan, Target},
 };
@@ -199,13 +201,35 @@ impl LeafPlanner<'_> {
             }
         };
         let name = |word: &str| member.choice.name_helper(&member.action.label, word);
-        let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, port, |word| {
+        // The hop's load balancer draws the sample. It speaks one protocol, and would serve several targets in long runs.
+        let period = match &member.action.hops[..] {
+            [hop] if hop.targets.len() == 1 && hop.leaf.transport == Transport::Http => {
+                mirrors::find_period(&member.action.mirrors)
+            }
+            _ => 1,
+        };
+        let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, period, port, |word| {
             locate_hop(&name(word), frame)
         });
         let mut plans = Vec::new();
         for hop in &member.action.hops {
             let (mut targets, mut leaf) = (hop.targets.clone(), hop.leaf.clone());
             leaf.mirroring.clone_from(&source);
+            if period > 1 {
+                let key = name(mirrors::SAMPLE);
+                let sample = Some(format!("127.0.0.1:{port}{}", locate_hop(&key, frame)));
+                let backends = hop
+                    .targets
+                    .iter()
+                    .map(|target| target.authority.clone())
+                    .collect();
+                plans.push(plan(key, &OperationPlan::default(), targets, leaf));
+                targets = weights::targets(&[(period - 1, backends), (1, vec![sample])]);
+                leaf = Leaf {
+                    interleaves: false,
+                    ..hop.leaf.clone()
+                };
+            }
             if let Some((pods, cookie)) = hop.sessions.as_ref().zip(describe_cookie(&member.choice, frame)) {
                 let key = name(NEW_SESSIONS);
                 let second;

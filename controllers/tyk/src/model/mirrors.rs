@@ -14,6 +14,11 @@ const MIRROR_WAIT: u32 = 4_000;
 /// An estimate of the bytes that a script adds to a document.
 pub(super) const SCRIPT_BYTES: usize = 2_000;
 
+/// Ends the key of the hop that runs the script for a sample of the requests.
+pub(super) const SAMPLE: &str = "mirror-sample";
+/// The longest period of a sample. Tyk expands the weights of a load balancer to a list.
+const MAX_PERIOD: u32 = 1_000;
+
 const DETACH: &str = "mirror-detach";
 const RELAY: &str = "mirror-relay";
 
@@ -70,9 +75,20 @@ pub(super) fn list_live(
         .collect()
 }
 
+/// Returns the largest `n` for which every `n`-th request suffices for each mirror's share. The script costs Tyk about ten times
+/// as much as a plain request, even if it copies nothing.
+pub(super) fn find_period(mirrors: &[LiveMirror]) -> u32 {
+    let periods = mirrors
+        .iter()
+        .filter_map(|one| one.share.1.checked_div(one.share.0));
+    periods.min().unwrap_or(1).clamp(1, MAX_PERIOD)
+}
+
 /// Returns the setting for the hops that send the copies, and the APIs that carry them. `locate` gives the path for a word.
+/// The script gets one request in `period`.
 pub(super) fn plan_hops(
     mirrors: &[LiveMirror],
+    period: u32,
     port: u16,
     locate: impl Fn(&str) -> String,
 ) -> (Option<Mirroring>, Vec<MirrorHop>) {
@@ -104,7 +120,10 @@ pub(super) fn plan_hops(
             ..leaf(Some(MIRROR_WAIT), Some(Mirroring::Sink))
         },
     };
-    let entry = |mirror: &LiveMirror| (locate(&name_sink(mirror.position)), mirror.share);
+    let entry = |mirror: &LiveMirror| {
+        let (part, whole) = mirror.share;
+        (locate(&name_sink(mirror.position)), (part * period, whole))
+    };
     let source = Mirroring::Source {
         relay: format!("http://{}", address(DETACH)),
         sinks: mirrors.iter().map(entry).collect(),

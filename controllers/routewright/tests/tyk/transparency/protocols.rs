@@ -17,7 +17,11 @@ const KNOWN_SESSION: &str = "session-known";
 const SESSIONS: [(&str, &str); 2] = [("session-new", SESSION), (KNOWN_SESSION, SESSION)];
 
 /// The stand-in runs no script, and speaks no TLS to a backend.
-const ON_TYK: [(&str, &str); 3] = [
+const ON_TYK: [(&str, &str); 4] = [
+    (
+        "mirror-share",
+        "[{matches: [{APP}], TO_A, filters: [TRACK, {type: RequestMirror, requestMirror: {backendRef: {name: b, port: 80}, percent: 50}}]}]",
+    ),
     (
         "mirror",
         "[{matches: [{APP}], TO_A, filters: [{type: RequestMirror, requestMirror: {backendRef: {name: b, port: 80}}}]}]",

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{
     filters::with_rules,
     pages::{apply_manifests, furnish, read_section},
-    site::{Cluster, Site, context, edge, object, on_a_real_gateway, route, service, yaml},
+    site::{Cluster, Site, context, edge, object, on_a_real_gateway, on_each_gateway, route, service, yaml},
     wire::{self, Echo, Message},
 };
 use crate::tyk_gateway::allowed_port;
@@ -198,6 +198,31 @@ fn a_share_of_the_requests_is_copied() {
 }
 
 #[test]
+fn only_a_sample_of_the_requests_passes_the_script() {
+    on_each_gateway("all", |site| {
+        let [often, seldom] = ["red/m", "red/k"].map(|key| Shadow::start(site, key, Some(OK)));
+        let filters = [mirror("m", "percent: 25"), mirror("k", "percent: 10")];
+        site.apply([able_context(), mirrored(&filters)]);
+        let answers = Vec::from_iter((0..400).map(|_| site.ask("GET h/x?a=1", &[]).name_backend()));
+        let served = answers.iter().filter(|answer| *answer == "a").count();
+        if !site.is_real {
+            // The stand-in fails each request that meets a script.
+            return assert_eq!(served, 300);
+        }
+        assert_eq!(served, 400);
+        // A busy machine may lose copies. The second mirror gets 40, with a standard deviation of 5.
+        let copies =
+            [often, seldom].map(|shadow| Vec::from_iter(shadow.0.try_iter().map(|(copy, _)| copy.start)));
+        let counts = copies.each_ref().map(Vec::len);
+        assert!(
+            (70..=100).contains(&counts[0]) && (12..=65).contains(&counts[1]),
+            "{counts:?}"
+        );
+        assert!(copies.concat().iter().all(|start| start == "GET /x?a=1 HTTP/1.1"));
+    });
+}
+
+#[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_large_body_reaches_the_backend_and_no_mirror() {
     on_a_real_gateway("mirrors", |site| {
@@ -311,7 +336,7 @@ fn a_paused_route_keeps_the_apis_of_its_mirrors() {
     let mut gateway = edge(yaml("[{name: http, port: 80, protocol: HTTP}]"));
     gateway["metadata"]["annotations"] = json!({"routewright.dev/allow-pause": "true"});
     cluster.set([gateway]);
-    let mut paused = mirrored(&[mirror("m", "")]);
+    let mut paused = mirrored(&[mirror("m", "percent: 10")]);
     paused["spec"]["hostnames"] = json!(["shop.test"]);
     cluster.set([paused.clone()]);
     let ids: Vec<String> = cluster.verdict("red/r").apis.iter().map(identity).collect();
@@ -320,7 +345,7 @@ fn a_paused_route_keeps_the_apis_of_its_mirrors() {
     cluster.set([paused]);
     let kept = cluster.verdict("red/r").keep.values().next().unwrap();
     assert!(
-        ids.len() == 5 && ids.iter().all(|id| kept.contains(id)),
+        ids.len() == 6 && ids.iter().all(|id| kept.contains(id)),
         "{ids:?} {kept:?}"
     );
 }

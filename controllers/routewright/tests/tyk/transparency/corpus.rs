@@ -148,6 +148,11 @@ fn list_headers() -> Vec<Request> {
             .with_header("User-Agent", "test")
             .with_header("Accept-Encoding", "br"),
         get().with_header("X-Forwarded-For", "192.0.2.7"),
+        // An offer that a server may ignore, and a header for one connection.
+        get()
+            .with_header("Connection", "keep-alive, Upgrade, X-Hop")
+            .with_header("Upgrade", "TLS/1.2")
+            .with_header("X-Hop", "1"),
         get().with_header("X-Track", "client").with_header("X-Drop", "1"),
         get().with_header("X-Note", "$secret_env.of_the_test"),
         get()

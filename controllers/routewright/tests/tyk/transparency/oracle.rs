@@ -15,12 +15,7 @@ use super::{
 };
 
 /// Request headers that a proxy may set as it likes. `X-Forwarded-Proto` is fixed on a listener's own port.
-const PROXY_HEADERS: [&str; 4] = [
-    "connection",
-    "content-length",
-    "transfer-encoding",
-    "x-forwarded-proto",
-];
+const PROXY_HEADERS: [&str; 3] = ["content-length", "transfer-encoding", "x-forwarded-proto"];
 /// Request headers that a proxy may add if the client sent none.
 const DEFAULT_HEADERS: [&str; 2] = ["user-agent", "accept-encoding"];
 /// Starts of the names that an answer may have: the backend's, and those that Tyk adds to every API.
@@ -393,6 +388,12 @@ impl Case<'_> {
                 .and_modify(|old| *old = format!("{old}|{value}"))
                 .or_insert_with(|| value.clone());
         }
+        // Headers for one connection end at the gateway, which passes on only the handshake of a WebSocket.
+        if self.request.exchange != Exchange::Upgrade {
+            for name in wanted.remove("connection").unwrap_or_default().split(',') {
+                wanted.remove(&name.trim().to_lowercase());
+            }
+        }
         let host = selection.find_filter("urlRewrite")["hostname"].as_str();
         wanted.insert("host".to_owned(), host.unwrap_or(self.host).to_owned());
         let entry = wanted.entry("x-forwarded-for".to_owned());
@@ -409,7 +410,9 @@ impl Case<'_> {
             }
         }
         let is_free = |name: &str| {
-            PROXY_HEADERS.contains(&name) || (DEFAULT_HEADERS.contains(&name) && !wanted.contains_key(name))
+            PROXY_HEADERS.contains(&name)
+                || (name == "connection" && got[name] == "close")
+                || (DEFAULT_HEADERS.contains(&name) && !wanted.contains_key(name))
         };
         let added = got
             .as_object()

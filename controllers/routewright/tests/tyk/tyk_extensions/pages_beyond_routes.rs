@@ -4,6 +4,7 @@
 use std::{
     io::{BufRead as _, BufReader, Write as _},
     net::{TcpListener, TcpStream},
+    sync::mpsc,
     time::Duration,
 };
 
@@ -13,6 +14,7 @@ use routewright_tyk::translate::identity;
 use serde_json::{Value, json};
 
 use super::{
+    filters::with_rules,
     pages::{apply_manifests, find_block, furnish, list_rows, read_section},
     site::{on_a_real_gateway, on_each_gateway, service},
 };
@@ -146,11 +148,13 @@ fn the_page_about_websockets_upgrades_a_connection() {
             if let Some(Ok(line)) = stream.lines().next() {
                 let _ = writeln!(out, "{line}");
             }
+        } else if head.iter().any(|line| line.starts_with("upgrade:")) {
+            let _ = out.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
         } else {
-            let _ = out.write_all(b"HTTP/1.1 426 Upgrade Required\r\nConnection: close\r\n\r\n");
+            let _ = out.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
         }
     });
-    on_each_gateway("", |site| {
+    on_each_gateway("header-match", |site| {
         furnish(site, false);
         site.cluster.set(service("shop/chat", &chat));
         apply_manifests(site, &page);
@@ -175,19 +179,46 @@ fn the_page_about_websockets_upgrades_a_connection() {
                 assert_eq!(reader.lines().next().unwrap().unwrap(), "ping");
             }
         }
-        // The page's filter serves a client that sends a list.
-        assert!(page.contains("`set: [{name: Connection, value: Upgrade}]`"));
-        let spec = "{parentRefs: [{name: public, namespace: tyk}], hostnames: [shop.example.com], rules: [{
-            backendRefs: [{name: chat, port: 80}],
-            filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Connection, value: Upgrade}]}}]}]}";
-        site.apply([super::site::route("shop/chat", 1, super::site::yaml(spec))]);
-        let mut stream = TcpStream::connect(site.gateway.address()).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-        let head = "GET /chat HTTP/1.1\r\nHost: shop.example.com\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\n\r\n";
-        stream.write_all(head.as_bytes()).unwrap();
-        assert_eq!(
-            read_head(&mut BufReader::new(stream))[0].split(' ').nth(1),
-            Some("101")
+    });
+}
+
+/// The two header filters that the manual offers, and the reasons why Routewright does not add them to every API.
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn a_fixed_connection_or_encoding_also_changes_other_requests() {
+    // Tyk accepts an offer of HTTP/2 itself, and then proxies the request that made it.
+    const OFFER: &str = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n";
+    on_a_real_gateway("", |site| {
+        let (sender, heads) = mpsc::channel();
+        let backend = start_server(move |head, stream| {
+            let _ = sender.send(head.join("\n"));
+            let _ = stream
+                .get_mut()
+                .write_all(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n");
+        });
+        site.cluster.set(service("red/a", &backend));
+        let address = site.gateway.address();
+        let relay = |lines: &str| {
+            let mut stream = TcpStream::connect(address).unwrap();
+            write!(stream, "GET / HTTP/1.1\r\nHost: h\r\n{lines}\r\n").unwrap();
+            heads.recv_timeout(Duration::from_secs(30)).unwrap()
+        };
+        site.apply([with_rules("- {}")]);
+        assert!(!relay(OFFER).contains("upgrade"));
+        // Tyk unpacks the answer whenever it has asked for gzip by itself.
+        assert!(relay("").contains("accept-encoding: gzip"));
+
+        let set = "[{name: Connection, value: Upgrade}, {name: Accept-Encoding, value: identity}]";
+        site.apply([with_rules(&format!(
+            "- filters: [{{type: RequestHeaderModifier, requestHeaderModifier: {{set: {set}}}}}]"
+        ))]);
+        let offered = relay(OFFER);
+        assert!(
+            offered.contains("connection: upgrade") && offered.contains("upgrade: h2c"),
+            "{offered}"
         );
+        for lines in ["", "Accept-Encoding: br\r\n"] {
+            assert!(relay(lines).contains("accept-encoding: identity"));
+        }
     });
 }

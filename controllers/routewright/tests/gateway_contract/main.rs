@@ -166,7 +166,13 @@ fn rounds(filter: Option<&str>) -> Vec<Round> {
             ("extended", Switches::Extended),
         ] {
             let stories = match switches {
-                Switches::On => [everywhere(), switched_on(), raw::everywhere()].concat(),
+                Switches::On => [
+                    everywhere(),
+                    switched_on(),
+                    raw::everywhere(),
+                    raw::without_scripts(),
+                ]
+                .concat(),
                 Switches::Off => [everywhere(), raw::everywhere()].concat(),
                 Switches::Extended => extended(),
             };

@@ -24,6 +24,11 @@ pub(crate) fn everywhere() -> Vec<(&'static str, Story)> {
     stories![operation_keys::raw_keys_match_in_tyks_order]
 }
 
+/// The stories of this folder for a gateway that runs no scripts.
+pub(crate) fn without_scripts() -> Vec<(&'static str, Story)> {
+    stories![answers::raw_a_script_fails_without_its_engine]
+}
+
 /// The other stories of this folder. They need raw header names, WebSockets and allowed ports.
 pub(crate) fn stories() -> Vec<(&'static str, Story)> {
     stories![
@@ -56,7 +61,6 @@ pub(crate) fn stories() -> Vec<(&'static str, Story)> {
         forms::raw_context_variables_damage_forms,
         shields::raw_a_key_without_a_parameter_hides_validation_and_mocks,
         scopes::raw_scopes_need_the_openapi_router,
-        answers::raw_a_script_fails_without_its_engine,
         answers::raw_redirects_from_variables,
         answers::raw_cors_by_mock_and_response_headers,
         answers::raw_a_lower_case_name_adds_a_line,

@@ -343,7 +343,7 @@ fn tyk_stores_a_scripted_redirect_whole_and_no_text_of_the_route_is_in_its_scrip
         });
         assert!(scripts[0].is_string() && scripts[0] == scripts[1]);
         assert_eq!(site.cluster.limits("red/r"), [""; 0]);
-        // These gateways run no scripts.
-        site.expect(&[], &[("GET h/", "500")]);
+        // The stand-in runs no scripts.
+        site.expect(&[], &[("GET h/", if site.is_real { "302" } else { "500" })]);
     });
 }

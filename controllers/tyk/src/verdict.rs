@@ -298,6 +298,10 @@ pub struct ManagedPlane {
     pub(crate) address: Option<std::net::IpAddr>,
     /// Tyk needs the settings for gRPC.
     pub(crate) serves_grpc: bool,
+    /// The listener ports that demand client certificates.
+    pub(crate) strict_ports: BTreeSet<u16>,
+    /// The Gateway names a certificate for backends, which is in Tyk's store.
+    pub(crate) uses_store: bool,
 }
 
 impl GatewayVerdict {

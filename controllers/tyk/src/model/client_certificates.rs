@@ -9,7 +9,7 @@ use reconcile_kit::Condition;
 
 use super::{
     data_planes::{find_tyk_port, share_tls_settings},
-    facts::{Fault, PlaneEntry},
+    facts::{ClassFacts, Fault, PlaneEntry},
     grants, text,
     view::View,
 };
@@ -54,6 +54,14 @@ pub(super) fn report_mode(gateway: &Gateway) -> Option<Condition> {
     let message = "spec.tls.frontend: with AllowInsecureFallback, every client may connect";
     let is_insecure = gateway.frontend.as_ref()?.has_mode(true);
     is_insecure.then(|| Condition::new(INSECURE_MODE, true, "ConfigurationChanged", message))
+}
+
+/// Says in Programmed that Tyk checks only handshakes. A managed data plane replaces its Pods instead.
+pub(super) fn remark_on_connections(gateway: &Gateway, class: &ClassFacts, programmed: &mut Condition) {
+    if has_strict_port(gateway) && class.managed.is_none() && programmed.status == true.into() {
+        programmed.message =
+            "spec.tls.frontend applies to new connections; restart Tyk once to end older ones".to_owned();
+    }
 }
 
 pub(super) fn has_strict_port(gateway: &Gateway) -> bool {

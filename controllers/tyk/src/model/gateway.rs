@@ -53,6 +53,7 @@ pub(super) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -
     let [accepted, mut programmed] =
         conditions(gateway, class, refused.as_ref(), &listeners, &sets, &addresses);
     managed::report_fault(plane_fault, &mut programmed);
+    client_certificates::remark_on_connections(gateway, class, &mut programmed);
     let addresses = addresses.unwrap_or_default();
     if !view.settings.extensions.has(Extension::StaticAddresses) {
         addresses::report_ignored(gateway, &addresses, &mut programmed);

@@ -183,6 +183,12 @@ pub(super) fn find_demand(
         infrastructure: gateway.infrastructure.as_deref().cloned().unwrap_or_default(),
         ports: ports.collect(),
         serves_grpc: class.abilities.has_http2,
+        strict_ports: listeners
+            .iter()
+            .filter(|one| one.authorities.is_some())
+            .map(|one| one.port)
+            .collect(),
+        uses_store: gateway.client_certificate.is_some(),
         address: find_requested_ip(gateway)
             .filter(|_| view.settings.extensions.has(Extension::StaticAddresses)),
     };

@@ -69,7 +69,7 @@ impl Blueprint<'_> {
                     build_redis(&shared, settings, self.credentials, self.live_redis),
                 ));
         }
-        let tyk = build_tyk(&shared, self.plane, self.credentials);
+        let tyk = build_tyk(&shared, self.plane, &self.name_revision());
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
             "maxUnavailable": 1,
@@ -84,6 +84,17 @@ impl Blueprint<'_> {
             plan.children.extend(remove_redis(names));
         }
         plan
+    }
+
+    /// Names what a running Tyk cannot follow, besides its credentials. Tyk checks client certificates only in a handshake, so
+    /// connections from before the demand must end. Its cache hides a store that Redis has lost, and a new Pod shows the loss.
+    fn name_revision(&self) -> String {
+        let ports = self.plane.strict_ports.iter().map(u16::to_string);
+        let run = self.redis_runs.find_last().filter(|_| self.plane.uses_store);
+        let parts = std::iter::once(self.credentials.tyk_revision())
+            .chain(ports)
+            .chain(run.cloned());
+        parts.collect::<Vec<_>>().join(" ")
     }
 
     /// Opens the ports of the listeners to everyone, and Tyk's API to the operator. The hop port stays closed.

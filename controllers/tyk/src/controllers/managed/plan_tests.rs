@@ -33,6 +33,8 @@ pub(super) fn plane(settings: Value) -> ManagedPlane {
         ports: [(80, (62080, false))].into(),
         address: None,
         serves_grpc: false,
+        strict_ports: BTreeSet::new(),
+        uses_store: false,
     }
 }
 
@@ -460,4 +462,32 @@ fn a_refused_write_is_reported_and_a_passing_error_is_not() {
             .starts_with("ObjectRefused: no; check the quotas")
     );
     assert_eq!(fail(ErrorClass::Conflict), None);
+}
+
+#[test]
+fn only_a_demand_for_client_certificates_or_a_lost_store_in_use_replaces_the_pods() {
+    let template = |strict: &[u16], uses_store: bool, run: &str| {
+        let blueprint = Blueprint {
+            gateway: &Key::new("web", "public"),
+            plane: &ManagedPlane {
+                strict_ports: strict.iter().copied().collect(),
+                uses_store,
+                ..plane(json!({}))
+            },
+            credentials: &Credentials::choose(&Seed::generate(), "uid", Some(&stored("uid", "YQ==")))
+                .unwrap(),
+            redis_runs: RedisRuns::compare(None, Some(run.to_owned())),
+            live_redis: None,
+            operator_namespace: None,
+        };
+        find(
+            &blueprint.add_children(Plan::new(())).children,
+            "Deployment public-tyk",
+        )
+        .body["spec"]["template"]
+            .clone()
+    };
+    assert_eq!(template(&[], false, "first"), template(&[], false, "second"));
+    assert_ne!(template(&[], true, "first"), template(&[], true, "second"));
+    assert_ne!(template(&[], false, "first"), template(&[443], false, "first"));
 }

@@ -32,9 +32,13 @@ impl RedisRuns {
         self.recorded.is_some() && self.ready.is_some() && self.recorded != self.ready
     }
 
+    pub(super) fn find_last(&self) -> Option<&String> {
+        self.ready.as_ref().or(self.recorded.as_ref())
+    }
+
     /// Writes the last run into Tyk's Deployment. No Pod is replaced by that.
     pub(super) fn record(&self, mut deployment: Desired) -> Desired {
-        if let Some(run) = self.ready.as_ref().or(self.recorded.as_ref()) {
+        if let Some(run) = self.find_last() {
             deployment.annotations.insert(ANNOTATION.to_owned(), run.clone());
         }
         deployment

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    credentials::{CONFIG_KEY, Credentials},
+    credentials::CONFIG_KEY,
     metadata::{SharedMetadata, select_pods},
     variables::{APPS_PATH, AUTHORITIES_PATH, list_variables},
 };
@@ -22,8 +22,8 @@ const NONROOT: u32 = 65532;
 /// How long a terminating Pod keeps serving by default, while proxies and load balancers learn that it goes.
 const DRAIN_SECONDS: u16 = 10;
 
-/// Returns the Deployment of Tyk without its metadata.
-pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, credentials: &Credentials) -> Value {
+/// Returns the Deployment of Tyk without its metadata. A new `revision` replaces its Pods.
+pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision: &str) -> Value {
     let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
     let marker = json!({
@@ -79,7 +79,7 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, credentia
         "selector": {"matchLabels": select_pods(name)},
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}},
         "template": {
-            "metadata": shared.build_pod_metadata(name, &credentials.tyk_revision()),
+            "metadata": shared.build_pod_metadata(name, revision),
             "spec": complete_pod(pod, settings),
         },
     });

@@ -58,7 +58,14 @@ pub(super) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
         line.contains(": .status")
             || MAY_CHANGE.iter().any(|start| line.starts_with(start)) && !line.ends_with(".uid")
     };
-    let changes = compare(&stored, &state::read(site, &operator).await?);
+    let upgraded = state::read(site, &operator).await?;
+    let [before, after] = [&stored, &upgraded].map(|all| {
+        let recorded =
+            &all["HTTPRoute storage/health"]["metadata"]["annotations"]["routewright.dev/tyk-apis"];
+        recorded.as_str().unwrap().split_once(";#").unwrap().0
+    });
+    assert_eq!(after, before);
+    let changes = compare(&stored, &upgraded);
     let changes: BTreeSet<_> = changes.into_iter().filter(|line| !is_expected(line)).collect();
     assert_eq!(changes, read_announced(name));
 

@@ -65,6 +65,24 @@ async fn a_public_api_stays_public_until_its_successor_is_written() {
 }
 
 #[tokio::test]
+async fn an_internal_api_keeps_its_entrance_until_it_is_public() {
+    let stage = Stage::new(BOTH[0]).await;
+    stage.clean(job("a", chain(3))).await;
+    let publish = || Job {
+        remove: vec![id(1), id(2)],
+        ..job("a", vec![api(3, "/b")])
+    };
+    stage
+        .tyk()
+        .inject(Fault::on("POST", "/tyk/apis").always().status(400, "no"));
+    assert_eq!(stage.submit(publish()).await.remaining.len(), 2);
+    assert_eq!(stage.tyk().files().len(), 3);
+    stage.tyk().clear_faults();
+    stage.again().clean(publish()).await;
+    assert_eq!(Vec::from_iter(stage.tyk().files().into_keys()), [id(3)]);
+}
+
+#[tokio::test]
 async fn a_document_is_there_for_as_long_as_another_names_it() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;

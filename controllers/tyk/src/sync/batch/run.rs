@@ -195,8 +195,31 @@ impl Batch<'_> {
         true
     }
 
+    /// Returns the trouble of an API whose call has failed in this batch, or is backing off.
+    pub(super) fn find_failure(&self, job: usize, id: &str) -> Option<Trouble> {
+        let done = self.done.get(job)?;
+        let trouble = done.troubled.get(id).or(done.remaining.get(id))?;
+        matches!(trouble, Trouble::Failed(_)).then(|| trouble.clone())
+    }
+
+    /// Takes out the removals of APIs that lead to one whose write has failed. That one may still be internal, and its requests
+    /// would fall through to a shorter path.
+    fn spare_referrers(&mut self, mut removals: Vec<order::Going>) -> Vec<order::Going> {
+        loop {
+            let spared = removals.iter().enumerate().find_map(|(index, (removal, shown))| {
+                let mut targets = shown.as_ref()?.place.targets.iter();
+                Some((index, targets.find_map(|id| self.find_failure(removal.job, id))?))
+            });
+            let Some((index, trouble)) = spared else {
+                return removals;
+            };
+            let (removal, _) = removals.remove(index);
+            self.report_remaining(&removal, trouble);
+        }
+    }
+
     async fn send_removals(&mut self, removals: Vec<order::Going>, accepted: &mut Accepted) {
-        for layer in order::layer_removals(removals) {
+        for layer in order::layer_removals(self.spare_referrers(removals)) {
             let (deleted, going) = self.delete_documents(layer).await;
             accepted.deleted.extend(deleted);
             accepted.going.extend(going);

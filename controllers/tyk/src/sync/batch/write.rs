@@ -13,7 +13,7 @@ use super::{
 use crate::{
     client::{TykError, TykErrorClass},
     sync::{
-        Trouble, document,
+        PackedApi, Trouble, document,
         reload::Witness,
         state::{DocumentState, Renaming, Write},
     },
@@ -112,15 +112,17 @@ impl Batch<'_> {
     ) -> Vec<Write> {
         let mut free = Vec::new();
         for write in writes {
-            let mut troubles = self
-                .done
-                .get(write.job)
-                .into_iter()
-                .flat_map(|done| done.troubled.values());
-            match troubles
-                .find(|trouble| matches!(trouble, Trouble::Failed(_)))
-                .cloned()
-            {
+            let apis = || self.find_job(write.job).into_iter().flat_map(|job| &job.apis);
+            let leads_here = |api: &&Arc<PackedApi>| {
+                let is_step = |next: &Arc<PackedApi>| {
+                    api.place.has_target(&next.id) && next.place.has_target(&write.id)
+                };
+                api.place.has_target(&write.id) || apis().any(is_step)
+            };
+            let failure = apis()
+                .filter(leads_here)
+                .find_map(|api| self.find_failure(write.job, &api.id));
+            match failure {
                 Some(trouble) => self.report_trouble(&write, trouble),
                 None => free.push(write),
             }

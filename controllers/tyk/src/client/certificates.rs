@@ -109,7 +109,7 @@ pub(super) fn explain_refusal(http: &Http, call: &Call<'_>, answer: &HttpReply) 
     .iter()
     .any(|words| answer.contains(words))
     {
-        let detail = "answered that its Redis fails; check Redis, or set spec.gateway.embedCertificates";
+        let detail = "answered that its Redis fails; check Redis, or on Tyk 5.14 and newer set spec.gateway.embedCertificates";
         return http.error(Failing, call, detail);
     }
     let hint = if answer.contains("private key type does not match")

@@ -18,7 +18,7 @@ pub(super) const CERTIFICATE_RETRY: Duration = Duration::from_secs(10);
 /// The longest wait of a route for the port APIs that take over its certificates.
 const HANDOVER: Duration = Duration::from_secs(10);
 /// A certificate that expires later needs no timer yet. The limit keeps the timer within the range of the queue.
-const LONGEST_TIMER: Duration = Duration::from_secs(90 * 24 * 3600);
+const LONGEST_TIMER: Duration = Duration::from_secs(400 * 24 * 3600);
 
 /// A certificate that Tyk does not serve for a Gateway.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,6 +8,9 @@ use indexmap::IndexSet;
 use super::facts::{GatewayFacts, ListenerFacts, Unusable};
 use crate::verdict::{CertificateUse, GatewayPorts, Mode, PortApiPlan, PortDemand};
 
+/// The rank of a certificate that does not fit the hostname of the Gateway's own listener.
+const UNFIT: u8 = 1;
+
 /// Decides the port APIs. If those embed the certificates, takes the certificates out of the facts that routes read.
 pub(super) fn take_ports(gateway: &mut GatewayFacts) -> PortDemand {
     let connection = match &gateway.connection {
@@ -59,7 +62,7 @@ fn order_certificates(listeners: &[&ListenerFacts]) -> Vec<CertificateUse> {
                 .map(|host| used.certificate.is_for(host));
             let rank = match (&listener.set, fits) {
                 (None, None) => 0,
-                (None, Some(false)) => 1,
+                (None, Some(false)) => UNFIT,
                 // It could serve only the hosts of other tenants.
                 (Some(_), Some(false)) => continue,
                 (Some(_), _) => 2,
@@ -67,6 +70,10 @@ fn order_certificates(listeners: &[&ListenerFacts]) -> Vec<CertificateUse> {
             };
             ranked.push(((rank, Reverse(index)), used));
         }
+    }
+    // Such a certificate is better than none, but must not take a name from one that fits.
+    if ranked.iter().any(|((rank, _), _)| *rank != UNFIT) {
+        ranked.retain(|((rank, _), _)| *rank != UNFIT);
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     let mut all = ranked.into_iter().map(|(_, used)| used);

@@ -3,7 +3,10 @@
 use serde_json::json;
 
 use super::api::{EXTENSION, ID, OasApi, certificate_id, identity_of};
-use crate::verdict::{CertificateUse, GatewayPorts, PortApiPlan};
+use crate::{
+    digest::hash_fields,
+    verdict::{CertificateUse, GatewayPorts, PortApiPlan},
+};
 
 /// Returns the id of a port API. It does not depend on the protocol, so one write changes that.
 pub fn identify_port(ports: &GatewayPorts, plan: &PortApiPlan) -> String {
@@ -19,7 +22,7 @@ pub fn translate_port(
 ) -> OasApi {
     let id = identify_port(ports, plan);
     let org = &ports.connection.org;
-    // The pattern matches no path. Without a domain and with a short path, the API comes last, so its certificates win.
+    // The pattern matches no path. With so short a path, the API comes last, so its certificates win.
     let path = format!("/{{p{}:a^/}}", id.trim_start_matches(ID));
     let name_certificate = |used: &CertificateUse| match ports.is_embedded {
         true => embed(used),
@@ -27,7 +30,15 @@ pub fn translate_port(
     };
     let certificates: Vec<String> = plan.certificates.iter().map(name_certificate).collect();
     let protocol = if plan.is_secure { "https" } else { "http" };
-    let domain = json!({"enabled": true, "name": "", "certificates": certificates});
+    // Without a domain, a leftover would switch off the demand for client certificates of the port's next Gateway.
+    let secret = hash_fields([ports.connection.fingerprint.0.as_str(), "port"], 16);
+    let is_hidden = plan.number.is_some() && plan.authorities.is_none();
+    let name = if is_hidden {
+        format!("{{h{secret}:a^}}")
+    } else {
+        String::new()
+    };
+    let domain = json!({"enabled": true, "name": name, "certificates": certificates});
     let mut server = json!({
         "listenPath": {"value": path, "strip": false},
         "port": plan.number,

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rcgen::{CertificateParams, KeyPair};
+use routewright_tyk::translate::translate_port;
 use serde_json::{Value, json};
 
 use super::{
     operated::{Operated, Tyk, await_text, on_each_tyk},
     pki::{Authority, Identity, TlsClient},
-    site::{edge, yaml},
+    site::{Cluster, context, edge, parse_key, yaml},
 };
 use crate::{tyk_gateway::Given, tyk_objects::route_named};
 
@@ -260,6 +261,29 @@ fn a_listener_whose_certificate_cannot_work_is_not_programmed() {
     await_text("Programmed", || site.read_programmed());
 }
 
+/// Returns the port API of another Gateway, which demands no client certificates.
+fn build_open_port(port: u16, servers: &Authority) -> Vec<u8> {
+    let own = servers.issue_server(&HOSTS);
+    let secret = own.to_secret("infra/cert");
+    let ports = json!([{"port": 443, "protocol": "HTTPS", "targetPort": port}]);
+    let mut gateway = edge(yaml(HTTPS));
+    gateway["metadata"]["name"] = json!("earlier");
+    let mut cluster = Cluster::new("all");
+    cluster.set([
+        context(
+            json!({"gateway": embedded(), "dataPlanes": [{"gateways": ["infra/earlier"], "ports": ports}]}),
+        ),
+        secret,
+        gateway,
+    ]);
+    let verdict = cluster.model.gateway(&parse_key("infra/earlier")).unwrap();
+    let ports = verdict.ports.find_served().unwrap();
+    translate_port(ports, &ports.plans[0], |_| {
+        format!("{}{}", own.certificate, own.key)
+    })
+    .canonical()
+}
+
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn an_embedded_certificate_lets_only_known_clients_in() {
@@ -284,6 +308,14 @@ fn an_embedded_certificate_lets_only_known_clients_in() {
     assert_eq!(visit(&site, &stranger, HOSTS[0]), "refused");
     add_route(&site, "r", None);
     await_text("echo", || visit(&site, &known, HOSTS[0]));
+    assert_eq!(visit(&site, &stranger, HOSTS[0]), "refused");
+    // When the port API of an earlier Gateway is still there, then the demand holds
+    let leftover = build_open_port(site.https, &servers);
+    let secret = [("x-tyk-authorization", "s3cret-credential")];
+    let posted = super::wire::send(site.address(), "POST", "/tyk/apis/oas", &secret, &leftover);
+    assert_eq!(posted.status, 200, "{}", posted.body);
+    site.control("GET", "/tyk/reload/?block=true");
+    assert_eq!(visit(&site, &known, HOSTS[0]), "echo");
     assert_eq!(visit(&site, &stranger, HOSTS[0]), "refused");
 }
 

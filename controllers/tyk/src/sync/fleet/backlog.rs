@@ -41,9 +41,9 @@ fn may_pass(done: &Done) -> bool {
         .any(|error| error.class != TykErrorClass::Refused)
 }
 
-/// Whether the member would fail handshakes. A certificate that Tyk refuses is missing on every member, so it does not count.
+/// Whether the member would fail handshakes. What Tyk refuses is missing on every member, so it does not count.
 fn lacks_certificates(route: &Key, done: &Done) -> bool {
-    let lacks_ports = route.find_gateway().is_some() && !done.troubled.is_empty();
+    let lacks_ports = route.find_gateway().is_some() && !done.troubled.is_empty() && may_pass(done);
     lacks_ports || done.certificates.values().any(TykError::is_transient)
 }
 

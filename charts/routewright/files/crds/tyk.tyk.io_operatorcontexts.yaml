@@ -294,6 +294,11 @@ spec:
                     required:
                     - name
                     type: object
+                  embedCertificates:
+                    description: >-
+                      An open-source gateway of version 5.14 or newer gets the listeners'
+                      certificates and keys inside of APIs, so HTTPS does not depend on Redis.
+                    type: boolean
                   hopPort:
                     description: >-
                       A port that `ports_whitelist` allows for `http` and that no Service exposes.

@@ -98,7 +98,8 @@ async fn no_connection_to_a_healthy_pod_fails() {
             cluster.kind()?.stop_node(&lost)?;
             site.wait_for_programmed("public", Some("public-tyk-redis")).await?;
             expect_diagnosis(&site, "public-tyk-redis")?;
-            cluster.rollout(site.stage.ns(), "deploy/public-tyk-redis").await?;
+            // A Valkey of the last release keeps its template, and so leaves a lost node only after five minutes.
+            site.kubectl("rollout status deploy/public-tyk-redis --timeout=600s")?;
             site.wait_for_programmed("public", None).await.map(drop)
         })
         .await?;

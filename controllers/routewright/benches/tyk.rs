@@ -135,10 +135,10 @@ fn key(i: usize) -> Key {
 }
 
 /// Translates every API of a route; how many there are, and how many bytes they come to.
-fn documents(model: &Model, key: &Key, settings: &Settings) -> (usize, usize) {
+fn documents(model: &Model, key: &Key) -> (usize, usize) {
     let verdict = model.route(key).unwrap();
     verdict.apis.iter().fold((0, 0), |(count, bytes), plan| {
-        let api = translate(plan, settings).unwrap();
+        let api = translate(plan).unwrap();
         (count + 1, bytes + api.document.to_string().len())
     })
 }
@@ -173,7 +173,7 @@ fn measure(rules: usize) {
     let (_, modelled) = timed(|| model.apply_all(ours));
     let ((apis, bytes), translated) = timed(|| {
         (0..ROUTES).fold((0, 0), |(a, b), i| {
-            let (count, bytes) = documents(&model, &key(i), &settings);
+            let (count, bytes) = documents(&model, &key(i));
             (a + count, b + bytes)
         })
     });
@@ -219,7 +219,7 @@ fn measure(rules: usize) {
     let (_, edited) = timed(|| {
         for (i, event) in edits {
             let changes = model.apply(event);
-            let (count, _) = documents(&model, &key(i), &settings);
+            let (count, _) = documents(&model, &key(i));
             assert_eq!((changes.routes.len(), count), (1, rules));
         }
     });

@@ -34,7 +34,7 @@ use routewright::cli::translate::{Output, answer_for, input::Source, render};
 use routewright_tyk::{
     Settings,
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
-    sync::{ActorPool, Connector, Syncing as _},
+    sync::{Connector, Fleets, Syncing as _},
     translate::{Owner, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -130,7 +130,7 @@ impl Connector for Ready {
 async fn memory_of_five_thousand_documents_is_printed() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         Arc::new(Ready(Arc::new(Made))),
         Arc::new(|_| ()),
         Arc::new(|| true),
@@ -166,7 +166,7 @@ async fn a_further_replica_shares_the_ids_and_owners_of_the_first() {
     for _ in 0..2 {
         let tyk = Arc::new(Ready(Arc::new(Files::default())));
         // Without the lease the actor checks nothing, so each record stays as the job leaves it.
-        let actors = ActorPool::new(tyk, Arc::new(|_| ()), Arc::new(|| false), settings());
+        let actors = Fleets::new(tyk, Arc::new(|_| ()), Arc::new(|| false), settings());
         let before = TAKEN.load(Ordering::SeqCst);
         for n in 100_000..101_500 {
             let job = trusted(&format!("shared-{n}"), vec![api(n, &format!("/p{n}"))]);
@@ -222,7 +222,7 @@ async fn a_batch_holds_no_tree_per_document() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
     let tyk = Arc::new(Ready(Arc::new(Files::default())));
-    let actors = ActorPool::new(tyk, Arc::new(|_| ()), Arc::new(|| true), settings());
+    let actors = Fleets::new(tyk, Arc::new(|_| ()), Arc::new(|| true), settings());
     let before = TAKEN.load(Ordering::SeqCst);
     MOST.store(before, Ordering::SeqCst);
     // given the largest route that passes, in the shape with the largest tree: 5 MiB for each of 32 documents

@@ -138,7 +138,7 @@ impl RecordedIds {
     }
 
     /// Whether an id is recorded at this Tyk, under any context.
-    pub(crate) fn has_at_tyk(&self, tyk: &str, id: &str) -> bool {
+    pub fn has_at_tyk(&self, tyk: &str, id: &str) -> bool {
         let mut places = self.0.iter();
         places.any(|(place, ids)| place.tyk == tyk && ids.contains(id))
     }

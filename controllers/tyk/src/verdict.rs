@@ -365,6 +365,13 @@ pub struct RouteVerdict {
     pub notices: Vec<Notice>,
 }
 
+impl RouteVerdict {
+    /// Whether both verdicts ask the same of Tyk.
+    pub(crate) fn has_same_apis(&self, other: &Self) -> bool {
+        self.apis == other.apis && self.keep == other.keep
+    }
+}
+
 /// A [`Disposition`] for each Gateway, sorted by Gateway. A map would take 500 bytes for one entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dispositions(pub Box<[(Key, Disposition)]>);

@@ -39,7 +39,6 @@ use std::{
 
 use gateway::{Gateway, Given, Switches};
 use routewright_tyk::{
-    Settings,
     objects::Key,
     translate::{Owner, stamp, translate},
     verdict::ApiPlan,
@@ -291,7 +290,7 @@ fn run(given: &Given, switches: Switches, stories: Vec<(String, Story)>) -> Vec<
             let case = story(&backends);
             let mut own = Vec::new();
             for plan in &case.plans {
-                let api = stamp(translate(plan, &Settings::default()).unwrap(), &owner);
+                let api = stamp(translate(plan).unwrap(), &owner);
                 gateway.post(&api);
                 own.push((api.id, plan.path.clone()));
             }

@@ -18,7 +18,7 @@ use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     contexts::KubeContexts,
     controllers::{self, Reach},
-    sync::{ActorPool, Connector, SyncSettings},
+    sync::{Connector, Fleets, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -163,7 +163,7 @@ impl Burst {
                 let leadership = context.leadership.clone();
                 let may_write = Arc::new(move || leadership.may_act());
                 Reach {
-                    sync: Arc::new(ActorPool::new(
+                    sync: Arc::new(Fleets::new(
                         connector,
                         drifted,
                         may_write,

@@ -29,6 +29,8 @@ pub const ORG: &str = "o1";
 /// Which Tyk.
 #[derive(Clone)]
 pub enum Kind {
+    /// The stand-in for a gateway without a socket, so that the clock can be paused.
+    Unbound,
     Gateway,
     Dashboard,
     /// A real gateway; started when one is needed, used again by the same story.
@@ -38,7 +40,7 @@ pub enum Kind {
 impl fmt::Debug for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Gateway => "Gateway",
+            Self::Unbound | Self::Gateway => "Gateway",
             Self::Dashboard => "Dashboard",
             Self::Tyk(_) => "Tyk Gateway",
         })
@@ -77,7 +79,7 @@ impl Kind {
     /// `env.mode` of a context that leads there.
     pub fn mode(&self) -> &'static str {
         match self {
-            Self::Gateway | Self::Tyk(_) => "ce",
+            Self::Unbound | Self::Gateway | Self::Tyk(_) => "ce",
             Self::Dashboard => "pro",
         }
     }
@@ -85,7 +87,7 @@ impl Kind {
     /// An empty Tyk.
     pub async fn start(&self) -> Place {
         let (double, behind) = match self {
-            Self::Gateway => (Double::gateway(), None),
+            Self::Unbound | Self::Gateway => (Double::gateway(), None),
             Self::Dashboard => (Double::dashboard(), None),
             Self::Tyk(pool) => {
                 let idle = pool.idle.lock().unwrap().pop();
@@ -94,7 +96,11 @@ impl Kind {
                 (front, Some((tyk, Arc::clone(pool))))
             }
         };
-        let running = double.secret(CREDENTIAL).org(ORG).start().await.unwrap();
+        let double = double.secret(CREDENTIAL).org(ORG);
+        let running = match self {
+            Self::Unbound => double.start_unbound(),
+            _ => double.start().await.unwrap(),
+        };
         let place = Place { running, behind };
         if let Some(tyk) = place.tyk() {
             tyk.empty();

@@ -18,6 +18,8 @@ pub(super) struct Call<'a> {
     pub(super) body: Option<(&'a str, &'a [u8])>,
     /// The call changes Tyk, so each attempt needs the lease.
     pub(super) writes: bool,
+    /// The id of the document that the call changes.
+    pub(super) changes: Option<&'a str>,
     /// One attempt may take as long as the whole operation.
     pub(super) long: bool,
     /// A retry after a lost response or a 5xx does no harm.
@@ -37,6 +39,7 @@ impl<'a> Call<'a> {
             path: path.into(),
             query: &[],
             body: None,
+            changes: None,
             long: false,
             repeat: true,
             tolerated: None,
@@ -46,6 +49,11 @@ impl<'a> Call<'a> {
 
     pub(super) fn body(mut self, content_type: &'a str, bytes: &'a [u8]) -> Self {
         self.body = Some((content_type, bytes));
+        self
+    }
+
+    pub(super) fn changing(mut self, id: &'a str) -> Self {
+        self.changes = Some(id);
         self
     }
 

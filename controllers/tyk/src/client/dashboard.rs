@@ -166,7 +166,9 @@ impl Dashboard {
     /// Creates an API. After an ambiguous failure, reads the id before the next attempt.
     async fn create(&self, id: &str, wanted: &Value, until: Deadline) -> Result<(), TykError> {
         let body = wanted.to_string();
-        let mut call = Call::new("create", Method::POST, APIS).body("application/json", body.as_bytes());
+        let mut call = Call::new("create", Method::POST, APIS)
+            .changing(id)
+            .body("application/json", body.as_bytes());
         call.repeat = false;
         let mut tries = 0;
         loop {
@@ -229,6 +231,7 @@ impl Dashboard {
         }
         let body = carry_over(wanted, found).to_string();
         let call = Call::new("update", Method::PUT, format!("{APIS}/{id}"))
+            .changing(id)
             .body("application/json", body.as_bytes());
         let answer = self.http.call(&call, until).await?;
         if answer.is_success() {
@@ -371,14 +374,14 @@ impl TykClient for Dashboard {
         let handed = self.set_owners(id, until).await;
         if handed.is_err() {
             // No later sync checks the owners of an up-to-date API, so the API must not exist without them.
-            let remove = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
+            let remove = Call::new("delete", Method::DELETE, format!("{APIS}/{id}")).changing(id);
             self.http.call(&remove, until).await?;
         }
         handed
     }
 
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
-        let call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
+        let call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}")).changing(id);
         let answer = self.http.call(&call, self.http.deadline()).await?;
         if answer.is_unknown_id() {
             return self.confirm_absent(id).await.map(|()| true);
@@ -391,6 +394,10 @@ impl TykClient for Dashboard {
             401 if self.get(id).await?.is_none() => Ok(true),
             _ => Err(self.http.classify(&call, &answer)),
         }
+    }
+
+    fn take_lost_request(&self, id: &str) -> bool {
+        self.http.take_lost_request(id)
     }
 
     async fn reload(&self) -> Result<(), TykError> {

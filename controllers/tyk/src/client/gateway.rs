@@ -29,7 +29,6 @@ const DIGEST_LENGTH: usize = 64;
 /// A client of one gateway, or of several behind one address.
 pub struct GatewayClient {
     http: Http,
-    org: String,
 }
 
 impl GatewayClient {
@@ -46,7 +45,6 @@ impl GatewayClient {
         let header = HeaderName::from_static("x-tyk-authorization");
         Ok(Self {
             http: Http::new(pools, access, header, Mode::OpenSource, may_write, meter)?,
-            org: access.org.clone(),
         })
     }
 
@@ -59,14 +57,20 @@ impl GatewayClient {
         Ok(self)
     }
 
-    fn store(&self) -> CertificateStore<'_> {
+    fn store<'a>(&'a self, id: &'a str) -> CertificateStore<'a> {
         CertificateStore {
             http: &self.http,
             path: CERTIFICATES,
-            query: Some(("org_id", &self.org)),
+            query: Some(("org_id", find_org(id))),
             is_duplicate: |answer| answer.status == 403 && answer.contains("already exists"),
         }
     }
+}
+
+/// Returns the organisation of a certificate's id. One gateway can serve several.
+fn find_org(id: &str) -> &str {
+    id.get(..id.len().saturating_sub(DIGEST_LENGTH))
+        .unwrap_or_default()
 }
 
 /// The used fields of a document in a list.
@@ -137,7 +141,9 @@ impl TykClient for GatewayClient {
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         let body = document.to_string();
         let verb = if exists { "update" } else { "create" };
-        let call = Call::new(verb, Method::POST, APIS).body("application/json", body.as_bytes());
+        let call = Call::new(verb, Method::POST, APIS)
+            .changing(id)
+            .body("application/json", body.as_bytes());
         let answer = self.http.require_success(&call, self.http.deadline()).await?;
         let value = self.http.json(&call, &answer)?;
         if value.get("key").and_then(Value::as_str) == Some(id) {
@@ -148,7 +154,7 @@ impl TykClient for GatewayClient {
     }
 
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
-        let mut call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}"));
+        let mut call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}")).changing(id);
         // Tyk answers this for an API that is deleted but still loaded, so a retry does not help.
         call.tolerated = Some("delete failed");
         let answer = self.http.call(&call, self.http.deadline()).await?;
@@ -157,6 +163,10 @@ impl TykClient for GatewayClient {
             return Ok(false);
         }
         Err(self.http.classify(&call, &answer))
+    }
+
+    fn take_lost_request(&self, id: &str) -> bool {
+        self.http.take_lost_request(id)
     }
 
     /// A starting gateway answers 503. So does a gateway without Redis, which serves its APIs and may lose them all the same.
@@ -198,13 +208,11 @@ impl TykClient for GatewayClient {
     }
 
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError> {
-        let Some(found) = self.store().read(id, self.http.deadline()).await? else {
+        let Some(found) = self.store(id).read(id, self.http.deadline()).await? else {
             return Ok(None);
         };
         // That answer may come from the gateway's cache. Only the list of an organisation shows what Redis has.
-        let org = id
-            .get(..id.len().saturating_sub(DIGEST_LENGTH))
-            .unwrap_or_default();
+        let org = find_org(id);
         if org.is_empty() {
             return Ok(Some(found));
         }
@@ -217,12 +225,14 @@ impl TykClient for GatewayClient {
     }
 
     async fn replace(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {
-        self.store().delete(id, self.http.deadline()).await?;
+        self.store(id).delete(id, self.http.deadline()).await?;
         self.upload(id, bundle).await
     }
 
     async fn upload(&self, id: &str, bundle: &Bundle) -> Result<String, TykError> {
-        self.store().upload(id, "application/x-pem-file", &bundle.0).await
+        self.store(id)
+            .upload(id, "application/x-pem-file", &bundle.0)
+            .await
     }
 }
 

@@ -2,6 +2,7 @@
 //! and `dashboard`.
 
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     sync::{
         Arc,
@@ -10,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use reconcile_kit::backoff::{Jitter, doubled};
 pub use reconcile_kit::http::MayWrite;
 use reconcile_kit::http::{
@@ -74,6 +76,8 @@ pub(super) struct Http {
     meter: TykMeter,
     mode: Mode,
     jitter: Jitter,
+    /// The number of attempts without an answer, by the id of their document. A cancelled attempt stays counted.
+    unanswered: Mutex<BTreeMap<String, u32>>,
 }
 
 /// When an operation of several calls must be over.
@@ -111,6 +115,7 @@ impl Http {
             meter,
             mode,
             jitter: Jitter::random(),
+            unanswered: Mutex::default(),
         })
     }
 
@@ -137,6 +142,23 @@ impl Http {
     pub(super) fn describe_pod(&self) -> Option<String> {
         let (dial, _) = self.dial.as_ref()?;
         Some(format!("Pod {} at {}", dial.name, dial.address))
+    }
+
+    /// See [`super::TykClient::take_lost_request`].
+    pub(super) fn take_lost_request(&self, id: &str) -> bool {
+        self.unanswered.lock().remove(id).is_some()
+    }
+
+    fn count_unanswered(&self, call: &Call<'_>, step: i32) {
+        let Some(id) = call.changes else {
+            return;
+        };
+        let mut unanswered = self.unanswered.lock();
+        let count = unanswered
+            .remove(id)
+            .unwrap_or_default()
+            .saturating_add_signed(step);
+        unanswered.extend((count > 0).then(|| (id.to_owned(), count)));
     }
 
     pub(super) fn deadline(&self) -> Deadline {
@@ -287,8 +309,13 @@ impl Http {
             let detail = one_line(&self.credential.scrub(&describe_error(error)), MAX_QUOTE);
             (self.error(Unreachable, call, &detail), None)
         };
+        self.count_unanswered(call, 1);
         let response = self.send(call).await.map_err(|error| lost(&error))?;
         let status = response.status();
+        // With these two, a proxy says that it has no answer either.
+        if !matches!(status.as_u16(), 502 | 504) {
+            self.count_unanswered(call, -1);
+        }
         tracing::Span::current().record("http.response.status_code", status.as_u16());
         let asked = retry_after(&response);
         let target = redirect_target(&response).unwrap_or("nowhere");

@@ -159,6 +159,12 @@ pub trait TykClient: Send + Sync + 'static {
     /// Deletes a document. Returns `true` if it is gone, `false` if it goes with the next reload.
     async fn delete(&self, id: &str) -> Result<bool, TykError>;
 
+    /// Returns whether a write or deletion of this id has had an attempt without an answer since the last call. Such a request
+    /// may still reach Tyk, even if a later attempt has succeeded.
+    fn take_lost_request(&self, _id: &str) -> bool {
+        false
+    }
+
     /// Makes Tyk serve the written documents, and waits for that. The Dashboard needs no call.
     async fn reload(&self) -> Result<(), TykError>;
 

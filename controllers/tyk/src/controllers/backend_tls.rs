@@ -1,12 +1,14 @@
 //! `tyk-backendtlspolicy`: writes this installation's entries in the status of BackendTLSPolicies. The model decides them.
 
+use kube::Resource as _;
 use reconcile_kit::{
-    Controller, End, Entries, Entry, Limits, Outcome, Plan, ReconcileError, Report, Request, StatusField,
+    Condition, Controller, End, Entries, Entry, Limits, Object as _, Outcome, Plan, ReconcileError, Report,
+    Request, StatusField,
     status::{StatusContract, StatusMode},
 };
 use serde_json::{Map, Value, json};
 
-use super::report::report_without_status;
+use super::report::{AWAIT_ROUTES, report_without_status, was_true};
 use crate::{
     index::{Answer, Index, WatchedPolicy},
     objects::{GATEWAY_GROUP, Key},
@@ -32,6 +34,31 @@ pub(super) struct PolicyController {
     pub controller_name: String,
 }
 
+impl PolicyController {
+    /// Withholds Accepted from a new generation while a route's older APIs may send plain text. Later edits of routes cannot
+    /// do that, so they do not take Accepted back.
+    fn await_routes(&self, policy: &WatchedPolicy, conditions: &mut [Condition]) -> Outcome {
+        let written = policy.status_field("ancestors");
+        let entry = ("controllerName", self.controller_name.as_str());
+        if was_true(written.as_ref(), entry, "Accepted", policy.meta().generation) {
+            return Outcome::Done;
+        }
+        let is_accepted = |one: &&mut Condition| one.type_ == "Accepted" && one.status == true.into();
+        let Some(accepted) = conditions.iter_mut().find(is_accepted) else {
+            return Outcome::Done;
+        };
+        let Some(route) = self.index.find_route_behind_policy(&policy.key()) else {
+            return Outcome::Done;
+        };
+        let message = format!(
+            "Tyk may still send plain text, until {} has its new APIs; if this lasts, see its status",
+            route.route_title()
+        );
+        *accepted = Condition::new("Accepted", false, "Pending", message);
+        AWAIT_ROUTES
+    }
+}
+
 impl Controller for PolicyController {
     type Object = WatchedPolicy;
     type Plan = Answer<PolicyVerdict>;
@@ -42,7 +69,7 @@ impl Controller for PolicyController {
         Ok(Plan::new(self.index.policy(&request.object.key())))
     }
 
-    fn report(&self, _: &WatchedPolicy, end: End<'_, Self>) -> Report {
+    fn report(&self, policy: &WatchedPolicy, end: End<'_, Self>) -> Report {
         let verdict = match end {
             End::Settled {
                 plan: Answer::Known(verdict),
@@ -54,11 +81,15 @@ impl Controller for PolicyController {
             } => None,
             end => return report_without_status(end),
         };
+        let mut conditions = verdict
+            .map(|verdict| verdict.conditions.clone())
+            .unwrap_or_default();
+        let outcome = self.await_routes(policy, &mut conditions);
         let entries = verdict.into_iter().flat_map(|verdict| {
             verdict.gateways.iter().map(|gateway| Entry {
                 identity: format_ancestor(gateway),
                 rest: Map::new(),
-                conditions: verdict.conditions.clone(),
+                conditions: conditions.clone(),
             })
         });
         let entries = Entries {
@@ -67,7 +98,7 @@ impl Controller for PolicyController {
             entries: entries.collect(),
             limits: LIMITS,
         };
-        Report::new(Outcome::Done).field("ancestors", StatusField::Entries(entries))
+        Report::new(outcome).field("ancestors", StatusField::Entries(entries))
     }
 }
 

@@ -4,8 +4,6 @@
 
 use std::sync::Arc;
 
-use std::time::Duration;
-
 use kube::Resource as _;
 use reconcile_kit::{
     Condition, Controller, End, Entries, Entry, Limits, Object as _, Outcome, Plan, ReconcileError, Report,
@@ -17,7 +15,7 @@ use serde_json::{Map, Value, json};
 use super::{
     handshakes::Handshakes,
     replicas::report_replicas,
-    report::{report_without_status, to_note},
+    report::{AWAIT_ROUTES, report_without_status, to_note},
 };
 use crate::{
     index::{Answer, Index, WatchedGateway},
@@ -116,10 +114,7 @@ fn await_closed_ports(report: &mut Report, gateway: &WatchedGateway, index: &Ind
             route.route_title()
         );
         *programmed = Condition::new("Programmed", false, "Pending", message);
-        report.outcome = Outcome::Waiting {
-            reason: "routes",
-            retry: Duration::from_secs(1),
-        };
+        report.outcome = AWAIT_ROUTES;
     }
 }
 

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use reconcile_kit::{Condition, Object, Outcome, Report};
-use serde_json::Value;
 use tokio::sync::watch;
 
+use super::report::was_true;
 use crate::{
     objects::Key,
     verdict::{CertificateUse, GatewayPorts, ListenerVerdict},
@@ -124,8 +124,13 @@ impl Handshakes {
         let mut judged = listeners.to_vec();
         for listener in judged.iter_mut().filter(|one| !one.certificates.is_empty()) {
             // A renewal, a neighbour's change or a restart does not take Programmed back.
-            let is_confirmed =
-                is_written || was_programmed(written.as_ref(), &listener.name, owner.meta().generation);
+            let is_confirmed = is_written
+                || was_true(
+                    written.as_ref(),
+                    ("name", &listener.name),
+                    "Programmed",
+                    owner.meta().generation,
+                );
             let Some(fault) = find_fault(&listener.certificates, &faults, is_confirmed, now) else {
                 continue;
             };
@@ -153,20 +158,6 @@ fn withdraw(conditions: &mut [Condition], fault: Condition) -> bool {
         .find(is_programmed)
         .map(|one| *one = fault)
         .is_some()
-}
-
-/// Whether `status.listeners` has Programmed=True for a listener at this generation.
-fn was_programmed(listeners: Option<&Value>, name: &str, generation: Option<i64>) -> bool {
-    fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
-        value.and_then(Value::as_array).into_iter().flatten()
-    }
-    let has = |value: &Value, field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
-    let entry = list(listeners).find(|entry| has(entry, "name", name));
-    list(entry.and_then(|entry| entry.get("conditions"))).any(|one| {
-        has(one, "type", "Programmed")
-            && has(one, "status", "True")
-            && one.get("observedGeneration").and_then(Value::as_i64) == generation
-    })
 }
 
 /// Returns Programmed=False if a handshake with one of these certificates would fail.

@@ -2,11 +2,7 @@
 //!
 //! No annotation records these APIs. Sync knows their ids, and its sweep finds those that an earlier process has left.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use reconcile_kit::{
@@ -17,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     handshakes::{CERTIFICATE_RETRY, CertificateFault, Handshakes},
-    report::report_without_status,
+    report::{outdated_error, report_without_status},
 };
 use crate::{
     client::{TykError, TykErrorClass},
@@ -137,10 +133,16 @@ impl PortEffects {
         let bundles = self.read_bundles(ports).await?;
         let embed = |used: &CertificateUse| bundles.get(used).map(ToString::to_string).unwrap_or_default();
         let apis = ports.plans.iter().map(|plan| translate_port(ports, plan, embed));
-        let stored: BTreeSet<_> = ports.list_certificates().filter(|_| !ports.is_embedded).collect();
+        let stored = ports.list_certificates().filter(|_| !ports.is_embedded);
+        let with_id = |used: &CertificateUse| {
+            (
+                certificate_id(&ports.connection.org, &used.certificate),
+                used.clone(),
+            )
+        };
         let job = Job {
             apis: apis.map(|api| Arc::new(PackedApi::from(api))).collect(),
-            certificates: stored.into_iter().cloned().collect(),
+            certificates: stored.map(with_id).collect(),
             ..Job::new(owner.clone())
         };
         let done = self.sync.submit(&ports.connection, job.clone()).await;
@@ -174,16 +176,14 @@ impl PortEffects {
     async fn remove_unwanted(&self, own: &Connection, written: &Job) -> bool {
         let mut is_done = true;
         for (connection, mut ids) in self.sync.known_ids(&written.owner.route) {
-            // A job replaces the owner's last one, which a starting replica may still need.
-            let mut job = written.clone();
+            let mut job = Job::new(written.owner.clone());
             if connection.tyk() == own.tyk() {
-                ids.retain(|id| written.apis.iter().all(|api| api.id != *id));
+                ids.retain(|id| written.apis.iter().all(|api| *api.id != **id));
             } else {
-                job = Job::new(job.owner);
                 job.wanted_elsewhere = written
                     .apis
                     .iter()
-                    .map(|api| (own.digest(), api.id.clone()))
+                    .map(|api| (own.digest(), api.id.to_string()))
                     .collect();
             }
             if ids.is_empty()
@@ -199,16 +199,6 @@ impl PortEffects {
         }
         is_done
     }
-
-    /// Lets new replicas copy the APIs that this reconcile does not write, and stop waiting for a job.
-    async fn leave_untouched(&self, owner: Owner) {
-        let mut kept = Vec::new();
-        for (connection, ids) in self.sync.known_ids(&owner.route) {
-            kept.extend(ids.into_iter().map(|id| (connection.digest(), id)));
-        }
-        let busy = Vec::new();
-        self.sync.keep(Untouched { owner, kept, busy }).await;
-    }
 }
 
 /// Lists the certificates that Tyk does not serve after a job.
@@ -218,10 +208,7 @@ fn list_faults(ports: &GatewayPorts, done: &Done) -> Vec<CertificateFault> {
         let id = identify_port(ports, plan);
         let of_api = done.troubled.get(&id).map(|trouble| match trouble {
             Trouble::Failed(error) => error.message.clone(),
-            Trouble::Foreign { owner } => {
-                format!("the id {id} is taken by an API of {owner}; delete it in Tyk")
-            }
-            _ => format!("Tyk took {id} and does not serve it; the log of the gateway says why"),
+            other => format!("{id}: {other}"),
         });
         for used in &plan.certificates {
             let stored = certificate_id(&ports.connection.org, &used.certificate);
@@ -263,9 +250,19 @@ impl Effects<PortController> for PortEffects {
         };
         match plan {
             Answer::Pending(..) => {}
-            Answer::Known(PortDemand::Keep) => self.leave_untouched(owner).await,
+            Answer::Known(PortDemand::Keep) => self.sync.keep(&Untouched {
+                owner,
+                kept: Vec::new(),
+                busy: Vec::new(),
+            }),
             Answer::Known(PortDemand::Serve(ports)) => {
-                return self.serve(&owner, ports).await.map_err(|error| {
+                let is_outdated = || matches!(self.index.ports(&gateway), now if now != *plan && !matches!(now, Answer::Pending(..)));
+                let served = tokio::select! {
+                    biased;
+                    served = self.serve(&owner, ports) => served,
+                    () = self.index.await_outdated(&owner.route, is_outdated) => return Err(outdated_error()),
+                };
+                return served.map_err(|error| {
                     let class = match error.class {
                         TykErrorClass::Fenced => ErrorClass::Shutdown,
                         // The Secret has changed, and the index is about to read it.

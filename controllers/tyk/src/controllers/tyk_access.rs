@@ -11,7 +11,7 @@ use crate::{
     },
     contexts::{KubeConnector, KubeContexts, KubeDiscovery},
     metrics::TykMeter,
-    sync::{self, ActorPool, Contexts, Drifted, Fleets, Syncing},
+    sync::{self, Contexts, Drifted, Fleets, Syncing},
 };
 
 /// The access of routes to Tyk.
@@ -58,14 +58,14 @@ pub fn build_reach(
         meter,
         ..sync::SyncSettings::default()
     };
-    let pool = ActorPool::new(Arc::new(connector), drifted, may_write, settings);
+    let fleets = Fleets::new(Arc::new(connector), drifted, may_write, settings);
     let discovery = KubeDiscovery {
         hub: hub.clone(),
         namespace: client.default_namespace().to_owned(),
         cluster_domain: cluster_domain.to_owned(),
     };
     Reach {
-        sync: Arc::new(Fleets::new(pool, Arc::new(discovery))),
+        sync: Arc::new(fleets.with_discovery(Arc::new(discovery))),
         contexts: Arc::new(KubeContexts(client.clone())),
     }
 }

@@ -50,7 +50,7 @@ pub const INDEX: &str = "tyk-index";
 const GATEWAY_STATUS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A route's reconcile mostly waits for a reload of Tyk, and concurrent reconciles share one reload. More of them need
-/// fewer reloads, but each holds its documents meanwhile.
+/// fewer reloads.
 const ROUTE_CONCURRENCY_FACTOR: u16 = 4;
 
 /// The flags that concern Tyk.
@@ -142,7 +142,7 @@ fn connect_handshakes(context: &Context, index: &Index, has_sets: bool) -> Hands
     })
 }
 
-/// The effects of the route controller, and the actors behind them.
+/// The effects of the route controller, and the sync behind them.
 type RouteParts = (Arc<RouteEffects>, Arc<dyn Syncing>);
 
 struct Wiring<'a> {
@@ -218,7 +218,7 @@ impl Wiring<'_> {
             .status(connectivity::CONTRACT)
     }
 
-    /// Connects the probes: the index and the actors trigger them, and they trigger the classes.
+    /// Connects the probes: the index and sync trigger them, and they trigger the classes.
     fn build_context_effects(&self, prober: Arc<dyn Prober>) -> ContextEffects {
         let [changed, doubted] = std::array::from_fn(|_| self.context.queue::<ContextController>());
         self.index
@@ -454,6 +454,7 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
 /// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
 async fn begin_term(index: Index, sync: Arc<dyn Syncing>, queues: RouteQueues, caches: Caches) {
     sync.begin_term();
+    index.forget_confirmed();
     // Their controllers may have started first, and the new term knows nothing of those jobs.
     queues.enqueue_other_kinds(&caches);
     index.catch_up().await;

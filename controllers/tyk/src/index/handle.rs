@@ -1,7 +1,7 @@
 //! The handle through which controllers ask for verdicts and subscribe to changes. No I/O.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{Arc, OnceLock},
 };
 
@@ -14,15 +14,13 @@ use super::{
     cached::{self, Watched},
     inbox::Inbox,
     readiness::GatedModel,
+    served::ServedVerdicts,
     watches::Caches,
 };
 use crate::{
     Settings,
-    annotation::RecordedIds,
-    markers,
     model::Model,
     objects::{Event, Key, Kind},
-    translate::identity,
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
         ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict,
@@ -54,7 +52,9 @@ pub(super) struct IndexShared {
     pub(super) ready: watch::Sender<bool>,
     pub(super) inbox: Inbox,
     /// The caches of those kinds that answers are about; `None` without watches.
-    caches: Option<Caches>,
+    pub(super) caches: Option<Caches>,
+    /// Lock this after `state`.
+    pub(super) served: Mutex<ServedVerdicts>,
     pub(super) cluster: Arc<OnceLock<String>>,
 }
 
@@ -66,6 +66,7 @@ impl Index {
             ready: watch::Sender::new(false),
             inbox: Inbox::default(),
             caches,
+            served: Mutex::default(),
             cluster: Arc::new(cluster.map(OnceLock::from).unwrap_or_default()),
         }))
     }
@@ -104,9 +105,9 @@ impl Index {
     }
 
     /// Returns the answer for a route; `None` if the route is not found or has none of our Gateways as a parent.
-    pub fn route(&self, key: &Key) -> Answer<RouteVerdict> {
+    pub fn route(&self, key: &Key) -> Answer<Arc<RouteVerdict>> {
         let cached = |caches: &Caches| cached_route(caches, key);
-        self.query(Kind::of_route(key), key, cached, |model| model.route(key))
+        self.query(Kind::of_route(key), key, cached, |model| model.share_route(key))
     }
 
     /// Returns the answer for a BackendTLSPolicy; `None` unless a route of our Gateways uses its Service.
@@ -157,38 +158,6 @@ impl Index {
         self.query(Kind::Gateway, key, cached, |model| {
             Some(&model.gateway(key)?.ports)
         })
-    }
-
-    /// Finds a route whose annotation still records an API in a Tyk that the route no longer wants. With `gateway`, only the
-    /// routes of that Gateway count.
-    pub(crate) fn find_unsettled_route(&self, connection: &Connection, gateway: Option<&Key>) -> Option<Key> {
-        let caches = self.0.caches.as_ref()?;
-        let name = markers::annotation(self.0.state.lock().model().controller_name());
-        let tyk = connection.digest();
-        let is_concerned = |key: &Key| {
-            gateway.is_none_or(|gateway| {
-                let state = self.0.state.lock();
-                let verdict = state.model().route(key);
-                verdict.is_some_and(|one| one.parents.iter().any(|parent| parent.gateway == *gateway))
-            })
-        };
-        let mut records = list_records(&caches.routes, &name, is_concerned);
-        records.extend(list_records(&caches.grpc_routes, &name, is_concerned));
-        let state = self.0.state.lock();
-        let (found, _) = records.into_iter().find(|(key, recorded)| {
-            let verdict = state.model().route(key);
-            let is_wanted = |ids: &BTreeSet<String>| {
-                let kept = verdict
-                    .into_iter()
-                    .flat_map(|one| one.keep.values().flatten().cloned());
-                let written = verdict.into_iter().flat_map(|one| one.apis.iter().map(identity));
-                ids.is_subset(&written.chain(kept).collect())
-            };
-            recorded
-                .places()
-                .any(|(place, ids)| place.tyk == tyk && !is_wanted(ids))
-        })?;
-        Some(found)
     }
 
     /// Whether the cache or the model has this route, of any controller, or the Gateway of this port owner is ours; `None`
@@ -303,6 +272,7 @@ impl Index {
         if *changes == Changes::default() {
             return;
         }
+        self.0.served.lock().wake(changes);
         let listeners = self.0.listeners.lock().clone();
         listeners.iter().for_each(|listener| listener(changes));
     }
@@ -331,18 +301,6 @@ impl Index {
         }
         answer(model).cloned().map_or(Answer::None, Answer::Known)
     }
-}
-
-fn list_records<M: cached::Marker>(
-    routes: &Handle<Watched<M>>,
-    annotation: &str,
-    is_concerned: impl Fn(&Key) -> bool,
-) -> BTreeMap<Key, RecordedIds> {
-    let read = |route: Arc<Watched<M>>| {
-        let key = Some(route.key()).filter(&is_concerned)?;
-        Some((key, RecordedIds::parse(route.annotation(annotation)?)))
-    };
-    routes.store().all().into_iter().filter_map(read).collect()
 }
 
 fn cached_route(caches: &Caches, key: &Key) -> Option<(String, i64)> {

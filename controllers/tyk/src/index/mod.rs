@@ -10,6 +10,7 @@ mod inbox;
 mod ingest;
 mod packed;
 mod readiness;
+mod served;
 pub mod watches;
 
 pub use cached::{

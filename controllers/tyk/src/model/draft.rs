@@ -121,11 +121,9 @@ impl DraftGateway {
 
     /// Records under `key` why a plan has no document. Needs no host, so it also works while no listener serves. Decoding
     /// refuses the same values with a field path; this check makes sure that every accepted route has its documents.
-    pub(super) fn check_translation(&mut self, plan: &ApiPlan, key: &str, settings: &Settings) {
+    pub(super) fn check_translation(&mut self, plan: &ApiPlan, key: &str) {
         let judged = translate::attach::conflict(plan).and_then(|conflict| match conflict {
-            None if !translate::is_surely_translatable(plan) => {
-                translate::translate(plan, settings).map(|_| None)
-            }
+            None if !translate::is_surely_translatable(plan) => translate::translate(plan).map(|_| None),
             conflict => Ok(conflict),
         });
         match judged {

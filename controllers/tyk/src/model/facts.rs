@@ -245,7 +245,8 @@ const SHARED_HOST: &str = "SharedHost";
 
 #[derive(Debug)]
 pub(super) struct RouteAnswer {
-    pub(super) verdict: RouteVerdict,
+    /// Sync shares it, and builds the documents from its plans.
+    pub(super) verdict: Arc<RouteVerdict>,
     pub(super) claims: Box<[Claim]>,
     pub(super) contributions: Box<[Arc<Contribution>]>,
     pub(super) counted: Box<[(Key, usize)]>,

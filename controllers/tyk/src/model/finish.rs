@@ -79,7 +79,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         verdict.keep.extend(is_kept.then_some((key, kept_ids)));
     }
     let answer = RouteAnswer {
-        verdict: compact(verdict, dispositions),
+        verdict: Arc::new(compact(verdict, dispositions)),
         claims: own_claims.into(),
         contributions: offers
             .iter()

@@ -205,7 +205,7 @@ fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
         let read = |plan: &crate::verdict::ApiPlan| {
             (
                 plan.connection.digest(),
-                translate(plan, &settings).unwrap().document[EXTENSION]["server"].clone(),
+                translate(plan).unwrap().document[EXTENSION]["server"].clone(),
             )
         };
         let servers: Vec<_> = plans.map(read).collect();
@@ -258,7 +258,7 @@ fn without_extensions_every_api_is_a_literal_path_on_the_main_port() {
             let mut model = Model::new(settings.clone());
             model.apply_all(objects.iter().map(|object| Event::Seen(Box::new(object.clone()))));
             for plan in model.routes().flat_map(|(_, verdict)| &verdict.apis) {
-                let document = translate(plan, &settings).unwrap().document;
+                let document = translate(plan).unwrap().document;
                 let (info, server) = (&document[EXTENSION]["info"], &document[EXTENSION]["server"]);
                 let is_plain = plan.ranked.is_none()
                     && server["listenPath"]["value"] == *plan.path
@@ -318,7 +318,7 @@ fn random_worlds_meet_every_reason() {
         for verdict in snapshot.routes.values() {
             // what is accepted has a document
             for plan in &verdict.apis {
-                translate(plan, &Settings::default()).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+                translate(plan).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
             }
             for condition in verdict.parents.iter().flat_map(|p| &p.conditions) {
                 met.insert(format!("HTTPRoute {} {}", condition.type_, condition.reason));

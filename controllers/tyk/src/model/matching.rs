@@ -462,7 +462,7 @@ impl<'a> Matching<'a> {
             let claim = host.claim(choice);
             for plan in shared.iter().filter(|_| index == 0).chain(&hops) {
                 if host.is_first && draft.refusal.is_none() {
-                    draft.check_translation(plan, &claim.place.path, self.view.settings);
+                    draft.check_translation(plan, &claim.place.path);
                 }
             }
             let plans = shared.iter().cloned().chain(hops);

@@ -49,7 +49,39 @@ impl Model {
 
     /// Returns the verdict for a route; `None` if the route is not found or has none of our Gateways as a parent.
     pub fn route(&self, key: &Key) -> Option<&RouteVerdict> {
+        self.share_route(key).map(Arc::as_ref)
+    }
+
+    /// Like [`Model::route`]. The verdict stays the same value for as long as it is equal.
+    pub(crate) fn share_route(&self, key: &Key) -> Option<&Arc<RouteVerdict>> {
         self.answers.routes.get(key).map(|answer| &answer.verdict)
+    }
+
+    /// Whether a route has a backend with this BackendTLSPolicy, or an `earlier` verdict leads to one of its Services.
+    pub(crate) fn concerns_policy(&self, policy: &Key, route: &Key, earlier: Option<&RouteVerdict>) -> bool {
+        let mut used = self
+            .answers
+            .routes
+            .get(route)
+            .into_iter()
+            .flat_map(|answer| &answer.policies);
+        let mut services = self
+            .store
+            .policies
+            .get(policy)
+            .into_iter()
+            .flat_map(|policy| &policy.targets);
+        let was_reached = |service: &Key| {
+            let host = format!("{}.{}.svc.", service.name, service.namespace);
+            let targets = earlier
+                .iter()
+                .flat_map(|verdict| &verdict.apis)
+                .flat_map(|api| &api.targets);
+            targets
+                .flat_map(|target| &target.authority)
+                .any(|authority| authority.starts_with(&host))
+        };
+        used.any(|(other, _)| other == policy) || services.any(|(service, _)| was_reached(service))
     }
 
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
@@ -88,7 +120,7 @@ impl Model {
         self.answers
             .routes
             .iter()
-            .map(|(key, answer)| (key, &answer.verdict))
+            .map(|(key, answer)| (key, &*answer.verdict))
     }
 
     /// Every verdict for a TykOasApiDefinition, by namespace and name.

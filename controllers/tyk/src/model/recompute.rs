@@ -294,15 +294,20 @@ impl Model {
             finished.entry(key).or_insert_with_key(finish);
         }
         for (key, new) in finished {
-            let new = new.map(|(mut answer, offers)| {
+            let mut new = new.map(|(mut answer, offers)| {
                 let passing = limited::find_passing(&offers, &self.decisions);
-                fronts::add_fronts(&mut answer.verdict, offers, &self.decisions);
-                limited::declare(&mut answer.verdict, &passing);
+                let verdict = Arc::make_mut(&mut answer.verdict);
+                fronts::add_fronts(verdict, offers, &self.decisions);
+                limited::declare(verdict, &passing);
                 answer
             });
             let old = self.answers.routes.remove(&key);
-            if old.as_ref().map(|old| &old.verdict) != new.as_ref().map(|new| &new.verdict) {
-                pass.changes.routes.insert(key.clone());
+            match (&old, &mut new) {
+                (Some(old), Some(new)) if old.verdict == new.verdict => {
+                    new.verdict = Arc::clone(&old.verdict)
+                }
+                (None, None) => {}
+                _ => drop(pass.changes.routes.insert(key.clone())),
             }
             if old.is_some() != new.is_some() {
                 pass.mark_readers(&self.graph, &Cell::new(CellKind::RouteOurs, &key));

@@ -416,7 +416,7 @@ impl<'a> RoutePlanner<'a> {
                 ranked: None,
             };
             if draft.refusal.is_none() {
-                draft.check_translation(&plan, path, self.view.settings);
+                draft.check_translation(&plan, path);
             }
             for ((host, parents), claimant) in hosts.iter().zip(&claimants) {
                 let mut plan = plan.clone();

@@ -153,7 +153,7 @@ fn the_estimate_of_a_document_is_near_its_size() {
         let [plan] = &world.route("r").apis[..] else {
             panic!("one API")
         };
-        let made = translate(plan, &Default::default()).unwrap().canonical().len();
+        let made = translate(plan).unwrap().canonical().len();
         assert!(made / 2 <= estimate && estimate <= made * 3, "{made} {estimate}");
     }
 }

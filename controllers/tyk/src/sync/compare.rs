@@ -1,17 +1,9 @@
 //! Compares a document that was sent with the same document as Tyk shows it: Tyk drops what is empty, sorts header lists,
 //! merges equal targets, and adds paths, operations and servers of its own. Pure; decides nothing about drift.
 
-use std::{
-    collections::BTreeSet,
-    hash::{DefaultHasher, Hash as _, Hasher as _},
-};
-
 use serde_json::{Map, Value, json};
 
-use crate::{
-    client::dashboard::HAS_OWNERS,
-    translate::{EXTENSION, canonical},
-};
+use crate::translate::canonical;
 
 /// Keys whose lists Tyk sorts.
 const SORTED: [&str; 2] = ["add", "remove"];
@@ -21,20 +13,6 @@ const TARGETS: &str = "targets";
 const SECURITY: &str = "security";
 /// Addresses that Tyk puts before those that were sent.
 const SERVERS: &str = "servers";
-
-/// Digest of what a document asks for, equal for a document as it is sent and as a gateway shows it. A difference proves
-/// nothing: a Tyk may add what is not known here. [`contains_sent`] decides then, with both at hand.
-pub(super) fn normal_digest(document: &Value) -> u64 {
-    let mut document = tidy("", document).unwrap_or_default();
-    if let Some(root) = document.as_object_mut() {
-        root.remove(SERVERS);
-        root.remove(HAS_OWNERS);
-        strip_additions(root);
-    }
-    let mut hasher = DefaultHasher::new();
-    canonical(&document).hash(&mut hasher);
-    hasher.finish()
-}
 
 /// Whether everything that was sent is there. Additions are ignored.
 pub fn contains_sent(shown: &Value, sent: &Value) -> bool {
@@ -109,35 +87,10 @@ fn merged(items: &[Value]) -> Vec<Value> {
     sums.into_iter().map(target).collect()
 }
 
-/// Takes out what a gateway adds: paths with a parameter for each regular expression, the operations behind them, and the
-/// Dashboard's own id.
-fn strip_additions(root: &mut Map<String, Value>) {
-    let mut named = BTreeSet::new();
-    if let Some(paths) = root.get_mut("paths").and_then(Value::as_object_mut) {
-        paths.retain(|path, _| !path.contains("{customRegex"));
-        for operation in paths.values().filter_map(Value::as_object).flat_map(Map::values) {
-            let id = operation.get("operationId").and_then(Value::as_str);
-            named.extend(id.map(str::to_owned));
-        }
-        if paths.is_empty() {
-            root.remove("paths");
-        }
-    }
-    let Some(extension) = root.get_mut(EXTENSION) else {
-        return;
-    };
-    let operations = extension.pointer_mut("/middleware/operations");
-    if let Some(operations) = operations.and_then(Value::as_object_mut) {
-        operations.retain(|id, _| named.contains(id));
-    }
-    if let Some(info) = extension.pointer_mut("/info").and_then(Value::as_object_mut) {
-        info.remove("dbId");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::translate::EXTENSION;
 
     fn sent() -> Value {
         json!({
@@ -182,7 +135,6 @@ mod tests {
 
     #[test]
     fn a_document_is_the_same_after_tyk_has_tidied_it() {
-        assert_eq!(normal_digest(&sent()), normal_digest(&shown()));
         assert!(contains_sent(&shown(), &sent()));
     }
 
@@ -203,7 +155,6 @@ mod tests {
             (with(&[("b", 3)]), false),
         ] {
             assert_eq!(contains_sent(&shown, &sent), is_same, "{shown}");
-            assert_eq!(normal_digest(&shown) == normal_digest(&sent), is_same, "{shown}");
         }
     }
 
@@ -236,15 +187,13 @@ mod tests {
             let mut edited = shown();
             *edited.pointer_mut(pointer).unwrap() = value;
             assert!(!contains_sent(&edited, &sent()), "{pointer}");
-            assert_ne!(normal_digest(&edited), normal_digest(&sent()), "{pointer}");
         }
     }
 
     #[test]
-    fn an_addition_is_a_difference_and_takes_nothing_away() {
+    fn an_addition_takes_nothing_away() {
         let mut more = shown();
         more[EXTENSION]["server"]["port"] = json!(9000);
-        assert_ne!(normal_digest(&more), normal_digest(&sent()));
         assert!(contains_sent(&more, &sent()));
     }
 }

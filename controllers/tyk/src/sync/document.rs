@@ -14,7 +14,9 @@ use crate::{
     translate::{
         EXTENSION, OasApi, Owner,
         stamp::{HASH, digest, stamp},
+        translate,
     },
+    verdict::RouteVerdict,
 };
 
 /// Root key that is changed to make a gateway look at a document again: an API that was renamed once gets its path back
@@ -50,19 +52,63 @@ impl Placement {
     }
 }
 
-/// An API that waits for Tyk. Its document is text: a tree takes up to a hundred times as much memory.
-#[derive(Clone, PartialEq)]
+/// Where the document of a [`PackedApi`] comes from. It is never a tree, which takes up to a hundred times the memory of text.
+#[derive(Clone)]
+enum Source {
+    /// The plan with this index. The model holds the verdict anyway, so the desired state costs no document.
+    Plan(Arc<RouteVerdict>, usize),
+    Text(Box<str>),
+    /// The text of a document that a sibling serves, with its stamp.
+    Copy(Box<str>),
+}
+
+/// An API as the desired state holds it: the facts that order its write, and the means to build its document.
+#[derive(Clone)]
 pub struct PackedApi {
     /// The id of the API.
-    pub id: String,
+    pub id: Arc<str>,
     /// See [`digest`].
-    pub digest: String,
+    pub digest: Box<str>,
     pub(super) place: Placement,
-    text: Box<str>,
+    /// The listen path.
+    pub(super) path: Box<str>,
+    /// Only other APIs reach this API.
+    pub(super) is_internal: bool,
+    source: Source,
     attached: Option<Document>,
 }
 
 impl PackedApi {
+    fn new(OasApi { id, document }: &OasApi, source: Source) -> Self {
+        Self {
+            id: id.as_str().into(),
+            digest: digest(document).into(),
+            place: Placement::of(document),
+            path: path(document).unwrap_or_default().into(),
+            is_internal: is_internal(document),
+            source,
+            attached: None,
+        }
+    }
+
+    /// Packs the translation of the plan that has this index in a verdict.
+    pub(crate) fn of_plan(api: &OasApi, verdict: &Arc<RouteVerdict>, index: usize) -> Self {
+        let base = verdict.apis.get(index).and_then(|plan| plan.base.as_ref());
+        Self::new(api, Source::Plan(Arc::clone(verdict), index))
+            .with_attached(base.map(|base| base.document.clone()))
+    }
+
+    /// Packs a document that a member shows, so that another one gets it unchanged.
+    pub(super) fn of_copy(id: &str, mut document: Value) -> Self {
+        if let Some(root) = document.as_object_mut() {
+            // Tyk adds its own address here.
+            root.remove("servers");
+        }
+        let source = Source::Copy(canonical(&document).into());
+        let id = id.to_owned();
+        Self::new(&OasApi { id, document }, source)
+    }
+
     /// Sets the document of the attached definition. Tyk may drop fields that come from there.
     #[must_use]
     pub fn with_attached(mut self, attached: Option<Document>) -> Self {
@@ -75,36 +121,39 @@ impl PackedApi {
         self.attached.as_ref().map(Document::value).unwrap_or_default()
     }
 
-    /// Parses the document again.
+    /// Builds the document again.
     pub fn unpack(&self) -> OasApi {
+        let document = match &self.source {
+            Source::Text(text) | Source::Copy(text) => serde_json::from_str(text).ok(),
+            // Translation is pure, and has succeeded before.
+            Source::Plan(verdict, index) => verdict
+                .apis
+                .get(*index)
+                .and_then(|plan| Some(translate(plan).ok()?.document)),
+        };
         OasApi {
-            id: self.id.clone(),
-            document: serde_json::from_str(&self.text).unwrap_or_default(),
+            id: self.id.to_string(),
+            document: document.unwrap_or_default(),
         }
-    }
-
-    /// The size of the document in bytes.
-    pub fn bytes(&self) -> usize {
-        self.text.len()
     }
 }
 
 impl From<OasApi> for PackedApi {
-    fn from(OasApi { id, document }: OasApi) -> Self {
-        Self {
-            id,
-            digest: digest(&document),
-            place: Placement::of(&document),
-            text: canonical(&document).into(),
-            attached: None,
-        }
+    fn from(api: OasApi) -> Self {
+        Self::new(&api, Source::Text(canonical(&api.document).into()))
+    }
+}
+
+impl PartialEq for PackedApi {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.id, &self.digest) == (&other.id, &other.digest)
     }
 }
 
 // A document may hold secrets of an attached definition.
 impl std::fmt::Debug for PackedApi {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "PackedApi({}, {} bytes)", self.id, self.bytes())
+        write!(f, "PackedApi({})", self.id)
     }
 }
 
@@ -119,7 +168,7 @@ pub(super) struct Summary {
     pub(super) path: String,
     /// See [`HERE`].
     written_to: Option<String>,
-    /// Whether the document holds everything that its job would send.
+    /// Whether the document holds everything that would be sent.
     pub(super) is_as_sent: bool,
     /// The path of a field that the route needs and the document lacks.
     pub(super) dropped: Option<String>,
@@ -167,57 +216,35 @@ impl Summary {
     }
 }
 
-/// The facts about a document that is to be sent. [`render`] builds the document only when needed, or a batch would hold
-/// those of all its routes until the reload.
-#[derive(Clone, Debug)]
+/// The version of a document that is to be sent. [`render`] builds the document only when needed.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct WantedVersion {
     /// See [`mark`].
     pub(super) hash: u128,
-    pub(super) place: Placement,
-    pub(super) path: String,
     /// See [`NONCE`].
     pub(super) nonce: u32,
-    pub(super) is_internal: bool,
 }
 
 impl WantedVersion {
     pub(super) fn of(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Self {
-        Self::read(&render(api, owner, here, nonce), nonce)
-    }
-
-    pub(super) fn read(document: &Value, nonce: u32) -> Self {
-        Self {
-            hash: mark(document).unwrap_or_default(),
-            place: Placement::of(document),
-            path: path(document).unwrap_or_default().to_owned(),
-            nonce,
-            is_internal: is_internal(document),
-        }
+        let hash = mark(&render(api, owner, here, nonce)).unwrap_or_default();
+        Self { hash, nonce }
     }
 }
 
 /// The document that is sent for `api` to the Tyk `here`.
 pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Value {
-    let mut api = api.unpack();
-    if let Some(root) = api.document.as_object_mut() {
+    let mut unpacked = api.unpack();
+    if matches!(api.source, Source::Copy(_)) {
+        return unpacked.document;
+    }
+    if let Some(root) = unpacked.document.as_object_mut() {
         root.insert(HERE.to_owned(), Value::from(here));
         if nonce > 0 {
             root.insert(NONCE.to_owned(), Value::from(nonce));
         }
     }
-    stamp(api, owner).document
-}
-
-/// Turns a document that Tyk shows into one to send again.
-pub(super) fn repack(id: &str, mut document: Value) -> PackedApi {
-    if let Some(root) = document.as_object_mut() {
-        // Tyk adds its own address to `servers`.
-        for key in [HERE, NONCE, HASH, "servers"] {
-            root.remove(key);
-        }
-    }
-    let id = id.to_owned();
-    PackedApi::from(OasApi { id, document })
+    stamp(unpacked, owner).document
 }
 
 const CERTIFICATES: &str = "/server/customDomain/certificates";
@@ -375,7 +402,6 @@ mod tests {
             WantedVersion::of(&api(), &owner("1"), "here", 1),
         );
         assert_ne!(plain.hash, again.hash);
-        assert_eq!((&plain.place, &plain.path), (&again.place, &again.path));
         let document = render(&api(), &owner("1"), "here", 1);
         assert_eq!((nonce(&document), mark(&document)), (1, Some(again.hash)));
     }

@@ -1,8 +1,29 @@
-//! Keeps Tyk in step: one actor per gateway process or Dashboard owns batching, order and reloads. A reconcile submits the desired state and
-//! awaits the result.
+//! Keeps Tyk in step with the routes. Each Tyk has one desired state, and each of its members converges to that state by itself.
+//! A member is a Pod of an open-source gateway, or whatever answers at a URL, such as a Dashboard.
 //!
-//! A job travels `fleet` → `pool` → `queue` → `actor` → `batch` → `session`. In the background, `checker` looks for `drift` and runs the
-//! `sweep`. All of them record their results in `state`.
+//! Take a route that moves from `/old` to `/new`, on a gateway with two Pods:
+//!
+//! ```text
+//!  reconcile ── Job ──▶ fleets ──▶ desired     /new: Present, /old: Absent
+//!      ▲                              │
+//!      │               ┌──────────────┴──────────────┐
+//!      │               ▼                             ▼
+//!      │       converge (Pod 1)              converge (Pod 2)
+//!      │         diff with observed            …
+//!      │         apply: read, write /new,
+//!      │           delete /old, reload, read
+//!      │               │                             │
+//!      └── Done ── status::judge ◀───────────────────┘
+//! ```
+//!
+//! 1. The reconcile records the new id on the route, and submits a [`Job`]. That changes the route's entry in `desired` at once.
+//! 2. The route is now due on each `member`. Its loop in `converge` gathers the due routes into a batch.
+//! 3. `diff` compares each entry with what is `observed` there, and `apply` sends the difference.
+//! 4. `status` joins the answers of the ready members into one [`Done`], from which the reconcile writes the route's status.
+//!
+//! If Pod 2 hangs, Pod 1 still gets every later change. When Pod 2 answers again, or a third Pod joins, the same loop compares
+//! it with the same entries: no route has to send anything again, and `/old` stays absent until every member has confirmed
+//! that. The `supervisor` matches the members with the `roster` of Pods, and tells a route when its answer has changed.
 //!
 //! This file holds the job, its result and the seams. Sync knows ids, documents and owners, but no rules or parents, and
 //! never writes to Kubernetes.
@@ -22,37 +43,35 @@ use crate::{
     verdict::{CertificateUse, Connection},
 };
 
-mod actor;
-mod batch;
-mod checker;
-mod clients;
+mod apply;
 mod compare;
+mod converge;
+mod desired;
+mod diff;
 mod document;
-mod drift;
 mod dropped;
 mod fleet;
-mod holds;
-mod pool;
+mod fleets;
+mod marker;
+mod member;
+mod observed;
 mod prober;
-mod queue;
-mod reload;
 mod report;
-mod session;
+mod roster;
 mod settings;
 mod shared;
-mod state;
-mod sweep;
+mod status;
+mod supervisor;
 
 pub use compare::contains_sent;
 pub use document::PackedApi;
-pub use fleet::{
-    Discovery, Fleets, MARKER_HOST, MARKER_PATH, Replica, Roster, Standing, find_service, list_replicas,
-};
-pub use pool::ActorPool;
+pub use fleets::Fleets;
+pub use marker::{GATE_HOST, MARKER_HOST, MARKER_PATH};
 pub use report::{FleetReport, REPLICAS_IN_SYNC, ReplicaState};
+pub use roster::{Discovery, Replica, Roster, Standing, find_service, list_replicas};
 pub use settings::SyncSettings;
 
-/// The desired state of one route in one Tyk.
+/// What one route wants of one Tyk. The APIs that it does not name stay as they were wanted before.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
     /// The route, its uid and the cluster: stamped on every document, asked of every document that is touched.
@@ -64,10 +83,10 @@ pub struct Job {
     /// Tyk ([`Connection::digest`]) and id of those of `remove` that the route wants in another Tyk. They stay where both names
     /// lead to one Tyk.
     pub wanted_elsewhere: Vec<(String, String)>,
-    /// To be in the certificate store before the APIs that name them.
-    pub certificates: Vec<CertificateUse>,
-    /// The route's annotation lists all of `apis`, and its status reports them as served for the current generation. The
-    /// actor then assumes that unknown documents are written and checks them later, so a restart causes no writes.
+    /// To be in the certificate store before the APIs that name them, by Tyk's id.
+    pub certificates: BTreeMap<String, CertificateUse>,
+    /// The route's annotation lists all of `apis`, and its status reports them as served for the current generation. A
+    /// single gateway then assumes that unknown documents are written and checks them later, so a restart causes no writes.
     pub trusted: bool,
 }
 
@@ -79,23 +98,22 @@ impl Job {
             apis: Vec::new(),
             remove: Vec::new(),
             wanted_elsewhere: Vec::new(),
-            certificates: Vec::new(),
+            certificates: BTreeMap::new(),
             trusted: false,
         }
     }
 
-    /// Returns the ids to write and to remove.
-    fn ids(&self) -> impl Iterator<Item = &str> {
-        let written = self.apis.iter().map(|api| &api.id);
-        written.chain(&self.remove).map(String::as_str)
-    }
-
-    /// Returns the result of the job if it never reached an actor.
-    fn fail(&self, error: &TykError) -> Done {
-        let failed = |id: &String| (id.clone(), Trouble::Failed(error.clone()));
+    /// Returns the result of the job if it never reached a member.
+    pub(crate) fn fail(&self, error: &TykError) -> Done {
+        let failed = |id: &str| (id.to_owned(), Trouble::Failed(error.clone()));
         Done {
             troubled: self.apis.iter().map(|api| failed(&api.id)).collect(),
-            remaining: self.remove.iter().map(failed).collect(),
+            remaining: self.remove.iter().map(|id| failed(id)).collect(),
+            certificates: self
+                .certificates
+                .keys()
+                .map(|id| (id.clone(), error.clone()))
+                .collect(),
             ..Done::default()
         }
     }
@@ -108,7 +126,7 @@ pub struct Untouched {
     pub owner: Owner,
     /// Tyk ([`Connection::digest`]) and id of each recorded API that no job writes or removes.
     pub kept: Vec<(String, String)>,
-    /// The Tyks that get a job from this reconcile.
+    /// The Tyks to which this reconcile writes. Elsewhere, all APIs of the route stay as they are.
     pub busy: Vec<String>,
 }
 
@@ -143,6 +161,30 @@ impl Trouble {
     }
 }
 
+impl std::fmt::Display for Trouble {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Foreign { owner } => {
+                write!(f, "its id is taken by an API of {owner}; delete that one in Tyk")
+            }
+            Self::Renamed { path } => write!(f, "Tyk serves it under {path}"),
+            Self::NotLoaded => {
+                f.write_str("Tyk took it and does not serve it; the log of the gateway says why")
+            }
+            Self::Failed(error) => error.fmt(f),
+        }
+    }
+}
+
+/// The APIs of one installation in one Tyk.
+#[derive(Debug, Default)]
+pub struct Listing {
+    /// The owner of each API that any member has, by id.
+    pub apis: BTreeMap<String, Owner>,
+    /// One error for each member that could not be listed.
+    pub errors: Vec<TykError>,
+}
+
 /// The result of a [`Job`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
@@ -153,7 +195,7 @@ pub struct Done {
     /// Certificates that are not in the store, by Tyk's id. The APIs that name them were written all the same, and keep
     /// their earlier certificates.
     pub certificates: BTreeMap<String, TykError>,
-    /// The APIs whose drift this job repaired. Each repair is reported once.
+    /// The APIs whose drift was repaired since the last answer. Each repair is reported once.
     pub repaired: BTreeSet<String>,
 }
 
@@ -175,6 +217,12 @@ impl Done {
         errors.chain(self.certificates.values())
     }
 
+    /// Whether a later try may succeed although the documents stay as they are.
+    fn may_pass(&self) -> bool {
+        self.list_errors()
+            .any(|error| error.class != TykErrorClass::Refused)
+    }
+
     /// Combines the results of two members. The first keeps its word about an id.
     fn merge(mut self, mut other: Self) -> Self {
         other.troubled.append(&mut self.troubled);
@@ -190,7 +238,7 @@ impl Done {
     }
 }
 
-/// How the actors reach the index. A seam: the operator reads Kubernetes, a test gives what it likes.
+/// How the members get their clients. A seam: the operator reads Kubernetes, a test gives what it likes.
 #[async_trait]
 pub trait Connector: Send + Sync + 'static {
     /// A client for a connection. Asked again when the connection's fingerprint changes, and after `Denied`.
@@ -228,7 +276,7 @@ pub enum Secrets {
     OwnNamespace,
 }
 
-/// Callback for a route whose document has drifted (lost, edited, renamed). The route must submit its job again.
+/// Callback for a route that must be reconciled: its answer has changed, or sync lacks its job.
 pub type Drifted = Arc<dyn Fn(&Key) + Send + Sync>;
 
 /// Which routes there are. A seam: the operator asks its caches, a test says what it likes.
@@ -253,7 +301,7 @@ pub trait Routes: Send + Sync + 'static {
 /// Learns that a link is up (`true`) or down. Runs with no lock held and must return quickly.
 pub type LinkListener = Box<dyn Fn(&Connection, bool) + Send + Sync>;
 
-/// Probes connections with the clients and the back-off of the actors. Keeps no result: the caller decides when to ask.
+/// Probes connections with the clients and the back-off of the members. Keeps no result: the caller decides when to ask.
 #[async_trait]
 pub trait Prober: Send + Sync + 'static {
     /// Reads the credential and returns a client. Sends nothing to Tyk.
@@ -265,15 +313,15 @@ pub trait Prober: Send + Sync + 'static {
     /// Returns the wait before the next probe, after `failures` earlier failures.
     fn retry_wait(&self, failures: u32) -> Duration;
 
-    /// Sets the one listener that learns when an actor finds a link up or down.
+    /// Sets the one listener that learns when a member finds a link up or down.
     fn listen(&self, listener: LinkListener);
 }
 
-/// The interface between a reconcile and the actors. A seam, so that the controller can be tested alone.
+/// The interface between a reconcile and sync. A seam, so that the controller can be tested alone.
 #[async_trait]
 pub trait Syncing: Send + Sync + 'static {
-    /// Makes one connection agree with a job. Dropping the future cancels nothing that was sent already; handing in the
-    /// same job again is safe and, when nothing changed, costs no request.
+    /// Makes a job the desired state of its route, and waits for the answer of the members. Dropping the future ends only the
+    /// wait. Handing in the same job again costs no request, unless it has failed.
     async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done;
 
     /// Checks that a Tyk answers on the connection. Called before a route records its first ids there, so that the operator
@@ -290,9 +338,14 @@ pub trait Syncing: Send + Sync + 'static {
         Err(TykError::new(TykErrorClass::NoConnection, message))
     }
 
-    /// Learns what a reconcile leaves alone, before its jobs. Replicas that have joined get a copy of the APIs that the route
-    /// keeps, and stop waiting for a route that has no job. Costs no request otherwise.
-    async fn keep(&self, untouched: Untouched) {
+    /// Lists the APIs of an installation (cluster and controllerName) in every member.
+    async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
+        let _ = (connection, installation);
+        Listing::default()
+    }
+
+    /// Learns what a reconcile leaves alone, before its jobs. Replicas that lack a kept API get a copy.
+    fn keep(&self, untouched: &Untouched) {
         let _ = untouched;
     }
 
@@ -318,8 +371,8 @@ pub trait Syncing: Send + Sync + 'static {
     /// Forgets what earlier terms as leader have learned about every Tyk: another process may have written since.
     fn begin_term(&self) {}
 
-    /// Searches a Tyk for documents of deleted routes, even if no route submits a job. The sweep lists once per term as
-    /// leader, and again only after a failure. Does nothing before [`Syncing::set_routes`].
+    /// Looks after a Tyk even if no route submits a job: it may hold documents of deleted routes, or need its marker. Neither
+    /// happens before [`Syncing::set_routes`].
     fn sweep(&self, connection: &Arc<Connection>) {
         let _ = connection;
     }

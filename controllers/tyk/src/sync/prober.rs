@@ -1,4 +1,4 @@
-//! Asks a Tyk whether a connection works, apart from any job. Changes no actor's state.
+//! Asks a Tyk whether a connection works, apart from any job. Changes no member's state.
 
 use std::{sync::Arc, time::Duration};
 
@@ -31,10 +31,10 @@ impl Prober for Seams {
     }
 
     fn retry_wait(&self, failures: u32) -> Duration {
-        self.settings.retry_wait(self.settings.backoff, failures)
+        self.settings.retry_wait(failures)
     }
 
     fn listen(&self, listener: LinkListener) {
-        let _ = self.link_listener.set(listener);
+        let _ = self.outside.link_listener.set(listener);
     }
 }

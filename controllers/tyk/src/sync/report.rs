@@ -42,8 +42,15 @@ pub enum FleetReport {
     Single,
     /// The Service has several endpoints, and only its own address answers.
     NotAddressable(Key),
-    /// The Pods behind the Service, except terminating ones.
-    Replicas(Key, Vec<(ReplicaState, String)>),
+    /// The Pods behind a Service.
+    Replicas {
+        /// The Service.
+        service: Key,
+        /// The state and the name of each Pod, except terminating ones.
+        pods: Vec<(ReplicaState, String)>,
+        /// The number of APIs that are served without a route, in case a restore brings it back.
+        spared: usize,
+    },
 }
 
 impl FleetReport {
@@ -58,14 +65,18 @@ impl FleetReport {
                      of them. Let the operator reach the Pods, or give them one shared folder, or run one replica"
                 ),
             ),
-            Self::Replicas(service, pods) if pods.is_empty() => (
+            Self::Replicas { service, pods, .. } if pods.is_empty() => (
                 "NoReplicas",
                 format!(
                     "Service {service} has no Pod behind the port of the connection's URL. Check that Tyk runs, and check the \
                      Service's selector and ports"
                 ),
             ),
-            Self::Replicas(service, pods) => describe_pods(service, pods),
+            Self::Replicas {
+                service,
+                pods,
+                spared,
+            } => describe_pods(service, pods, *spared),
         };
         Some(Condition::new(
             REPLICAS_IN_SYNC,
@@ -76,7 +87,7 @@ impl FleetReport {
     }
 }
 
-fn describe_pods(service: &Key, pods: &[(ReplicaState, String)]) -> (&'static str, String) {
+fn describe_pods(service: &Key, pods: &[(ReplicaState, String)], spared: usize) -> (&'static str, String) {
     let mut pods: Vec<_> = pods.iter().collect();
     pods.sort();
     let describe = |(state, name): &&(ReplicaState, String)| match state {
@@ -96,10 +107,14 @@ fn describe_pods(service: &Key, pods: &[(ReplicaState, String)]) -> (&'static st
         Some((ReplicaState::Behind, _)) => ("ReplicaBehind", ""),
         _ => ("InSync", ""),
     };
-    (
-        reason,
-        format!("Pods of Service {service}: {}{remedy}", parts.join("; ")),
-    )
+    let mut message = format!("Pods of Service {service}: {}{remedy}", parts.join("; "));
+    if spared > 0 {
+        message += &format!(
+            ". APIs that are kept without a route: {spared}. They go five minutes after the operator's start, unless a restore \
+             brings their routes back"
+        );
+    }
+    (reason, message)
 }
 
 #[cfg(test)]
@@ -118,9 +133,13 @@ mod tests {
                 .iter()
                 .take(count)
                 .map(|(state, name)| (state.clone(), (*name).to_owned()));
-            FleetReport::Replicas(Key::new("tyk", "gw"), pods.collect())
-                .to_condition()
-                .unwrap()
+            FleetReport::Replicas {
+                service: Key::new("tyk", "gw"),
+                pods: pods.collect(),
+                spared: 0,
+            }
+            .to_condition()
+            .unwrap()
         };
         assert_eq!(
             [0, 1, 2, 3].map(|count| report(count).reason),

@@ -1,37 +1,44 @@
-//! The data that an actor shares with the pool, its batch and its checks. No lock but `reaching` is held across an await.
+//! The dependencies of sync, and the part of a member that its batches and checks use. No lock is held across an await.
 
 use std::{
-    collections::BTreeMap,
     panic::AssertUnwindSafe,
-    sync::{Arc, OnceLock, atomic::AtomicBool},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use futures::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Notify;
-use tracing::{info, warn};
 
-use super::{Connector, Drifted, LinkListener, Routes, SyncSettings, state::SyncState};
+use super::{Connector, Drifted, LinkListener, Routes, SyncSettings, observed::Observed};
 use crate::{
-    client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID, http::MayWrite},
-    objects::{Fingerprint, Key},
-    verdict::{Connection, Mode},
+    client::{TykClient, TykError, TykErrorClass, http::MayWrite},
+    verdict::Connection,
 };
 
-/// The dependencies of all actors of a pool.
-pub(super) struct Seams {
-    pub(super) connector: Arc<dyn Connector>,
+/// The dependencies that all fleets share.
+pub(super) struct Outside {
     pub(super) drifted: Drifted,
-    pub(super) may_write: MayWrite,
-    pub(super) settings: SyncSettings,
     pub(super) routes: OnceLock<Arc<dyn Routes>>,
     pub(super) link_listener: OnceLock<LinkListener>,
+    pub(super) report_listener: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+/// The dependencies of one member. A Pod has a connector and settings of its own.
+#[derive(Clone)]
+pub(super) struct Seams {
+    pub(super) connector: Arc<dyn Connector>,
+    pub(super) may_write: MayWrite,
+    pub(super) settings: SyncSettings,
+    pub(super) outside: Arc<Outside>,
 }
 
 impl Seams {
+    pub(super) fn routes(&self) -> Option<&dyn Routes> {
+        self.outside.routes.get().map(Arc::as_ref)
+    }
+
     pub(super) fn announce_link(&self, connection: &Connection, is_up: bool) {
-        if let Some(listener) = self.link_listener.get() {
+        if let Some(listener) = self.outside.link_listener.get() {
             listener(connection, is_up);
         }
     }
@@ -50,108 +57,31 @@ impl Seams {
             )),
         }
     }
-
-    /// Reads the credential again, and returns a new client if Tyk answers it.
-    pub(super) async fn probe(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
-        let api = self.connect(connection).await?;
-        api.get(UNKNOWN_ID).await?;
-        Ok(api)
-    }
 }
 
 pub(super) struct Shared {
-    pub(super) seams: Arc<Seams>,
-    pub(super) mode: Mode,
+    pub(super) seams: Seams,
     pub(super) url: String,
     /// The name of this Tyk in annotations ([`Connection::digest`]).
     pub(super) here: String,
-    /// Wakes the actor for work that came without a job.
-    pub(super) wake: Notify,
-    /// Lets one reconcile at a time probe an unknown link.
-    pub(super) reaching: tokio::sync::Mutex<()>,
-    /// The state is from an earlier term. No job may rely on it until the actor has replaced it.
-    pub(super) is_outdated: AtomicBool,
-    state: Mutex<SyncState>,
-    last_reload: Mutex<Duration>,
-    latest: Mutex<Arc<Connection>>,
-    /// The last link seen of each context that leads to this Tyk.
-    current_links: Mutex<BTreeMap<Key, Fingerprint>>,
+    observed: Mutex<Observed>,
 }
 
 impl Shared {
-    pub(super) fn new(seams: Arc<Seams>, connection: &Arc<Connection>) -> Self {
+    pub(super) fn new(seams: Seams, connection: &Connection) -> Self {
         Self {
             seams,
-            mode: connection.mode,
-            url: connection.url.to_string(),
+            url: connection.url.clone(),
             here: connection.digest(),
-            wake: Notify::new(),
-            reaching: tokio::sync::Mutex::default(),
-            is_outdated: AtomicBool::new(false),
-            state: Mutex::new(SyncState::new(connection.digest())),
-            last_reload: Mutex::default(),
-            latest: Mutex::new(Arc::clone(connection)),
-            current_links: Mutex::default(),
+            observed: Mutex::new(Observed::new(connection)),
         }
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, SyncState> {
-        self.state.lock()
+    pub(super) fn observed(&self) -> MutexGuard<'_, Observed> {
+        self.observed.lock()
     }
 
     pub(super) fn settings(&self) -> &SyncSettings {
         &self.seams.settings
-    }
-
-    pub(super) fn latest(&self) -> Arc<Connection> {
-        Arc::clone(&self.latest.lock())
-    }
-
-    pub(super) fn set_latest(&self, connection: &Arc<Connection>) {
-        *self.latest.lock() = Arc::clone(connection);
-        let mut links = self.current_links.lock();
-        links.insert(connection.context.clone(), connection.fingerprint.clone());
-    }
-
-    /// Whether the connection's context still has this credential.
-    pub(super) fn is_current(&self, connection: &Connection) -> bool {
-        let links = self.current_links.lock();
-        let fingerprint = links.get(&connection.context);
-        fingerprint.is_none_or(|fingerprint| *fingerprint == connection.fingerprint)
-    }
-
-    pub(super) fn record_link_down(&self, connection: &Arc<Connection>, error: &TykError) {
-        let tyk = &connection.url;
-        if self.state().record_link_down(connection, error, self.settings()) {
-            warn!(%tyk, context = %connection.context, %error, "Tyk does not answer as it should; it is asked again until it does");
-        }
-        self.seams.announce_link(connection, false);
-        let left = self.state().abandon_orphans(&connection.fingerprint, error);
-        if left > 0 {
-            warn!(%tyk, left, "no GatewayClass uses this Tyk now: the APIs of deleted HTTPRoutes stay there");
-        }
-    }
-
-    pub(super) fn record_link_up(&self, connection: &Arc<Connection>) {
-        let was_known = self.state().links.is_known(&connection.fingerprint);
-        let was_down = self.state().record_link_up(connection);
-        if was_down {
-            info!(tyk = %connection.url, context = %connection.context, "Tyk answers again");
-        }
-        if was_down || !was_known {
-            self.seams.announce_link(connection, true);
-        }
-    }
-
-    pub(super) fn record_reload(&self, took: Duration) {
-        *self.last_reload.lock() = took;
-        self.state().loading.record_reload();
-    }
-
-    /// Returns the pause between two batches. A reload takes longer with every loaded API, and the pause grows with it. The
-    /// second that a gateway waits before any reload does not count.
-    pub(super) fn batch_pause(&self) -> Duration {
-        let load = self.last_reload.lock().saturating_sub(Duration::from_secs(1));
-        self.settings().gather + load.min(self.settings().gather_most)
     }
 }

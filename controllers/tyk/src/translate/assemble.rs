@@ -12,7 +12,6 @@ use super::{
     role, upstream,
 };
 use crate::{
-    Settings,
     objects::{document::find_token, route::HeaderEdit},
     verdict::{ApiPlan, CertificateUse},
 };
@@ -26,7 +25,7 @@ use crate::{
 ///
 /// See [`Refusal`]: refuses a document that holds a substitution token from any source, or whose rewrites would not do what
 /// the route says.
-pub fn translate(plan: &ApiPlan, _settings: &Settings) -> Result<OasApi, Refusal> {
+pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     if plan.operations.is_empty() {
         return Err(Refusal::NoMethod);
     }

@@ -339,14 +339,14 @@ pub async fn run(args: CleanupArgs) -> Result<(), Failure> {
         for left in &report.left {
             eprintln!("{left}");
         }
-        for refused in &report.refused {
+        for refused in report.unlisted.iter().chain(&report.refused) {
             eprintln!("not done: {refused}");
         }
         if !report.is_clean() {
             return Err(Failure::other(format!(
                 "cleanup: APIs left in Tyk: {}, objects not cleaned up: {}; remove the causes above, and run it again",
                 report.left.len(),
-                report.refused.len()
+                report.unlisted.len() + report.refused.len()
             )));
         }
     }

@@ -37,6 +37,8 @@ pub struct Report {
     pub deleted: usize,
     /// APIs that may still be there.
     pub left: Vec<RemainingApi>,
+    /// One message for each Pod or Tyk that could not be searched for further APIs.
+    pub unlisted: Vec<String>,
     /// Recorded ids under which Tyk has an API of another owner, each with that owner.
     pub foreign: Vec<RemainingApi>,
     /// HTTPRoutes without the finalizer now.
@@ -56,7 +58,7 @@ pub struct Report {
 impl Report {
     /// Whether the cleanup is complete.
     pub fn is_clean(&self) -> bool {
-        self.left.is_empty() && self.refused.is_empty()
+        self.left.is_empty() && self.unlisted.is_empty() && self.refused.is_empty()
     }
 }
 

@@ -1,5 +1,5 @@
-//! Deletes the APIs that routes have recorded, and the port APIs of Gateways, from Tyk. An annotation only says where to look: the owner key of a document
-//! decides whether it is deleted. Changes no Kubernetes object.
+//! Deletes the APIs of an installation from Tyk: those that routes have recorded, and those that a list shows. An annotation
+//! only says where to look: the owner key of a document decides whether it is deleted. Changes no Kubernetes object.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -15,15 +15,15 @@ use kube::{
 use parking_lot::Mutex;
 use routewright_tyk::{
     annotation::{RecordedIds, TykPlace},
-    client::{Listed, Signed, TykError, TykErrorClass},
+    client::{TykError, TykErrorClass},
     contexts::{FollowError, Record, follow_context},
     index::cached::WatchedContext,
     managed::name_objects,
     markers,
     objects::{Key, OperatorContext, TYK_GROUP, managed::DATA_PLANE_READY},
-    sync::{Contexts, Done, Job, Syncing, Trouble},
+    sync::{Contexts, Done, Job, Listing, Syncing, Trouble},
     translate::Owner,
-    verdict::{Connection, Mode},
+    verdict::Connection,
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -34,8 +34,6 @@ use super::{
 };
 
 const CONCURRENT_ROUTES: usize = 32;
-/// A Tyk that is down delays the cleanup by this time.
-const LIST_LIMIT: Duration = Duration::from_secs(5);
 
 /// The access of a cleanup to Tyk.
 pub struct TykAccess {
@@ -95,7 +93,10 @@ pub(super) async fn delete_apis(
         .await?;
     }
     let named = list_named_contexts(client, controller).await?;
-    let mut ports = find_port_apis(client, controller, access, &named).await?;
+    add_listed(client, controller, access, &named, &mut routes, report).await?;
+    let (mut ports, mut routes): (Vec<_>, Vec<_>) = routes
+        .into_iter()
+        .partition(|route| route.owner.route.find_gateway().is_some());
     let deadline = Instant::now() + access.limit;
     let mut settled = SettledIds::new();
     loop {
@@ -142,16 +143,16 @@ pub(super) async fn delete_apis(
     }
 }
 
-/// Lists the open-source gateways of the classes and the managed data planes, because no annotation records port APIs.
-async fn find_port_apis(
+/// Adds the APIs that the Tyks of the classes and the managed data planes list. No annotation records port APIs, or those of a
+/// route that has vanished.
+async fn add_listed(
     client: &Client,
     controller: &str,
     access: &TykAccess,
     named: &BTreeSet<Key>,
-) -> Result<Vec<RecordedRoute>, kube::Error> {
-    let Some(prober) = access.sync.prober() else {
-        return Ok(Vec::new());
-    };
+    routes: &mut Vec<RecordedRoute>,
+    report: &mut Report,
+) -> Result<(), kube::Error> {
     let mut contexts = named.clone();
     let gateways = Objects::of_gateway_api(client, "Gateway");
     gateways
@@ -171,29 +172,46 @@ async fn find_port_apis(
             context,
         )
         .await;
-        let connection = connection.ok().filter(|one| one.mode == Mode::OpenSource)?;
-        let listing = async { prober.build_client(&connection).await?.list().await };
-        let Ok(Ok(listed)) = tokio::time::timeout(access.limit.min(LIST_LIMIT), listing).await else {
-            tracing::warn!(%context, "Tyk lists no APIs, so the APIs of its ports and their certificates may stay");
-            return None;
-        };
-        let found = listed.into_iter().filter_map(|Listed { id, signed }| {
-            let Signed::By(owner) = signed else { return None };
-            let is_own = owner.cluster == access.cluster && owner.controller == controller;
-            owner.route.find_gateway().filter(|_| is_own).map(|_| (owner, id))
-        });
-        Some((TykPlace::of(&connection), found.collect::<Vec<_>>()))
+        let connection = connection.ok()?;
+        let listing = access
+            .sync
+            .list_apis(&connection, (access.cluster.clone(), controller.to_owned()));
+        let listing = tokio::time::timeout(access.limit / 2, listing)
+            .await
+            .unwrap_or_else(|_| Listing {
+                errors: vec![TykError::new(TykErrorClass::Unreachable, "no answer in time")],
+                ..Listing::default()
+            });
+        Some((TykPlace::of(&connection), listing))
     };
-    let mut owners: HashMap<Owner, RecordedIds> = HashMap::new();
-    for (place, found) in join_all(contexts.iter().map(list)).await.into_iter().flatten() {
-        for (owner, id) in found {
-            owners.entry(owner).or_default().add(&place, id);
+    let mut positions: HashMap<Key, usize> = routes
+        .iter()
+        .map(|route| route.owner.route.clone())
+        .zip(0..)
+        .collect();
+    for (place, listing) in join_all(contexts.iter().map(list)).await.into_iter().flatten() {
+        let describe = |error| {
+            format!(
+                "the Tyk of OperatorContext {} lists no APIs, so some may stay: {error}",
+                place.context
+            )
+        };
+        report.unlisted.extend(listing.errors.iter().map(describe));
+        for (id, owner) in listing.apis {
+            let at = *positions.entry(owner.route.clone()).or_insert(routes.len());
+            if at == routes.len() {
+                let recorded = RecordedIds::default();
+                routes.push(RecordedRoute { owner, recorded });
+            }
+            if let Some(route) = routes
+                .get_mut(at)
+                .filter(|route| !route.recorded.has_at_tyk(&place.tyk, &id))
+            {
+                route.recorded.add(&place, id);
+            }
         }
     }
-    Ok(owners
-        .into_iter()
-        .map(|(owner, recorded)| RecordedRoute { owner, recorded })
-        .collect())
+    Ok(())
 }
 
 /// Returns the OperatorContexts that the operator's classes name, directly or in `spec.dataPlanes` of their contexts. Other
@@ -301,7 +319,6 @@ impl DeletionPass<'_> {
             ..Job::new(route.owner.clone())
         };
         let done = self.access.sync.submit(&connection, job).await;
-        self.access.sync.forget(&route.owner.route);
         let dead = done.remaining.values().find_map(|trouble| match trouble {
             Trouble::Failed(error)
                 if matches!(

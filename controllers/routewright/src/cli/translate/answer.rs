@@ -184,7 +184,7 @@ impl Answer {
                 }
                 Object::HttpRoute(_) => model.route(key).map(|verdict| {
                     self.record_notices(*kind, key, &verdict.notices);
-                    self.translate_route(key, verdict, settings);
+                    self.translate_route(key, verdict);
                     self.rejected |= verdict.parents.iter().any(is_refusing);
                     let mut entries = find_foreign_parents(value, settings);
                     entries.extend(format_parents(verdict, generation, settings));
@@ -253,9 +253,9 @@ impl Answer {
         }
     }
 
-    fn translate_route(&mut self, key: &Key, verdict: &RouteVerdict, settings: &Settings) {
+    fn translate_route(&mut self, key: &Key, verdict: &RouteVerdict) {
         for plan in &verdict.apis {
-            match translate(plan, settings) {
+            match translate(plan) {
                 Ok(api) => self.apis.push(Api {
                     id: api.id,
                     route: plan.route.to_string(),

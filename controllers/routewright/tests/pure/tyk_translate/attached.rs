@@ -1,7 +1,6 @@
 //! An attached definition: what it may hold, how it joins the route's settings, and when it cannot.
 
 use routewright_tyk::{
-    Settings,
     objects::{Key, route::Method},
     translate::{
         EVERY_PATH, EXTENSION, Owner, Refusal, attach, base as document,
@@ -329,13 +328,13 @@ fn a_document_that_cannot_be_made_says_why() {
     let mut plan =
         with(json!({"x-tyk-api-gateway": {"errorOverrides": {"enabled": true, "value": {"403": "no"}}}}));
     plan.operations = methods(&[Method::Get], &OperationPlan::default());
-    let refused = translate(&plan, &Settings::default()).unwrap_err();
+    let refused = translate(&plan).unwrap_err();
     assert_eq!(
         refused.to_string(),
         "the attached definition's document: x-tyk-api-gateway.errorOverrides.value.403: must be a list"
     );
     plan.operations.clear();
-    assert_eq!(translate(&plan, &Settings::default()), Err(Refusal::NoMethod));
+    assert_eq!(translate(&plan), Err(Refusal::NoMethod));
 }
 
 // --- conflicts --------------------------------------------------------------------------------------------
@@ -364,7 +363,7 @@ fn a_plan_that_is_refused_anyway_says_so_instead_of_having_no_conflict() {
     plan.operations.insert(Method::Get, full_path("/f"));
     let refused = attach::conflict(&plan).unwrap_err();
     assert!(matches!(refused, Refusal::Group { .. }), "{refused}");
-    assert_eq!(translate(&plan, &Settings::default()), Err(refused));
+    assert_eq!(translate(&plan), Err(refused));
 }
 
 #[test]

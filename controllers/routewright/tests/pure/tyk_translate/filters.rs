@@ -1,7 +1,6 @@
 //! Source: Filters. One test for each row that is supported, and one for each combination of filters on one path.
 
 use routewright_tyk::{
-    Settings,
     objects::route::Method,
     translate::{Refusal, translate},
     verdict::{ApiPlan, OperationPlan, Operations},
@@ -340,8 +339,7 @@ fn no_rewrite_captures_a_substitution_token() {
 /// A rewrite would take `$1` of the path for what it captured.
 #[test]
 fn a_path_with_a_group_is_refused_beside_a_rewrite() {
-    let refused =
-        |plan: &ApiPlan| matches!(translate(plan, &Settings::default()), Err(Refusal::Group { .. }));
+    let refused = |plan: &ApiPlan| matches!(translate(plan), Err(Refusal::Group { .. }));
     let mut listen = all(&full_path("/new"));
     listen.path = "/a$1".to_owned();
     assert!(refused(&listen));
@@ -358,7 +356,7 @@ fn a_path_with_a_group_is_refused_beside_a_rewrite() {
 #[test]
 fn a_replacement_that_is_no_path_is_refused() {
     for value in ["", "new", "/a?b", "/a#b", "/a\nb"] {
-        let refused = translate(&all(&full_path(value)), &Settings::default()).unwrap_err();
+        let refused = translate(&all(&full_path(value))).unwrap_err();
         assert!(matches!(refused, Refusal::Path { .. }), "{value:?}: {refused}");
     }
 }

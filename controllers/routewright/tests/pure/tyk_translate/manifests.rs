@@ -74,7 +74,7 @@ fn served(route: Value) -> BTreeMap<String, String> {
     verdict
         .apis
         .iter()
-        .map(|plan| translate(plan, &Settings::default()).unwrap())
+        .map(|plan| translate(plan).unwrap())
         .map(|api| (api.id.clone(), String::from_utf8(api.canonical()).unwrap()))
         .collect()
 }

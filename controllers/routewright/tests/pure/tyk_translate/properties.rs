@@ -7,7 +7,6 @@ use std::{
 
 use proptest::prelude::*;
 use routewright_tyk::{
-    Settings,
     objects::{
         Key,
         route::{HeaderEdit, Method},
@@ -143,7 +142,7 @@ fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
 }
 
 fn made(plan: &ApiPlan) -> Result<OasApi, Refusal> {
-    translate(plan, &Settings::default())
+    translate(plan)
 }
 
 proptest! {

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use routewright_tyk::{
-    Settings,
     objects::{
         Fingerprint, Key,
         core::Certificate,
@@ -129,7 +128,7 @@ pub(crate) fn base(document: Value) -> Option<Arc<BaseDocument>> {
 }
 
 pub(crate) fn api(plan: &ApiPlan) -> OasApi {
-    translate(plan, &Settings::default()).unwrap()
+    translate(plan).unwrap()
 }
 
 /// Returns a part of the plan's document, by JSON pointer below `x-tyk-api-gateway`; null if the part is absent.

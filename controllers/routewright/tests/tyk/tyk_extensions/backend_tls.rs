@@ -206,7 +206,7 @@ fn the_oldest_policy_wins_and_every_kind_of_reference_uses_tls() {
         )]);
         let plans = cluster.verdict("red/shop").apis.iter();
         let text: String = plans
-            .map(|plan| translate(plan, &cluster.settings).unwrap().document.to_string())
+            .map(|plan| translate(plan).unwrap().document.to_string())
             .collect();
         assert_eq!(
             text.matches(NAME).count(),

@@ -211,9 +211,9 @@ fn no_subset_of_the_documents_opens_the_port() {
             on_strict("red/shop", 1, spec(&["shop.test"], &[("a", "{}")])),
             on_strict("blue/any", 2, spec(&[], &[("b", "{}")])),
         ]);
-        let Cluster { model, settings, .. } = &site.cluster;
+        let model = &site.cluster.model;
         let plans = model.routes().flat_map(|(_, verdict)| &verdict.apis);
-        let apis: Vec<OasApi> = plans.map(|plan| translate(plan, settings).unwrap()).collect();
+        let apis: Vec<OasApi> = plans.map(|plan| translate(plan).unwrap()).collect();
         let is_guard =
             |api: &OasApi| !api.document["x-tyk-api-gateway"]["server"]["clientCertificates"].is_null();
         assert_eq!(

@@ -295,7 +295,7 @@ fn an_h2c_backend_never_shares_an_api_with_another_backend() {
             .verdict("red/r")
             .apis
             .iter()
-            .map(|plan| translate(plan, &cluster.settings).unwrap().document);
+            .map(|plan| translate(plan).unwrap().document);
         let urls = documents.map(|document| {
             document["x-tyk-api-gateway"]["upstream"]["url"]
                 .as_str()
@@ -327,7 +327,7 @@ fn tyk_stores_a_scripted_redirect_whole_and_no_text_of_the_route_is_in_its_scrip
         let find_script = |site: &Site| {
             let plans = &site.cluster.verdict("red/r").apis;
             assert_eq!(plans.len(), 2, "the leaf, and the guard for ids");
-            let document = translate(&plans[0], &site.cluster.settings).unwrap().document;
+            let document = translate(&plans[0]).unwrap().document;
             document["x-tyk-api-gateway"]["middleware"]["operations"]["script"]["virtualEndpoint"]["body"]
                 .clone()
         };

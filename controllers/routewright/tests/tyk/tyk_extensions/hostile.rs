@@ -119,7 +119,7 @@ fn a_definition_chooses_no_port() {
     let plans = &cluster.verdict("red/shop").apis;
     assert!(plans.iter().any(|plan| plan.base.is_some()));
     for plan in plans {
-        let server = &translate(plan, &cluster.settings).unwrap().document["x-tyk-api-gateway"]["server"];
+        let server = &translate(plan).unwrap().document["x-tyk-api-gateway"]["server"];
         assert_eq!(
             (&server["port"], &server["protocol"]),
             (&Value::Null, &Value::Null)
@@ -209,9 +209,7 @@ fn a_wide_match_of_another_team_adds_a_bounded_size_to_a_route() {
     )]);
     let measure = |cluster: &Cluster| -> usize {
         let plans = cluster.verdict("red/victim").apis.iter();
-        plans
-            .map(|plan| translate(plan, &cluster.settings).unwrap().canonical().len())
-            .sum()
+        plans.map(|plan| translate(plan).unwrap().canonical().len()).sum()
     };
     cluster.set([route(
         "blue/wide",

@@ -194,7 +194,7 @@ fn a_paused_route_keeps_the_leaves_that_format_2_has_for_cors() {
     let plans = verdict
         .apis
         .iter()
-        .map(|plan| routewright_tyk::translate::translate(plan, &cluster.settings).unwrap());
+        .map(|plan| routewright_tyk::translate::translate(plan).unwrap());
     let fronts: String = plans.map(|api| api.document.to_string()).collect();
     for id in keys.map(identify) {
         assert!(

@@ -238,7 +238,7 @@ impl Site {
     pub(crate) fn apply(&mut self, objects: impl IntoIterator<Item = Value>) -> usize {
         self.cluster.set(objects);
         self.cluster.assert_equal_to_scratch();
-        let Cluster { model, settings, .. } = &self.cluster;
+        let model = &self.cluster.model;
         let verdicts = || model.routes().map(|(_, verdict)| verdict);
         let plans = || verdicts().flat_map(|verdict| &verdict.apis);
         let mut wanted: Vec<String> = plans().map(identity).collect();
@@ -257,7 +257,7 @@ impl Site {
             self.written.remove(id);
         }
         let mut changed = Vec::new();
-        for mut api in plans().map(|plan| translate(plan, settings).unwrap()) {
+        for mut api in plans().map(|plan| translate(plan).unwrap()) {
             if let Some(name) = self.local_name {
                 api.document = api
                     .document

@@ -30,8 +30,8 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::{
-    tyk::Ways,
-    tyks::{Tyks, Where},
+    http::{Tyks, Ways},
+    tyks::Where,
 };
 pub(crate) use crate::tyk_objects::*;
 
@@ -100,7 +100,7 @@ impl Bench {
         server.edit("OperatorContext", "tyk", "main", json!({"spec": mode["spec"]}));
         let settings = Settings::default();
         let world = Index::from_events(settings.clone(), "cluster-1", []);
-        let (tyk, ways) = (place.start(URL).await, Ways::default());
+        let (tyk, ways) = (Tyks::start(place, URL).await, Ways::default());
         let record = InMemory::default();
         let process = process(&server, &settings, &world, &tyk, (&ways, &record));
         let mark = server.mark();
@@ -396,7 +396,7 @@ fn process(
     let metrics = Metrics::default();
     let events = reconcile_kit::events::KubeEvents::new(client.clone(), CONTRACT.manager, None);
     let effects = Arc::new(RouteEffects::new(
-        tyk.actors(client.clone()),
+        Arc::new(tyk.build_sync(client.clone(), Arc::new(|_| {}))),
         Arc::new(ways.clone()),
         Arc::new(record.clone()),
         world.clone(),

@@ -366,7 +366,8 @@ async fn what_changed_while_nobody_ran_is_written_first_and_is_nobodys_fault() {
     bench.tyk.reads();
     bench.restart();
     assert_eq!(bench.settle().await, NOTHING);
-    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 0));
+    // A probe, and the check of the one API.
+    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -397,9 +398,10 @@ async fn a_change_that_is_undone_after_a_crash_is_undone_in_tyk_at_once() {
     let mut bench = open().await;
     let original = bench.server.get("ConfigMap", "shop", "doc").unwrap()["data"].clone();
     // given a process that dies right after it wrote a change of the ConfigMap to Tyk
-    bench.tyk.die_at(0, super::tyk::Death::After);
+    bench.tyk.die_at(0, super::http::Death::After);
     close(&bench);
     bench.until_dead().await;
+    bench.tyk.load(URL);
     assert_eq!(authentication(&bench), json!(true));
     // when the change is undone before the next process starts
     bench

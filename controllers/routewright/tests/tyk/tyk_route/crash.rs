@@ -4,7 +4,7 @@
 use fake_apiserver::{Crash, Matcher};
 use serde_json::{Value, json};
 
-use super::{bench::*, tyk::Death};
+use super::{bench::*, http::Death};
 
 struct Tale {
     name: &'static str,

@@ -146,16 +146,17 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
         route: Key::new("shop", "r"),
         uid: "u".into(),
     };
+    let by_hand = |id: &str| crate::tyk_sync::stage::document(id, id, "/", "http://stranger");
     let document = |id: &str, owner: &Owner| {
         let api = OasApi {
             id: id.to_owned(),
-            document: json!({"info": {"title": id}}),
+            document: by_hand(id),
         };
         stamp(api, owner).document
     };
     let (theirs, nobodys) = ("gwapi-00000000000000000001", "gwapi-00000000000000000002");
-    bench.tyk.put(URL, theirs, document(theirs, &other));
-    bench.tyk.put(URL, nobodys, json!({"info": {"title": "by hand"}}));
+    bench.tyk.put(URL, document(theirs, &other));
+    bench.tyk.put(URL, by_hand(nobodys));
     let before = (
         bench.tyk.at(URL)[theirs].clone(),
         bench.tyk.at(URL)[nobodys].clone(),

@@ -1,9 +1,12 @@
-//! Tyks over HTTP behind the same words as the one in memory, reached by the operator's own clients and actors. The Tyk
-//! that a story calls `http://tyk.tyk.svc:8080` starts on first use. No assertion about the product.
+//! The Tyks of a story, reached by the operator's own clients and sync. The Tyk that a story calls `http://tyk.tyk.svc:8080`
+//! starts on first use. No assertion about the product.
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -18,16 +21,31 @@ use routewright_tyk::{
     },
     contexts::KubeConnector,
     metrics::TykMeter,
-    sync::{ActorPool, Connector, SyncSettings},
+    objects::Key,
+    sync::{Connector, Contexts, Drifted, Fleets, Secrets, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},
 };
 use routewright_tyk_double::{Asked, Fault};
 use serde_json::Value;
 
-use crate::places::{CREDENTIAL, Kind, Place};
+use super::tyks::Where;
+use crate::{
+    places::{CREDENTIAL, Kind, Place},
+    tyk_sync::stage::deliver,
+};
 
-/// All Tyks of a story.
-pub(crate) struct Http(Arc<Inner>);
+/// Where a process dies among its calls to Tyk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Death {
+    /// The call is not made.
+    Before,
+    /// The call takes effect, and its answer never comes.
+    After,
+}
+
+/// All Tyks of a story. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Tyks(Arc<Inner>);
 
 struct Inner {
     kind: Kind,
@@ -37,13 +55,10 @@ struct Inner {
     faults: Mutex<Vec<Fault>>,
     writes_since: Mutex<Instant>,
     reads_since: Mutex<Instant>,
-}
-
-impl Drop for Http {
-    fn drop(&mut self) {
-        // Late writes of a process that is gone reach no Tyk.
-        self.0.started.lock().unwrap().clear();
-    }
+    /// The writes that are left before the process dies.
+    death: Mutex<Option<(usize, Death)>>,
+    is_dead: AtomicBool,
+    is_fenced: AtomicBool,
 }
 
 impl Inner {
@@ -61,31 +76,56 @@ impl Inner {
         place
     }
 
+    /// Carries a request to a stand-in without a socket, unless the process dies of it or is dead.
+    async fn carry(self: Arc<Self>, request: reqwest::Request) -> reqwest::Result<reqwest::Response> {
+        let mut death = None;
+        if let Some((left, how)) = self
+            .death
+            .lock()
+            .unwrap()
+            .as_mut()
+            .filter(|_| request.method() != "GET")
+        {
+            death = (*left == 0).then_some(*how);
+            *left = left.saturating_sub(1);
+        }
+        if self.is_dead.fetch_or(death.is_some(), Ordering::SeqCst) || death == Some(Death::Before) {
+            return std::future::pending().await;
+        }
+        let place = self.at(&request.url().origin().ascii_serialization()).unwrap();
+        let answer = deliver(place.handle(), request).await;
+        if death.is_some() {
+            return std::future::pending().await;
+        }
+        answer
+    }
+
     fn at(&self, url: &str) -> Option<Arc<Place>> {
         self.started.lock().unwrap().get(url).cloned()
     }
 }
 
-impl Http {
-    pub(crate) fn new(kind: &Kind) -> Self {
+impl Tyks {
+    /// Starts the Tyk behind this URL.
+    pub(crate) async fn start(place: &Where, url: &str) -> Self {
         let now = Instant::now();
-        Self(Arc::new(Inner {
-            kind: kind.clone(),
+        let inner = Inner {
+            kind: place.kind(),
             places: tokio::sync::Mutex::default(),
             started: Mutex::default(),
             faults: Mutex::default(),
             writes_since: Mutex::new(now),
             reads_since: Mutex::new(now),
-        }))
+            death: Mutex::default(),
+            is_dead: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(false),
+        };
+        inner.place(url).await;
+        Self(Arc::new(inner))
     }
 
-    /// The Tyk behind this URL is there.
-    pub(crate) async fn start(&self, url: &str) {
-        self.0.place(url).await;
-    }
-
-    /// ActorPool of a new process.
-    pub(crate) fn actors(&self, client: Client) -> ActorPool {
+    /// The sync of a new process.
+    pub(crate) fn build_sync(&self, client: Client, drifted: Drifted) -> Fleets {
         let real = matches!(self.0.kind, Kind::Tyk(_));
         let defaults = SyncSettings::default();
         let settings = SyncSettings {
@@ -93,7 +133,6 @@ impl Http {
             check_every: Duration::from_secs(3_600),
             canary: Duration::from_secs(3_600),
             backoff: (Duration::from_millis(50), Duration::from_millis(400)),
-            burst: (50, Duration::from_millis(5)),
             settle: match real {
                 true => defaults.settle,
                 false => vec![Duration::from_millis(20); 2],
@@ -107,15 +146,23 @@ impl Http {
             operation: Duration::from_secs(10),
             ..Limits::default()
         };
-        let may_write: MayWrite = Arc::new(|| true);
-        let pools = Arc::new(Pools::new(None, limits).unwrap());
+        let inner = Arc::clone(&self.0);
+        let may_write: MayWrite = Arc::new(move || !inner.is_fenced.load(Ordering::SeqCst));
+        let mut pools = Pools::new(None, limits).unwrap();
+        if matches!(self.0.kind, Kind::Unbound) {
+            let inner = Arc::clone(&self.0);
+            pools = pools.through(Arc::new(move |request| {
+                Box::pin(Arc::clone(&inner).carry(request))
+            }));
+        }
+        let pools = Arc::new(pools);
         let connector = Connecting {
             inner: Arc::clone(&self.0),
             pools: Arc::clone(&pools),
             secrets: KubeConnector::new(client, pools, Arc::clone(&may_write), TykMeter::default()),
             may_write: Arc::clone(&may_write),
         };
-        ActorPool::new(Arc::new(connector), Arc::new(|_| {}), may_write, settings)
+        Fleets::new(Arc::new(connector), drifted, may_write, settings)
     }
 
     /// Another name of a Tyk that is there.
@@ -142,6 +189,10 @@ impl Http {
             None => Vec::new(),
             Some(TykErrorClass::Unreachable) => vec![all.drop_before()],
             Some(TykErrorClass::Failing) => vec![all.status(503, "later")],
+            Some(TykErrorClass::Denied) => vec![all.status(
+                403,
+                "Attempted administrative access with invalid or missing key!",
+            )],
             Some(other) => panic!("no fault makes {other:?}"),
         });
     }
@@ -166,14 +217,59 @@ impl Http {
         }
     }
 
+    /// Each reload takes so long from now on.
+    pub(crate) fn reloads_in(&self, time: Duration) {
+        self.faults(vec![Fault::on("GET", "/tyk/reload/?block").always().slow(time)]);
+    }
+
+    /// This Tyk answers no request from now on.
+    pub(crate) fn freeze(&self, url: &str) {
+        self.0.at(url).unwrap().handle().freeze();
+    }
+
+    pub(crate) fn fence(&self, is_fenced: bool) {
+        self.0.is_fenced.store(is_fenced, Ordering::SeqCst);
+    }
+
+    /// The process dies at its n-th write from now. Only without sockets.
+    pub(crate) fn die_at(&self, write: usize, how: Death) {
+        *self.0.death.lock().unwrap() = Some((write, how));
+    }
+
+    pub(crate) fn is_dead(&self) -> bool {
+        self.0.is_dead.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn revive(&self) {
+        *self.0.death.lock().unwrap() = None;
+        self.0.is_dead.store(false, Ordering::SeqCst);
+    }
+
     // --- what there is ---
 
-    pub(crate) fn documents(&self, url: &str) -> BTreeMap<String, Value> {
+    pub(crate) fn ids(&self, url: &str) -> Vec<String> {
+        self.at(url).into_keys().collect()
+    }
+
+    pub(crate) fn count_loads(&self, url: &str) -> u64 {
+        self.0.at(url).unwrap().handle().counts().loads
+    }
+
+    pub(crate) fn at(&self, url: &str) -> BTreeMap<String, Value> {
         self.0.at(url).map(|place| place.loaded()).unwrap_or_default()
     }
 
     pub(crate) fn put(&self, url: &str, document: Value) {
         self.0.at(url).unwrap().put(document);
+    }
+
+    pub(crate) fn remove(&self, url: &str, id: &str) {
+        self.0.at(url).unwrap().remove(id);
+    }
+
+    /// Loads what was written, as another client or a restart would.
+    pub(crate) fn load(&self, url: &str) {
+        self.0.at(url).unwrap().load();
     }
 
     pub(crate) fn lose(&self, url: &str) {
@@ -237,7 +333,10 @@ impl Connector for Connecting {
     async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
         let place = self.inner.place(&connection.url).await;
         let access = Access {
-            url: place.handle().url(),
+            url: match self.inner.kind {
+                Kind::Unbound => connection.url.clone(),
+                _ => place.handle().url(),
+            },
             org: connection.org.clone(),
             credential: CREDENTIAL.to_owned(),
             insecure: false,
@@ -251,5 +350,22 @@ impl Connector for Connecting {
 
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
         self.secrets.bundle(used).await
+    }
+}
+
+/// Where contexts lead, as far as a test says.
+#[derive(Clone, Default)]
+pub(crate) struct Ways(pub(crate) Arc<Mutex<BTreeMap<Key, Arc<Connection>>>>);
+
+#[async_trait]
+impl Contexts for Ways {
+    async fn connection(&self, context: &Key, _: Secrets) -> Result<Arc<Connection>, TykError> {
+        let missing = || {
+            TykError::new(
+                TykErrorClass::NoConnection,
+                format!("OperatorContext {context} does not exist"),
+            )
+        };
+        self.0.lock().unwrap().get(context).cloned().ok_or_else(missing)
     }
 }

@@ -66,12 +66,14 @@ async fn what_else_a_route_depends_on_updates_its_apis_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_with_nothing_changed_writes_and_asks_nothing() {
+async fn a_restart_with_nothing_changed_writes_nothing_and_reads_each_api_once() {
     let mut bench = Bench::with([route(&["/a", "/b"]), route_named("s", "b.example.com", &["/"])]).await;
     for _ in 0..3 {
         bench.restart();
         assert_eq!(bench.settle().await, NOTHING);
-        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 0));
+        tokio::time::sleep(std::time::Duration::from_secs(60)).await;
+        // One read is the probe.
+        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 1 + 3));
     }
     assert_eq!(bench.events(), NOTHING);
 }

@@ -17,6 +17,5 @@ mod secrecy;
 mod stale;
 mod table;
 mod trouble;
-mod tyk;
 mod tyks;
 mod whole;

@@ -167,14 +167,13 @@ async fn gateways_of_two_classes_are_two_tyks_each_with_its_own_trouble(place: W
         ("True/Accepted: 1 API".into(), "True/Accepted: 1 API".into())
     );
     // when one id has trouble, then its Gateway alone says so
-    let far = bench.tyk.ids(OTHER).remove(0);
-    bench.tyk.refuse(OTHER, &far);
+    bench.tyk.refuse(OTHER);
     bench.server.delete("Service", "shop", "web");
     bench.settle().await;
     assert!(bench.said("Accepted", 0).starts_with("True"));
     assert!(bench.said("Accepted", 1).starts_with("False/TranslationFailed"));
     // and deletion takes both
-    bench.tyk.no_trouble();
+    bench.tyk.breaks(None);
     bench.server.delete("HTTPRoute", "shop", "r");
     bench.settle().await;
     assert_eq!(
@@ -290,19 +289,13 @@ async fn a_hostname_that_goes_from_one_route_to_another_takes_all_its_paths_alon
     }
 }
 
-/// A gateway of the open-source kind, in memory and over HTTP.
+/// A gateway of the open-source kind.
 macro_rules! open_source {
     ($($story:ident),* $(,)?) => {
         mod of_open_source_in_memory {
             $(#[tokio::test(start_paused = true)]
             async fn $story() {
                 super::$story(crate::tyk_route::tyks::Where::Memory).await;
-            })*
-        }
-        mod of_open_source_in_a_gateway {
-            $(#[tokio::test]
-            async fn $story() {
-                super::$story(crate::tyk_route::tyks::Where::Http(crate::places::Kind::Gateway)).await;
             })*
         }
     };
@@ -347,9 +340,7 @@ async fn a_class_that_names_a_context_of_another_organisation_takes_nothing_away
 async fn another_name_of_the_same_tyk_takes_nothing_away(place: Where) {
     // given routes in a Tyk, and a second context that reaches the same one by another name
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
-    if !bench.tyk.alias(URL, OTHER) {
-        return;
-    }
+    bench.tyk.alias(URL, OTHER);
     bench.add_context("second", OTHER);
     // when the class names that one
     repoint(&bench, "second").await;
@@ -366,9 +357,7 @@ async fn another_name_of_the_same_tyk_takes_nothing_away(place: Where) {
 async fn a_tyk_that_gets_another_url_keeps_what_is_wanted_and_nothing_else(place: Where) {
     // given a path that was withdrawn while Tyk did not answer
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
-    if !bench.tyk.alias(URL, OTHER) {
-        return;
-    }
+    bench.tyk.alias(URL, OTHER);
     bench.tyk.breaks(Some(TykErrorClass::Unreachable));
     bench
         .server

@@ -19,7 +19,7 @@ fn overwrite(real: &Real, object: Value) {
 /// Makes every deletion of an API in Tyk fail until the test clears the fault.
 fn hold(real: &Real) {
     let apis = match real.kind {
-        Kind::Gateway | Kind::Tyk(_) => "/tyk/apis",
+        Kind::Unbound | Kind::Gateway | Kind::Tyk(_) => "/tyk/apis",
         Kind::Dashboard => "/api/apis",
     };
     let fault = Fault::on("DELETE", apis).times(100_000).status(503, "later");

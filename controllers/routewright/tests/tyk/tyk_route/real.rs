@@ -18,7 +18,7 @@ use routewright_tyk::{
     contexts::{KubeConnector, KubeContexts},
     controllers::{self, Reach},
     metrics::TykMeter,
-    sync::{ActorPool, SyncSettings},
+    sync::{Fleets, SyncSettings},
     translate::{Owner, stamp::OWNER},
 };
 use routewright_tyk_double::{Fault, Side};
@@ -89,7 +89,7 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Se
         backoff: (Duration::from_millis(50), Duration::from_millis(400)),
         settle: match kind {
             Kind::Tyk(_) => SyncSettings::default().settle,
-            Kind::Gateway | Kind::Dashboard => vec![Duration::from_millis(20); 3],
+            _ => vec![Duration::from_millis(20); 3],
         },
         sweep_after,
         ..SyncSettings::default()
@@ -101,7 +101,7 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Se
         let connector =
             KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), TykMeter::default());
         Reach {
-            sync: Arc::new(ActorPool::new(
+            sync: Arc::new(Fleets::new(
                 Arc::new(connector),
                 drifted,
                 may_write,

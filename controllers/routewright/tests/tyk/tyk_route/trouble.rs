@@ -2,16 +2,14 @@
 //! trouble affects no other API.
 
 use reconcile_kit::{ErrorClass, Outcome};
-use routewright_tyk::{
-    client::{TykError, TykErrorClass},
-    sync::Trouble,
-};
+use routewright_tyk::client::TykErrorClass;
 use serde_json::json;
 
 use super::{
     bench::*,
     tyks::{Where, everywhere},
 };
+use crate::tyk_sync::stage::document;
 
 everywhere!(
     what_cannot_be_deleted_is_an_event_and_does_not_touch_status,
@@ -30,7 +28,8 @@ async fn translation_failed_gives_the_error_and_one_write_says_it_however_often_
     assert!(!bench.has_finalizer() && bench.annotation().is_none());
     let said = bench.accepted();
     assert!(
-        said.contains("path /a: OperatorContext tyk/main: PUT /tyk/apis: no answer; and 1 more"),
+        said.contains(&format!("path /a: OperatorContext tyk/main: GET {URL}/tyk/apis/"))
+            && said.ends_with("; and 1 more"),
         "{said}"
     );
     // then it is tried again, ever less often, and written no second time
@@ -57,15 +56,18 @@ async fn trouble_of_one_api_is_said_of_its_gateway_and_the_others_stand() {
     let mut bench = Bench::new().await;
     bench
         .tyk
-        .trouble(&id("/b"), Trouble::Renamed { path: "/b-x".into() });
+        .put(URL, document("by-hand", "a.example.com", "/b", "http://stranger"));
     bench.server.create(route(&["/a", "/b"]));
     bench.settle().await;
     assert!(
-        bench.accepted().contains("Tyk serves it under /b-x"),
+        bench.accepted().contains("Tyk serves it under /b-"),
         "{}",
         bench.accepted()
     );
-    assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
+    assert_eq!(
+        bench.tyk.at(URL)[&id("/a")]["x-tyk-api-gateway"]["server"]["listenPath"]["value"],
+        "/a"
+    );
     assert!(matches!(
         bench.last,
         Outcome::Failed {
@@ -74,7 +76,7 @@ async fn trouble_of_one_api_is_said_of_its_gateway_and_the_others_stand() {
         }
     ));
     // when the other API is gone
-    bench.tyk.no_trouble();
+    bench.tyk.remove(URL, "by-hand");
     bench.retry().await;
     assert_eq!(bench.accepted(), "True/Accepted: 2 APIs");
 }
@@ -82,19 +84,23 @@ async fn trouble_of_one_api_is_said_of_its_gateway_and_the_others_stand() {
 #[tokio::test(start_paused = true)]
 async fn an_id_that_is_taken_is_not_overwritten_and_its_owner_is_named() {
     let mut bench = Bench::new().await;
-    bench
-        .tyk
-        .put(URL, &id("/a"), json!({"info": {"title": "by hand"}}));
+    bench.tyk.put(
+        URL,
+        document(&id("/a"), "other.example.com", "/", "http://stranger"),
+    );
     bench.server.create(route(&["/a"]));
     bench.settle().await;
     let said = bench.accepted();
     assert!(said.contains("is taken by an API of an unknown owner"), "{said}");
-    assert_eq!(bench.tyk.at(URL)[&id("/a")]["info"]["title"], "by hand");
+    assert_eq!(
+        bench.tyk.at(URL)[&id("/a")]["x-tyk-api-gateway"]["upstream"]["url"],
+        "http://stranger"
+    );
     // and when the route goes, it goes without it
     bench.server.delete("HTTPRoute", "shop", "r");
     bench.settle().await;
     assert_eq!(bench.route(), None);
-    assert_eq!(bench.tyk.at(URL)[&id("/a")]["info"]["title"], "by hand");
+    assert_eq!(bench.tyk.at(URL)[&id("/a")]["info"]["title"], id("/a"));
 }
 
 async fn what_cannot_be_deleted_is_an_event_and_does_not_touch_status(place: Where) {
@@ -117,10 +123,7 @@ async fn what_cannot_be_deleted_is_an_event_and_does_not_touch_status(place: Whe
 #[tokio::test(start_paused = true)]
 async fn a_fence_is_no_failure_of_the_route() {
     let mut bench = Bench::new().await;
-    bench.tyk.trouble(
-        &id("/a"),
-        Trouble::Failed(TykError::new(TykErrorClass::Fenced, "not the leader")),
-    );
+    bench.tyk.fence(true);
     bench.server.create(route(&["/a"]));
     assert_eq!(
         bench.settle().await,
@@ -128,7 +131,7 @@ async fn a_fence_is_no_failure_of_the_route() {
         "no status is written"
     );
     assert_eq!((bench.accepted().as_str(), bench.events().len()), ("-", 0));
-    bench.tyk.no_trouble();
+    bench.tyk.fence(false);
     bench.restart();
     bench.settle().await;
     assert_eq!(bench.accepted(), "True/Accepted: 1 API");
@@ -138,8 +141,8 @@ async fn a_fence_is_no_failure_of_the_route() {
 async fn what_tyk_lost_and_got_back_is_an_event() {
     let mut bench = Bench::with([route(&["/a"])]).await;
     bench.tyk.lose(URL);
-    // when its actor forgets that it stands, as it does when it finds a difference, and the route changes
-    bench.server.delete("Service", "shop", "web");
+    // when the periodic check has come round
+    tokio::time::sleep(std::time::Duration::from_secs(3_700)).await;
     bench.settle().await;
     let told = bench.event("DriftMended");
     assert_eq!(told.len(), 1, "{:?}", bench.events());
@@ -199,14 +202,14 @@ async fn cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same(plac
 async fn a_listener_does_not_count_a_route_whose_apis_do_not_stand() {
     let mut bench = Bench::with([route(&["/a"]), route_named("s", "b.example.com", &["/"])]).await;
     assert_eq!(bench.attached(), 2);
-    bench.tyk.trouble(&id("/a"), Trouble::NotLoaded);
+    bench.tyk.refuse(URL);
     bench.edit(
         json!({"spec": {"rules": [{"matches": [{"path": {"type": "PathPrefix", "value": "/a"}}],
         "backendRefs": [{"name": "api", "port": 80}]}]}}),
     );
     bench.settle().await;
     assert_eq!(bench.attached(), 1);
-    bench.tyk.no_trouble();
+    bench.tyk.breaks(None);
     bench.retry().await;
     assert_eq!(bench.attached(), 2);
     // and who is gone is not counted

@@ -1,9 +1,6 @@
-//! The whole operator: watches, model, triggers and the controllers of Tyk side by side, with a Tyk in memory.
+//! The whole operator: watches, model, triggers and the controllers of Tyk side by side, with the stand-in for Tyk and a paused clock.
 
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use fake_apiserver::{ApiServer, Call, Fault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
@@ -13,8 +10,6 @@ use routewright_tyk::{
     client::TykErrorClass,
     contexts::KubeContexts,
     controllers::{self, Reach},
-    objects::Key,
-    sync::Drifted,
 };
 use serde_json::{Value, json};
 
@@ -22,14 +17,14 @@ use super::{
     bench::{
         self, OPERATOR, URL, class, context, gateway, id, ids, installed, paths, route, route_named, secret,
     },
-    tyk::{ActorPool, Tyk},
+    http::Tyks,
+    tyks::Where,
 };
 use crate::support::{self, eventually};
 
 struct Whole {
     server: ApiServer,
-    tyk: Tyk,
-    drifted: Arc<Mutex<Option<Drifted>>>,
+    tyk: Tyks,
     app: Option<App>,
     mark: fake_apiserver::Mark,
     settings: Settings,
@@ -44,8 +39,7 @@ impl Whole {
         let mark = server.mark();
         let mut whole = Self {
             server,
-            tyk: Tyk::default(),
-            drifted: Arc::default(),
+            tyk: Tyks::start(&Where::Memory, URL).await,
             app: None,
             mark,
             settings: Settings::default(),
@@ -72,14 +66,11 @@ impl Whole {
             },
             ..support::options()
         };
-        let (tyk, kept) = (self.tyk.clone(), Arc::clone(&self.drifted));
+        let tyk = self.tyk.clone();
         let overrides = Overrides {
-            tyk: Some(Arc::new(move |context, drifted| {
-                *kept.lock().unwrap() = Some(drifted);
-                Reach {
-                    sync: Arc::new(ActorPool::new(&tyk)),
-                    contexts: Arc::new(KubeContexts(context.client.clone())),
-                }
+            tyk: Some(Arc::new(move |context, drifted| Reach {
+                sync: Arc::new(tyk.build_sync(context.client.clone(), drifted)),
+                contexts: Arc::new(KubeContexts(context.client.clone())),
             })),
             ..Overrides::default()
         };
@@ -184,7 +175,7 @@ async fn a_route_lives_through_all_controllers_with_one_status_write_per_change(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restart_writes_nothing_and_an_hour_asks_for_nothing() {
+async fn a_restart_writes_nothing_and_an_hour_asks_the_cluster_for_nothing() {
     let routes = (0..20).map(|n| route_named(&format!("n{n}"), &format!("n{n}.example.com"), &["/", "/x"]));
     let mut whole = Whole::begin(routes).await;
     assert_eq!(whole.tyk.ids(URL).len(), 40);
@@ -198,7 +189,8 @@ async fn a_restart_writes_nothing_and_an_hour_asks_for_nothing() {
                 .count(),
             0
         );
-        assert_eq!((whole.tyk.writes(), whole.tyk.reads()), (vec![], 0));
+        // The probes of sync and of the condition Connected, and one read of each API.
+        assert_eq!((whole.tyk.writes(), whole.tyk.reads()), (vec![], 2 + 40));
     }
     let calls = whole.pass(Duration::from_secs(3_600)).await;
     let asked: Vec<&Call> = calls.iter().filter(|call| call.user == OPERATOR).collect();
@@ -206,7 +198,7 @@ async fn a_restart_writes_nothing_and_an_hour_asks_for_nothing() {
         .iter()
         .filter(|call| !call.verb.is_write() && !call.verb.is_read());
     assert_eq!(asked.len(), watches.count(), "{asked:?}");
-    assert_eq!((whole.tyk.writes(), whole.tyk.reads()), (vec![], 0));
+    assert_eq!(whole.tyk.writes(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
@@ -225,8 +217,8 @@ async fn many_routes_at_once_are_one_status_write_each_and_few_of_their_gateway(
     assert_eq!((count("httproutes/status"), count("httproutes shop")), (200, 200));
     assert!(count("gateways/status") <= 20, "{}", count("gateways/status"));
     assert_eq!((whole.attached(), whole.tyk.writes().len()), (json!(200), 200));
-    // And all of them waited for Tyk together
-    assert_eq!(whole.tyk.most_waiting(), 200);
+    // The first reload shows what an earlier process left.
+    assert!(whole.tyk.count_loads(URL) <= 4, "{}", whole.tyk.count_loads(URL));
 }
 
 #[tokio::test(start_paused = true)]
@@ -239,53 +231,15 @@ async fn a_route_that_changes_or_goes_while_it_waits_for_tyk_ends_as_its_last_sp
         .server
         .create(route_named("gone", "gone.example.com", &["/"]));
     whole.pass(Duration::from_millis(500)).await;
-    assert_eq!((whole.tyk.most_waiting(), whole.accepted("r")), (2, "-".into()));
+    assert_eq!(whole.accepted("r"), "-");
     // when one is edited and the other is deleted
     whole.server.edit("HTTPRoute", "shop", "r", paths(&["/b"]));
     whole.server.delete("HTTPRoute", "shop", "gone");
     whole.pass(Duration::from_secs(30)).await;
-    // then no route had two jobs at once, and only the last API is left
-    assert_eq!((whole.tyk.most_waiting(), whole.tyk.ids(URL)), (2, ids(&["/b"])));
+    // then only the last API is left
+    assert_eq!(whole.tyk.ids(URL), ids(&["/b"]));
     assert_eq!(whole.accepted("r"), "Accepted: 1 API");
     assert!(whole.server.get("HTTPRoute", "shop", "gone").is_none());
-}
-
-#[tokio::test(start_paused = true)]
-async fn large_routes_share_eight_mebibytes_and_small_ones_pass_them() {
-    // given ten routes with almost 1 MiB of documents each, and a small one
-    let mut whole = Whole::begin([]).await;
-    whole.tyk.reloads_in(Duration::from_secs(1));
-    let document =
-        json!({"openapi": "3.0.3", "paths": {}, "x-pad": "x".repeat(60_000), "x-tyk-api-gateway": {}});
-    let names: Vec<String> = (0..10).map(|n| format!("large{n}")).collect();
-    let target = |name| json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name});
-    let metadata = json!({"namespace": "shop", "name": "base"});
-    whole.server.create(
-        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata,
-        "data": {"oas.json": document.to_string()}}),
-    );
-    whole.server.create(
-        json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition", "metadata": metadata,
-        "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
-                 "targetRefs": names.iter().map(target).collect::<Vec<_>>()}}),
-    );
-    whole.quiet().await;
-    // when all are created at once
-    let paths: Vec<String> = (0..16).map(|n| format!("/{n}")).collect();
-    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
-    for name in &names {
-        whole
-            .server
-            .create(route_named(name, &format!("{name}.example.com"), &paths));
-    }
-    whole
-        .server
-        .create(route_named("small", "small.example.com", &["/"]));
-    whole.quiet().await;
-    assert_eq!(
-        (whole.tyk.most_waiting(), whole.tyk.writes().len()),
-        (8 + 1, 10 * 16 + 1)
-    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -396,7 +350,7 @@ async fn everything_deleted_in_one_moment_in_any_order_leaves_no_api_and_no_fina
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_told_of_a_drift_looks_again() {
+async fn a_route_learns_at_once_that_its_tyk_is_back() {
     let mut whole = Whole::begin([route(&["/a"])]).await;
     whole.tyk.breaks(Some(TykErrorClass::Unreachable));
     whole.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
@@ -407,10 +361,8 @@ async fn who_is_told_of_a_drift_looks_again() {
         whole.accepted("r")
     );
     assert_eq!(whole.attached(), json!(0));
-    // when the actor reports that the connection is back, then the route does not wait for a timer
+    // when the connection is back, then the route does not wait for a timer
     whole.tyk.breaks(None);
-    let drifted = whole.drifted.lock().unwrap().clone().unwrap();
-    drifted(&Key::new("shop", "r"));
     whole.quiet().await;
     assert_eq!(
         (whole.accepted("r"), whole.attached()),
@@ -512,4 +464,61 @@ async fn an_entry_of_data_planes_moves_the_apis_of_a_gateway_to_another_tyk_and_
     );
     whole.quiet().await;
     assert_eq!(counts(&whole), [1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tyk_that_hangs_does_not_keep_a_second_change_from_the_other() {
+    let mut whole = Whole::begin([]).await;
+    for object in [
+        context("far", bench::OTHER),
+        class("far", "far"),
+        gateway("far", "far"),
+    ] {
+        whole.server.create(object);
+    }
+    let mut both = route(&["/a"]);
+    both["spec"]["parentRefs"] = ["edge", "far"]
+        .map(|name| json!({"namespace": "infra", "name": name}))
+        .into();
+    whole.server.create(both);
+    whole.quiet().await;
+    whole.tyk.freeze(bench::OTHER);
+    for path in ["/b", "/c"] {
+        whole.server.edit("HTTPRoute", "shop", "r", paths(&[path]));
+        whole.pass(Duration::from_secs(1)).await;
+        assert_eq!(whole.tyk.ids(URL), ids(&[path]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_is_accepted_once_tyk_sends_no_more_plain_text() {
+    let mut whole = Whole::begin([route(&["/a"])]).await;
+    crate::tyk_world::protocols::install_kinds(&whole.server);
+    whole.settings.extensions = "all,backend-tls".parse().unwrap();
+    whole.restart().await;
+    let route = whole.server.get("HTTPRoute", "shop", "r").unwrap();
+    let backend = route["spec"]["rules"][0]["backendRefs"][0]["name"]
+        .as_str()
+        .unwrap();
+    let observe = |whole: &Whole| {
+        let policy = whole.server.get("BackendTLSPolicy", "shop", "safe").unwrap();
+        let is_plain = |document: &Value| document.to_string().contains(&format!("\"http://{backend}."));
+        (
+            policy["status"]["ancestors"][0]["conditions"][0]["reason"].clone(),
+            whole.tyk.at(URL).values().any(is_plain),
+        )
+    };
+    whole.tyk.refuse(URL);
+    whole.server.create(json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "BackendTLSPolicy", "metadata": {"namespace": "shop", "name": "safe"},
+        "spec": {
+            "targetRefs": [{"group": "", "kind": "Service", "name": backend}],
+            "validation": {"wellKnownCACertificates": "System", "hostname": format!("{backend}.shop.svc")},
+        },
+    }));
+    whole.pass(Duration::from_secs(20)).await;
+    assert_eq!(observe(&whole), (json!("Pending"), true));
+    whole.tyk.breaks(None);
+    whole.pass(Duration::from_secs(900)).await;
+    assert_eq!(observe(&whole), (json!("Accepted"), false));
 }

@@ -41,7 +41,7 @@ fn class(done: &Done) -> TykErrorClass {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_document_that_cannot_be_asked_for_breaks_nobody_elses_changes() {
     for mode in BOTH {
         for (what, poison) in poisons(mode) {
@@ -71,7 +71,7 @@ async fn one_document_that_cannot_be_asked_for_breaks_nobody_elses_changes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn some_documents_that_are_answered_503_break_nobody_elses_changes() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -91,7 +91,7 @@ async fn some_documents_that_are_answered_503_break_nobody_elses_changes() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_document_that_fails_again_is_left_alone_for_a_while_but_another_version_is_not() {
     let settings = SyncSettings {
         backoff: (Duration::from_secs(3600), Duration::from_secs(3600)),
@@ -119,7 +119,7 @@ async fn a_document_that_fails_again_is_left_alone_for_a_while_but_another_versi
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_look_at_one_document_that_fails_says_nothing_about_the_connection() {
     for mode in BOTH {
         let watchful = SyncSettings {
@@ -142,7 +142,7 @@ async fn a_look_at_one_document_that_fails_says_nothing_about_the_connection() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_reload_that_is_not_over_in_time_is_given_more_time_the_next_time() {
     // given a gateway whose reload takes longer than an operation may
     let double = Double::gateway()

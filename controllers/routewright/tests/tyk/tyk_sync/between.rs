@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, TykClient, TykError, TykErrorClass},
     objects::Fingerprint,
-    sync::{ActorPool, Connector, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Fleets, SyncSettings, Syncing as _, Trouble},
     translate::stamp,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::stage::{BOTH, Given, Stage, api, id, job, owner, removal, settings, version};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_a_gateway_that_is_starting_does_not_show_yet_is_not_taken_for_gone() {
     // given an API that stands, and a gateway that starts anew: it answers before it has loaded its files
     let stage = Stage::new(Mode::OpenSource).await;
@@ -36,7 +36,7 @@ async fn what_a_gateway_that_is_starting_does_not_show_yet_is_not_taken_for_gone
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_update_does_not_overwrite_what_somebody_else_has_put_there_meanwhile() {
     for mode in BOTH {
         // given an API that stands, and that another cluster's has taken the place of since
@@ -81,7 +81,7 @@ impl Connector for Rotating {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -90,7 +90,7 @@ async fn a_credential_that_was_replaced_is_not_asked_with_for_ever() {
             today: Mutex::new("one".to_owned()),
             asked_with_the_old_one: Mutex::new(Instant::now()),
         });
-        let actors = ActorPool::new(
+        let actors = Fleets::new(
             Arc::<Rotating>::clone(&connector),
             Arc::new(|_| {}),
             Arc::new(|| true),

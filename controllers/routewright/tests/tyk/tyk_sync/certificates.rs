@@ -40,7 +40,11 @@ fn secured(stage: &Stage, pair: &Pair) -> Job {
     let mut bundles = stage.given.bundles.lock().unwrap();
     bundles.insert(pair.used.secret.clone(), pair.bundle.clone());
     Job {
-        certificates: vec![pair.used.clone()],
+        certificates: [(
+            routewright_tyk::translate::certificate_id(&stage.connection.org, &pair.used.certificate),
+            pair.used.clone(),
+        )]
+        .into(),
         ..job("a", vec![api(1, "/a")])
     }
 }
@@ -56,7 +60,7 @@ fn certificates(mode: Mode) -> &'static str {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn it_is_uploaded_once_and_before_the_api() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -87,7 +91,7 @@ async fn it_is_uploaded_once_and_before_the_api() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_without_its_key_is_replaced() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -108,7 +112,7 @@ async fn one_without_its_key_is_replaced() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_duplicate_whose_answer_was_lost_is_success() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -121,7 +125,7 @@ async fn a_duplicate_whose_answer_was_lost_is_success() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_wrong_with_it_is_told_and_the_api_is_written_all_the_same() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -158,7 +162,7 @@ fn again(stage: &Stage, pair: &Pair) -> Job {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_that_is_lost_is_noticed_and_uploaded_though_the_route_trusts_it() {
     let settings = routewright_tyk::sync::SyncSettings {
         check_every: std::time::Duration::from_millis(100),
@@ -169,23 +173,18 @@ async fn one_that_is_lost_is_noticed_and_uploaded_though_the_route_trusts_it() {
         let pair = pair("one");
         stage.clean(secured(&stage, &pair)).await;
         stage.tyk().lose_certificates();
-        stage
-            .eventually("told", || stage.told().contains(&Key::new("shop", "a")))
-            .await;
-        stage.clean(again(&stage, &pair)).await;
-        assert!(stage.tyk().certificates().contains_key(&stored(&pair)));
+        let is_stored = || stage.tyk().certificates().contains_key(&stored(&pair));
+        stage.eventually("uploaded", is_stored).await;
+        stage.leads.store(false, std::sync::atomic::Ordering::SeqCst);
         // and the same for a process that has not seen it stand
         stage.tyk().lose_certificates();
         let next = stage.again();
         next.clean(again(&next, &pair)).await;
-        next.eventually("told", || next.told().contains(&Key::new("shop", "a")))
-            .await;
-        next.clean(again(&next, &pair)).await;
-        assert!(stage.tyk().certificates().contains_key(&stored(&pair)));
+        next.eventually("uploaded again", is_stored).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_that_is_not_taken_fails_each_time_it_is_asked_for_and_nobody_is_told_in_a_loop() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -254,7 +253,7 @@ fn rechained(pair: &Pair, secret: &str) -> Pair {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_chain_behind_the_same_leaf_takes_the_first_ones_place() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -298,7 +297,7 @@ async fn another_chain_behind_the_same_leaf_takes_the_first_ones_place() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_chain_that_cannot_be_replaced_is_told_and_tried_again() {
     for mode in BOTH {
         for method in ["DELETE", "POST"] {
@@ -321,7 +320,7 @@ async fn a_chain_that_cannot_be_replaced_is_told_and_tried_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_404_for_a_failed_deletion_does_not_count_as_a_new_chain() {
     let stage = Stage::new(Mode::Dashboard).await;
     let pair = pair("one");
@@ -343,7 +342,7 @@ async fn a_404_for_a_failed_deletion_does_not_count_as_a_new_chain() {
     assert_eq!(stage.tyk().counts().uploads, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dashboard_context_without_org_serves_apis_and_its_certificates_name_org() {
     let mut stage = Stage::new(Mode::Dashboard).await;
     std::sync::Arc::make_mut(&mut stage.connection).org.clear();
@@ -354,7 +353,7 @@ async fn a_dashboard_context_without_org_serves_apis_and_its_certificates_name_o
     assert_eq!((done.troubled.len(), stage.tyk().loaded().len()), (0, 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_404_for_a_refused_certificate_is_not_blamed_on_the_url() {
     let stage = Stage::new(Mode::Dashboard).await;
     let pair = pair("one");

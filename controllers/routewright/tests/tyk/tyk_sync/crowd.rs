@@ -15,7 +15,7 @@ use futures::future::join_all;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, SyncSettings, Syncing as _},
+    sync::{Connector, Fleets, SyncSettings, Syncing as _},
     translate::OasApi,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -31,6 +31,8 @@ struct Ticking {
     files: Mutex<HashMap<String, Value>>,
     loaded: Mutex<HashMap<String, Value>>,
     reloads: AtomicUsize,
+    /// The time that a reload takes for each file, after its tick.
+    load_time: Mutex<Duration>,
     /// The time of each write.
     write_time: Duration,
     /// If set: a call for a reload is cut off after 30 s, and the files are loaded at this time.
@@ -101,6 +103,9 @@ impl TykClient for Ticking {
         }
         let began = self.began.unwrap();
         sleep_until(began + Duration::from_secs(began.elapsed().as_secs() + 1)).await;
+        let load_time =
+            *self.load_time.lock().unwrap() * u32::try_from(self.files.lock().unwrap().len()).unwrap();
+        sleep(load_time).await;
         *self.loaded.lock().unwrap() = self.files.lock().unwrap().clone();
         Ok(())
     }
@@ -155,14 +160,14 @@ async fn crowd(routes: u32, apart: Duration) -> (Vec<Answered>, usize) {
         began: Some(Instant::now()),
         ..Ticking::default()
     });
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         Arc::new(Reached(Arc::clone(&tyk))),
         Arc::new(|_| ()),
         Arc::new(|| true),
         SyncSettings::default(),
     );
     let connection = connection();
-    // given an actor that has been at work before: the first batch of a process reloads once more
+    // given a member that has been at work before: the first batch of a process reloads once more
     let done = actors
         .submit(&connection, job("first", vec![api(0, "/first")]))
         .await;
@@ -170,7 +175,7 @@ async fn crowd(routes: u32, apart: Duration) -> (Vec<Answered>, usize) {
     let (before, began) = (tyk.reloads.load(Ordering::SeqCst), Instant::now());
     // when they come
     let waits = (1..=routes).map(|n| {
-        let (actors, connection) = (actors.clone(), Arc::clone(&connection));
+        let (actors, connection) = (&actors, Arc::clone(&connection));
         async move {
             sleep(apart * n).await;
             let handed_in = began.elapsed();
@@ -205,7 +210,7 @@ async fn a_crowd_that_trickles_in_shares_one_reload() {
 
 #[tokio::test(start_paused = true)]
 async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
-    // given routes that come for four seconds, a little too slowly to keep a batch open
+    // given routes that come for four seconds, without a pause
     let (answered, reloads) = crowd(235, Duration::from_millis(17)).await;
     // then each tick serves some jobs, and no job waits longer than the rest of a tick, the gathering and another tick
     assert!((4..=6).contains(&reloads), "{reloads} reloads");
@@ -215,28 +220,15 @@ async fn a_crowd_without_end_does_not_hold_up_who_came_first() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_thousand_routes_from_a_slow_api_server_take_two_reloads() {
-    let (_, reloads) = crowd(1_000, Duration::from_millis(12)).await;
-    assert!(reloads <= 2, "{reloads} reloads");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_fast_crowd_without_end_keeps_a_batch_open_for_fifteen_seconds_at_most() {
-    let (answered, _) = crowd(3_400, Duration::from_millis(12)).await;
-    let longest = answered.iter().map(|one| one.answered - one.handed_in).max();
-    assert!(longest < Some(Duration::from_millis(16_350)), "{longest:?}");
-}
-
 /// Returns a gateway that serves API 0 of route `first`, and its actors.
-async fn start_serving(write_time: Duration) -> (Arc<Ticking>, ActorPool) {
+async fn start_serving(write_time: Duration) -> (Arc<Ticking>, Fleets) {
     let tyk = Arc::new(Ticking {
         began: Some(Instant::now()),
         write_time,
         ..Ticking::default()
     });
     let connector = Arc::new(Reached(Arc::clone(&tyk)));
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         connector,
         Arc::new(|_| ()),
         Arc::new(|| true),
@@ -251,7 +243,7 @@ async fn start_serving(write_time: Duration) -> (Arc<Ticking>, ActorPool) {
 }
 
 /// Submits 1 000 routes within two seconds, and waits until Tyk serves them.
-async fn submit_burst(actors: &ActorPool) {
+async fn submit_burst(actors: &Fleets) {
     let waits = (1..=1_000).map(async |n| {
         sleep(Duration::from_millis(2) * n).await;
         let job = job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]);
@@ -262,11 +254,52 @@ async fn submit_burst(actors: &ActorPool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn jobs_that_arrive_during_the_writes_of_a_large_batch_share_its_reload() {
+async fn the_first_route_of_a_burst_waits_for_one_reload_and_slow_reloads_make_the_batches_grow() {
     let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
+    *tyk.load_time.lock().unwrap() = Duration::from_millis(4);
+    let first = async {
+        assert!(
+            actors
+                .submit(&connection(), job("early", vec![api(5_000, "/early")]))
+                .await
+                .is_clean()
+        );
+        tyk.reloads.load(Ordering::SeqCst)
+    };
+    let (reloads, ()) = tokio::join!(first, submit_burst(&actors));
+    assert!(reloads <= 2, "{reloads}");
+    assert_eq!(
+        (
+            tyk.loaded.lock().unwrap().len(),
+            tyk.reloads.load(Ordering::SeqCst)
+        ),
+        (1_002, 3)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_among_many_waits_for_its_own_reload_only() {
+    let (tyk, actors) = start_serving(Duration::ZERO).await;
+    *tyk.load_time.lock().unwrap() = Duration::from_millis(4);
     submit_burst(&actors).await;
-    assert_eq!(tyk.loaded.lock().unwrap().len(), 1_001);
-    assert_eq!(tyk.reloads.load(Ordering::SeqCst), 1);
+    for n in 2_000..2_003 {
+        let began = Instant::now();
+        assert!(
+            actors
+                .submit(
+                    &connection(),
+                    job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])
+                )
+                .await
+                .is_clean()
+        );
+        // A tick, and four seconds for the files.
+        assert!(
+            began.elapsed() < Duration::from_millis(5_100),
+            "{:?}",
+            began.elapsed()
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -274,7 +307,7 @@ async fn a_burst_of_new_routes_does_not_keep_a_deleted_or_changed_api_served() {
     for change in ["removal", "orphan", "update", "second job"] {
         let (tyk, actors) = start_serving(Duration::ZERO).await;
         let submit = async |job| assert!(actors.submit(&connection(), job).await.is_clean());
-        // given a batch that new routes keep open for ten seconds
+        // given new routes that come for ten seconds
         let burst = join_all((1..=1_000).map(async |n| {
             sleep(Duration::from_millis(10) * n).await;
             submit(job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])).await;
@@ -289,34 +322,20 @@ async fn a_burst_of_new_routes_does_not_keep_a_deleted_or_changed_api_served() {
                 _ => submit(removal("r200", &[200])).await,
             }
         };
-        // then Tyk stops serving it after one second of joining and a tick; an orphan and a second job need the next batch
+        // then Tyk stops serving it with the next batch
         let checking = async {
-            let (seconds, n, path) = match change {
-                "second job" => (7, 200, "/p200"),
-                "orphan" => (7, 0, "/first"),
-                _ => (6, 0, "/first"),
+            let (n, path) = if change == "second job" {
+                (200, "/p200")
+            } else {
+                (0, "/first")
             };
-            sleep(Duration::from_secs(seconds)).await;
+            sleep(Duration::from_millis(5_100)).await;
             let served = tyk.loaded.lock().unwrap().get(&id(n)).map(Value::to_string);
             assert!(served.is_none_or(|text| !text.contains(path)), "{change}");
             assert!(tyk.loaded.lock().unwrap().contains_key(&id(250)), "{change}");
         };
         tokio::join!(burst, changing, checking);
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_removal_that_arrives_during_long_writes_shares_their_reload() {
-    let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
-    let removing = async {
-        sleep(Duration::from_millis(2_500)).await;
-        let done = actors.submit(&connection(), removal("first", &[0])).await;
-        assert!(done.is_clean(), "{done:?}");
-        assert!(!tyk.loaded.lock().unwrap().contains_key(&id(0)));
-        tyk.reloads.load(Ordering::SeqCst)
-    };
-    let ((), reloads) = tokio::join!(submit_burst(&actors), removing);
-    assert_eq!(reloads, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -430,7 +449,7 @@ async fn a_dropped_field_is_written_again_after_ten_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_route_that_returns_while_an_open_batch_deletes_its_api_waits_for_the_reload() {
+async fn a_route_that_returns_while_a_large_batch_deletes_its_api_waits_for_the_reload() {
     for is_orphan in [false, true] {
         let (tyk, actors) = start_serving(Duration::from_millis(32)).await;
         let connection = connection();
@@ -509,7 +528,7 @@ impl Connector for FailingConnector {
 async fn a_tyk_that_nobody_wants_any_more_is_not_asked_for_ever() {
     let failing = Arc::new(FailingConnector(AtomicUsize::new(0)));
     let connector: Arc<dyn Connector> = failing.clone();
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         connector,
         Arc::new(|_| ()),
         Arc::new(|| true),

@@ -30,7 +30,7 @@ fn set_owner(stage: &Stage, user: &str) {
     stage.given.owners.lock().unwrap().0 = vec![user.to_owned()];
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_route_lives_in_a_dashboard_that_answers_401_for_unknown_ids() {
     let stage = Stage::of(Double::dashboard().user("me").denies_unknown_ids(true)).await;
     set_owner(&stage, "me");
@@ -54,7 +54,7 @@ async fn a_route_lives_in_a_dashboard_that_answers_401_for_unknown_ids() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_api_of_other_users_is_not_blamed_on_the_credential() {
     const WORDS: &str = "owned by other Dashboard users";
     for is_old in [false, true] {
@@ -72,7 +72,7 @@ async fn an_api_of_other_users_is_not_blamed_on_the_credential() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn owners_go_with_those_of_the_context_and_owners_set_by_hand_stay() {
     let stage = Stage::new(Mode::Dashboard).await;
     set_owner(&stage, "u1");
@@ -92,7 +92,7 @@ async fn owners_go_with_those_of_the_context_and_owners_set_by_hand_stay() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failure_in_the_words_for_an_unknown_id_is_no_deletion() {
     for (method, status) in [("GET", 400), ("DELETE", 404)] {
         let stage = Stage::new(Mode::Dashboard).await;
@@ -120,7 +120,7 @@ async fn a_failure_in_the_words_for_an_unknown_id_is_no_deletion() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_deletion_and_an_update_of_a_deleted_api_may_pass() {
     let access = format!("/api/apis/{}/access", id(1));
     for (method, path, status, answer, words) in [
@@ -155,7 +155,7 @@ async fn a_failed_deletion_and_an_update_of_a_deleted_api_may_pass() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refusal_of_version_ids_names_the_extensions() {
     let unknown = format!("no API {}", id(2).to_uppercase());
     for (status, answer, is_about_versions) in [

@@ -16,8 +16,7 @@ use routewright_tyk::{
     metrics::TykMeter,
     objects::{Fingerprint, Key},
     sync::{
-        ActorPool, Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings,
-        Syncing as _,
+        Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings, Syncing as _,
     },
     verdict::{CertificateUse, Connection, FleetSettings, Mode},
 };
@@ -117,8 +116,8 @@ async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static st
         idle: Duration::from_secs(3600),
         ..SyncSettings::default()
     };
-    let pool = ActorPool::new(pods.clone(), Arc::new(|_: &Key| ()), Arc::new(|| true), settings);
-    let fleets = Fleets::new(pool, pods);
+    let fleets =
+        Fleets::new(pods.clone(), Arc::new(|_: &Key| ()), Arc::new(|| true), settings).with_discovery(pods);
     let connection = connection(has_marker);
     fleets.sweep(&connection);
     let mut ways = Vec::new();
@@ -126,7 +125,7 @@ async fn list_ways(delay: u64, outage: u64, has_marker: bool) -> Vec<&'static st
         sleep(Duration::from_millis(500)).await;
         match fleets.report(&connection) {
             FleetReport::NotAddressable(_) => ways.push("url"),
-            FleetReport::Replicas(..) => ways.push("addresses"),
+            FleetReport::Replicas { .. } => ways.push("addresses"),
             _ => {}
         }
     }

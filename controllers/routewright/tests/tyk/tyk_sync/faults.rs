@@ -11,7 +11,7 @@ use std::{
 use routewright_tyk::{
     client::TykErrorClass,
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Syncing as _, Trouble},
+    sync::{Fleets, Syncing as _, Trouble},
     verdict::{Connection, Mode},
 };
 use routewright_tyk_double::{Fault, Side};
@@ -33,7 +33,7 @@ fn failure(done: &routewright_tyk::sync::Done, n: u32) -> &routewright_tyk::clie
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_passes_is_repeated_and_nobody_hears_of_it() {
     for mode in BOTH {
         let faults: [fn(Fault) -> Fault; 6] = [
@@ -63,7 +63,7 @@ async fn what_passes_is_repeated_and_nobody_hears_of_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_creation_whose_answer_is_lost_is_not_repeated_on_the_dashboard() {
     let stage = Stage::new(Mode::Dashboard).await;
     stage
@@ -74,7 +74,7 @@ async fn a_creation_whose_answer_is_lost_is_not_repeated_on_the_dashboard() {
     assert_eq!(posts, 1, "{:#?}", stage.log());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_tyk_refuses_is_not_repeated_and_is_told_without_the_credential() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -91,7 +91,7 @@ async fn what_tyk_refuses_is_not_repeated_and_is_told_without_the_credential() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_page_that_is_not_tyks_is_told() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -105,7 +105,7 @@ async fn a_page_that_is_not_tyks_is_told() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn while_tyk_is_away_requests_are_few_and_when_it_is_back_routes_are_told() {
     for mode in BOTH {
         let stage = Stage::impatient(mode).await;
@@ -132,7 +132,7 @@ async fn while_tyk_is_away_requests_are_few_and_when_it_is_back_routes_are_told(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn whether_anybody_answers_is_asked_once_and_told_when_it_changes() {
     for mode in BOTH {
         let stage = Stage::impatient(mode).await;
@@ -175,9 +175,9 @@ async fn what_is_no_tyk_is_not_reached() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = tokio::spawn(async move { axum::serve(listener, app).await });
     for mode in BOTH {
-        let stage = Stage::new(mode).await;
+        let stage = Stage::before(&url, "secret", settings()).await;
         let connection = std::sync::Arc::new(Connection {
-            url: url.clone(),
+            mode,
             ..(*stage.connection).clone()
         });
         let error = stage.actors.reach(&connection, &Key::new("shop", "r")).await;
@@ -187,7 +187,7 @@ async fn what_is_no_tyk_is_not_reached() {
     server.abort();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_credential_that_was_rotated_is_read_again() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -236,7 +236,7 @@ async fn a_credential_that_was_rotated_is_read_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn accepted_and_not_loaded_is_told_and_can_be_removed() {
     let stage = Stage::new(Mode::OpenSource).await;
     stage.clean(job("other", vec![api(2, "/b")])).await;
@@ -248,7 +248,7 @@ async fn accepted_and_not_loaded_is_told_and_can_be_removed() {
     assert_eq!(stage.tyk().files().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_an_earlier_process_deleted_and_did_not_reload_is_not_taken_to_stand() {
     // given a file that is gone while its API is still loaded
     let stage = Stage::new(Mode::OpenSource).await;
@@ -265,7 +265,7 @@ async fn what_an_earlier_process_deleted_and_did_not_reload_is_not_taken_to_stan
     assert_eq!(stage.tyk().loaded().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dashboard_that_wants_unique_paths_says_what_to_set() {
     let tyk = routewright_tyk_double::Double::dashboard()
         .secret(SECRET)
@@ -287,7 +287,7 @@ async fn a_dashboard_that_wants_unique_paths_says_what_to_set() {
     assert!(error.message.contains("enable_duplicate_slugs"), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiter_that_goes_away_cancels_nothing_that_was_sent() {
     let stage = Stage::new(Mode::OpenSource).await;
     stage
@@ -306,8 +306,8 @@ async fn a_waiter_that_goes_away_cancels_nothing_that_was_sent() {
     assert!(!stage.told().contains(&Key::new("shop", "a")));
 }
 
-#[tokio::test]
-async fn a_route_whose_result_cannot_be_delivered_is_notified() {
+#[tokio::test(start_paused = true)]
+async fn a_job_is_done_although_its_reconcile_has_stopped_waiting() {
     let stage = Stage::new(Mode::Dashboard).await;
     let mut pause = stage.tyk().pause_at(1, Side::Before);
     tokio::select! {
@@ -316,12 +316,11 @@ async fn a_route_whose_result_cannot_be_delivered_is_notified() {
     }
     pause.release();
     stage
-        .eventually("told", || stage.told() == [owner("a").route])
+        .eventually("served", || stage.tyk().loaded().len() == 1)
         .await;
-    assert_eq!(stage.tyk().loaded().len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_a_gateway_that_is_loading_is_not_ready() {
     let stage = Stage::new(Mode::OpenSource).await;
     let client = routewright_tyk::sync::Connector::connect(&*stage.given, &stage.connection)
@@ -338,7 +337,7 @@ async fn only_a_gateway_that_is_loading_is_not_ready() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_context_that_cannot_be_read_for_a_moment_is_read_again() {
     for mode in BOTH {
         // Given an API server that does not answer when the first job needs the credential
@@ -363,20 +362,23 @@ async fn a_context_that_cannot_be_read_for_a_moment_is_read_again() {
     }
 }
 
-#[tokio::test]
-async fn a_follower_does_not_wake_for_the_probe_of_a_failed_link() {
+#[tokio::test(start_paused = true)]
+async fn a_process_that_has_lost_its_lease_asks_and_wakes_no_more() {
     // given a process that loses its lease as it takes a job, and whose link then fails
     let (stage, looks) = (Stage::new(Mode::OpenSource).await, Arc::new(AtomicUsize::new(0)));
     stage.given.unanswered.store(usize::MAX, Ordering::SeqCst);
     let counted = Arc::clone(&looks);
     let may_write = Arc::new(move || counted.fetch_add(1, Ordering::SeqCst) == 0);
-    let actors = ActorPool::new(stage.given.clone(), Arc::new(|_: &Key| ()), may_write, settings());
-    tokio::time::pause();
+    let actors = Fleets::new(stage.given.clone(), Arc::new(|_: &Key| ()), may_write, settings());
     actors
         .submit(&stage.connection, job("r", vec![api(1, "/a")]))
         .await;
-    assert_eq!(stage.given.connects.load(Ordering::SeqCst), 1);
-    // then it looks at its lease about once a second
     tokio::time::sleep(Duration::from_secs(30)).await;
-    assert!(looks.load(Ordering::SeqCst) < 60, "{looks:?}");
+    assert_eq!(
+        (
+            stage.given.connects.load(Ordering::SeqCst),
+            looks.load(Ordering::SeqCst)
+        ),
+        (0, 2)
+    );
 }

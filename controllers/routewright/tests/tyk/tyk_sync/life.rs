@@ -14,7 +14,7 @@ use super::stage::{
     BOTH, Stage, api, document, id, job, owner, patient, removal, settings, trusted, version,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_api_is_created_updated_and_removed_and_costs_nothing_in_between() {
     for mode in BOTH {
         // given nothing in Tyk
@@ -42,7 +42,7 @@ async fn an_api_is_created_updated_and_removed_and_costs_nothing_in_between() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn many_jobs_make_one_batch_and_one_reload() {
     let stage = Stage::new(BOTH[0]).await;
     stage.clean(job("first", vec![api(999, "/first")])).await;
@@ -61,7 +61,7 @@ async fn many_jobs_make_one_batch_and_one_reload() {
     assert!(reloads <= 4, "{reloads} reloads");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_burst_goes_through_a_few_connections_that_are_kept() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -75,7 +75,7 @@ async fn a_burst_goes_through_a_few_connections_that_are_kept() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_owners_document_is_neither_overwritten_nor_deleted() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -107,7 +107,7 @@ async fn another_owners_document_is_neither_overwritten_nor_deleted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_path_moves_from_one_route_to_another_in_one_batch_whoever_comes_first() {
     for mode in BOTH {
         for new_one_first in [true, false] {
@@ -135,7 +135,7 @@ async fn a_path_moves_from_one_route_to_another_in_one_batch_whoever_comes_first
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_path_whose_holder_stays_is_not_taken_and_its_release_is_told() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -157,7 +157,7 @@ async fn a_path_whose_holder_stays_is_not_taken_and_its_release_is_told() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_routes_swap_their_paths() {
     for mode in BOTH {
         let stage = Stage::with(mode, patient()).await;
@@ -176,7 +176,7 @@ async fn two_routes_swap_their_paths() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renamed_api_is_told_and_gets_its_path_back_when_the_other_one_goes() {
     let stage = Stage::new(BOTH[0]).await;
     let tyk = stage.tyk();
@@ -203,7 +203,7 @@ async fn a_renamed_api_is_told_and_gets_its_path_back_when_the_other_one_goes() 
     assert_eq!(tyk.counts().writes, writes);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restart_of_the_operator_writes_nothing_and_looks_later() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -227,7 +227,7 @@ async fn a_restart_of_the_operator_writes_nothing_and_looks_later() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_edited_while_nobody_looked_is_found_and_mended() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -238,12 +238,15 @@ async fn what_was_edited_while_nobody_looked_is_found_and_mended() {
         }));
         // when a new process trusts it
         let next = stage.again();
-        next.clean(trusted("a", vec![api(1, "/a")])).await;
+        let first = next.clean(trusted("a", vec![api(1, "/a")])).await;
         next.eventually("told", || next.told() == [Key::new("shop", "a")])
             .await;
-        // then the job that follows mends it, trusted or not
+        // then it is mended, and one answer says so
         let done = next.clean(trusted("a", vec![api(1, "/a")])).await;
-        assert!(done.repaired.contains(&id(1)));
+        assert_eq!(
+            Vec::from_iter(first.repaired.into_iter().chain(done.repaired)),
+            [id(1)]
+        );
         let found: Option<Value> = stage.tyk().loaded()[&id(1)].pointer(url).cloned();
         assert_eq!(found, Some(json!("http://backend-1.shop.svc.cluster.local:80/a")));
         assert!(
@@ -263,7 +266,7 @@ fn watchful() -> SyncSettings {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn drift_is_told_once_and_mended() {
     for mode in BOTH {
         let stage = Stage::with(mode, watchful()).await;
@@ -295,7 +298,7 @@ async fn drift_is_told_once_and_mended() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_that_lost_its_files_gets_all_of_them_again() {
     let stage = Stage::with(BOTH[0], watchful()).await;
     let jobs = || (1..=40).map(|n| job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]));
@@ -308,7 +311,7 @@ async fn a_gateway_that_lost_its_files_gets_all_of_them_again() {
     assert_eq!(stage.tyk().loaded().len(), 40);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_gateway_that_restarts_with_its_files_is_left_alone() {
     let stage = Stage::with(BOTH[0], watchful()).await;
     stage.clean(job("a", vec![api(1, "/a")])).await;
@@ -322,7 +325,7 @@ async fn a_gateway_that_restarts_with_its_files_is_left_alone() {
     assert!(stage.told().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_the_lease_nothing_is_written() {
     let stage = Stage::new(BOTH[0]).await;
     stage.leads.store(false, std::sync::atomic::Ordering::SeqCst);
@@ -334,7 +337,7 @@ async fn without_the_lease_nothing_is_written() {
     assert_eq!(stage.tyk().counts().requests, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_forgotten_route_is_not_looked_at() {
     use routewright_tyk::sync::Syncing as _;
     let stage = Stage::with(BOTH[0], watchful()).await;
@@ -354,7 +357,7 @@ async fn a_forgotten_route_is_not_looked_at() {
     assert!(stage.told().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn behind_a_dashboard_gateways_of_other_tags_have_places_of_their_own() {
     let tagged = |n: u32, tags: Value| {
         let mut api = api(n, "/p");
@@ -377,7 +380,7 @@ async fn behind_a_dashboard_gateways_of_other_tags_have_places_of_their_own() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wanted() {
     for wanted in [1, 2] {
         // given a document that a process had to write twice, because its path was taken
@@ -393,10 +396,10 @@ async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wan
         // when a further process takes for written what is wanted now
         let last = stage.again();
         last.clean(trusted("a", vec![version(1, "/p", wanted)])).await;
-        last.eventually("told", || last.told() == [Key::new("shop", "a")])
-            .await;
-        // then the job that follows finds out whether it is, and writes if it is not
+        // then its check finds out whether it is, and it is written if it is not
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         let done = last.clean(trusted("a", vec![version(1, "/p", wanted)])).await;
+        assert_eq!(last.told(), []);
         assert!(done.repaired.is_empty(), "the document did not drift");
         assert_eq!(tyk.counts().writes - writes, u64::from(wanted - 1));
         let url = tyk.loaded()[&id(1)]
@@ -412,7 +415,7 @@ async fn a_document_that_was_renamed_once_is_trusted_as_far_as_it_is_what_is_wan
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_the_dashboard_holds_belongs_to_the_owners_of_the_context() {
     use routewright_tyk_double::Fault;
     let stage = Stage::new(BOTH[1]).await;

@@ -1,4 +1,4 @@
-//! ActorPool and clients against the stand-in for Tyk, both APIs: what is written, what is asked, what comes of it, and what
+//! Sync and its clients against the stand-in for Tyk, both APIs: what is written, what is asked, what comes of it, and what
 //! happens when anything of it goes wrong.
 
 mod alone;
@@ -10,6 +10,7 @@ mod dashboard;
 mod dropped;
 mod fallback;
 mod faults;
+mod late_requests;
 mod life;
 mod order;
 mod orphans;
@@ -17,5 +18,5 @@ mod panics;
 mod patience;
 mod real;
 mod replicas;
-mod stage;
+pub(crate) mod stage;
 mod takeover;

@@ -47,7 +47,7 @@ fn replacing(n: u32, job: Job) -> Job {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_public_api_stays_public_until_its_successor_is_written() {
     let stage = Stage::new(BOTH[0]).await;
     stage.clean(job("a", vec![api(3, "/a")])).await;
@@ -64,7 +64,7 @@ async fn a_public_api_stays_public_until_its_successor_is_written() {
     assert_eq!(take_changes(&stage), ["write 2", "write 1", "write 3"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_internal_api_keeps_its_entrance_until_it_is_public() {
     let stage = Stage::new(BOTH[0]).await;
     stage.clean(job("a", chain(3))).await;
@@ -82,7 +82,7 @@ async fn an_internal_api_keeps_its_entrance_until_it_is_public() {
     assert_eq!(Vec::from_iter(stage.tyk().files().into_keys()), [id(3)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_document_is_there_for_as_long_as_another_names_it() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -108,7 +108,7 @@ async fn a_document_is_there_for_as_long_as_another_names_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deletion_comes_first_only_if_a_write_needs_its_place_or_cannot_replace_it() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -127,7 +127,7 @@ async fn a_deletion_comes_first_only_if_a_write_needs_its_place_or_cannot_replac
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_path_moves_to_another_host_in_a_dashboard_that_wants_unique_paths() {
     let stage = Stage::of(Double::dashboard().duplicate_slugs(false)).await;
     stage.clean(job("a", vec![api(1, "/a")])).await;

@@ -88,7 +88,7 @@ async fn calm(stage: &Stage) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_route_that_comes_back_at_once_keeps_what_it_wants() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -106,7 +106,7 @@ async fn a_route_that_comes_back_at_once_keeps_what_it_wants() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_is_deleted_after_it_was_written_whenever_the_route_comes_back() {
     for mode in BOTH {
         for side in [Side::Before, Side::After] {
@@ -130,7 +130,7 @@ async fn nothing_is_deleted_after_it_was_written_whenever_the_route_comes_back()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coming_and_going_ends_as_the_last_word_says() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -170,7 +170,7 @@ async fn coming_and_going_ends_as_the_last_word_says() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_document_that_is_somebody_elses_by_now_stays() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -190,7 +190,7 @@ async fn a_document_that_is_somebody_elses_by_now_stays() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn who_names_what_another_route_has_does_not_get_it() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -223,7 +223,7 @@ async fn who_names_what_another_route_has_does_not_get_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_tyk_that_is_away_is_asked_again_until_they_are_gone() {
     for mode in BOTH {
         for fault in [
@@ -243,7 +243,7 @@ async fn a_tyk_that_is_away_is_asked_again_until_they_are_gone() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_place_that_a_gone_route_held_is_free_for_another() {
     let stage = Stage::new(Mode::OpenSource).await;
     stage.clean(job("old", vec![api(1, "/p")])).await;
@@ -253,7 +253,7 @@ async fn a_place_that_a_gone_route_held_is_free_for_another() {
     assert_eq!(stage.tyk().listen_path(&id(1)), None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_restart_one_list_finds_what_has_no_route() {
     for mode in BOTH {
         // given two of our routes, one of another cluster, one of another installation, and what other clients wrote
@@ -301,7 +301,7 @@ async fn after_a_restart_one_list_finds_what_has_no_route() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_tyk_that_no_route_leads_to_is_swept_too_and_left_alone_then() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -319,7 +319,7 @@ async fn a_tyk_that_no_route_leads_to_is_swept_too_and_left_alone_then() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn while_not_all_routes_are_known_nothing_is_removed() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -337,7 +337,7 @@ async fn while_not_all_routes_are_known_nothing_is_removed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_the_lease_nobody_is_asked_and_who_leads_next_looks() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -357,7 +357,7 @@ async fn without_the_lease_nobody_is_asked_and_who_leads_next_looks() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sweep_that_fails_is_made_again() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -377,7 +377,7 @@ async fn a_sweep_that_fails_is_made_again() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_one_is_counted_and_logged_once() {
     use reconcile_kit::metrics::Metrics;
     let metrics = Metrics::new("op");
@@ -418,7 +418,7 @@ async fn copied_annotation(mode: Mode) -> Stage {
     next
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_id_of_another_route_is_not_known_as_ones_own() {
     for mode in BOTH {
         let next = copied_annotation(mode).await;
@@ -431,7 +431,7 @@ async fn an_id_of_another_route_is_not_known_as_ones_own() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_route_that_goes_leaves_another_route_its_apis_whatever_it_named() {
     for mode in BOTH {
         let next = copied_annotation(mode).await;
@@ -449,7 +449,7 @@ async fn a_route_that_goes_leaves_another_route_its_apis_whatever_it_named() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removal_that_is_answered_late_does_not_forget_what_another_route_has_by_then() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -473,7 +473,7 @@ async fn a_removal_that_is_answered_late_does_not_forget_what_another_route_has_
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removal_that_fails_after_its_owner_was_seen_is_remembered_as_the_routes_own() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -509,7 +509,7 @@ impl Routes for Astray {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_tyk_that_only_an_annotation_leads_to_is_not_swept() {
     for mode in BOTH {
         // given a "Tyk" of a tenant, with documents in the name of routes that exist and that do not
@@ -535,7 +535,7 @@ async fn a_tyk_that_only_an_annotation_leads_to_is_not_swept() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_sweep_finds_files_that_the_gateway_has_not_loaded() {
     let stage = Stage::new(Mode::OpenSource).await;
     stage.tyk().create(signed(1, "/a", &owner("gone")));

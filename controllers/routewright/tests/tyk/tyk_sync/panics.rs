@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, Done, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Done, Fleets, SyncSettings, Syncing as _, Trouble},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;
@@ -27,6 +27,8 @@ enum Where {
 /// The way of a stage, which breaks to the context `frail`.
 struct Frail {
     given: Arc<Given>,
+    /// The way of every other context.
+    sound: Option<Arc<Given>>,
     at: Where,
     breaks: Arc<AtomicBool>,
     /// How often it broke.
@@ -87,10 +89,10 @@ impl TykClient for Breaking {
 #[async_trait]
 impl Connector for Frail {
     async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
-        let api = self.given.connect(connection).await?;
-        if connection.context.name != "frail" {
-            return Ok(api);
+        if let Some(sound) = self.sound.as_ref().filter(|_| connection.context.name != "frail") {
+            return sound.connect(connection).await;
         }
+        let api = self.given.connect(connection).await?;
         let breaking = Breaking {
             api,
             at: self.at,
@@ -115,13 +117,14 @@ fn internal(done: &Done) -> bool {
 
 fn way(stage: &Stage, name: &str) -> Arc<Connection> {
     Arc::new(Connection {
+        url: format!("http://{name}"),
         context: Key::new("tyk", name),
         fingerprint: Fingerprint(name.to_owned()),
         ..(*stage.connection).clone()
     })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_of_the_question_whether_tyk_is_back_does_not_leave_it_away_for_ever() {
     // given a Tyk that is away
     let stage = Stage::impatient(Mode::OpenSource).await;
@@ -131,9 +134,10 @@ async fn a_panic_of_the_question_whether_tyk_is_back_does_not_leave_it_away_for_
         Arc::new(AtomicUsize::new(0)),
     );
     let tell = Arc::clone(&told);
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         Arc::new(Frail {
             given: Arc::clone(&stage.given),
+            sound: None,
             at: Where::Asking,
             breaks: Arc::clone(&breaks),
             broke: Arc::clone(&broke),
@@ -154,11 +158,11 @@ async fn a_panic_of_the_question_whether_tyk_is_back_does_not_leave_it_away_for_
         .await;
     breaks.store(false, Ordering::SeqCst);
     stage.tyk().thaw();
-    // then the actor detects that and notifies the route
+    // then the member detects that and notifies the route
     stage.eventually("told", || told.load(Ordering::SeqCst) > 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_on_one_way_is_an_error_there_and_nothing_elsewhere() {
     for mode in BOTH {
         for at in [Where::Connecting, Where::Asking, Where::Writing] {
@@ -167,9 +171,10 @@ async fn a_panic_on_one_way_is_an_error_there_and_nothing_elsewhere() {
             let breaks = Arc::new(AtomicBool::new(true));
             let told: Arc<Mutex<Vec<Key>>> = Arc::default();
             let tell = Arc::clone(&told);
-            let actors = ActorPool::new(
+            let actors = Fleets::new(
                 Arc::new(Frail {
                     given: Arc::clone(&frail.given),
+                    sound: Some(Arc::clone(&sound.given)),
                     at,
                     breaks: Arc::clone(&breaks),
                     broke: Arc::default(),
@@ -205,8 +210,8 @@ async fn a_panic_on_one_way_is_an_error_there_and_nothing_elsewhere() {
     }
 }
 
-#[tokio::test]
-async fn an_actor_that_panics_starts_over_and_notifies_all_its_routes() {
+#[tokio::test(start_paused = true)]
+async fn a_member_that_panics_starts_over_and_goes_on_repairing() {
     let stage = Stage::new(Mode::Dashboard).await;
     let (told, breaks) = (Arc::clone(&stage.drifted), AtomicBool::new(true));
     let drifted = Arc::new(move |route: &Key| {
@@ -217,7 +222,7 @@ async fn an_actor_that_panics_starts_over_and_notifies_all_its_routes() {
         check_every: std::time::Duration::from_millis(50),
         ..settings()
     };
-    let actors = ActorPool::new(stage.given.clone(), drifted, Arc::new(|| true), watchful);
+    let actors = Fleets::new(stage.given.clone(), drifted, Arc::new(|| true), watchful);
     let submit_both = async || {
         for (route, n) in [("a", 1), ("b", 2)] {
             let done = actors
@@ -229,10 +234,14 @@ async fn an_actor_that_panics_starts_over_and_notifies_all_its_routes() {
     submit_both().await;
     // when the notification of a drift panics
     stage.tyk().remove(&id(1));
-    stage.eventually("both told", || stage.told().len() == 2).await;
+    stage
+        .eventually("repaired", || stage.tyk().loaded().len() == 2)
+        .await;
     // then jobs succeed, and checks go on
     submit_both().await;
-    assert_eq!(stage.tyk().loaded().len(), 2);
     stage.tyk().remove(&id(2));
-    stage.eventually("told again", || stage.told().len() == 3).await;
+    stage
+        .eventually("told", || stage.told() == [Key::new("shop", "b")])
+        .await;
+    assert_eq!(stage.tyk().loaded().len(), 2);
 }

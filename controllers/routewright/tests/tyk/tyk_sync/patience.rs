@@ -19,7 +19,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, SyncSettings, Syncing as _},
+    sync::{Connector, Fleets, SyncSettings, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use tokio::{
@@ -165,7 +165,7 @@ async fn a_credential_that_may_not_be_read_is_asked_for_ever_more_rarely() {
         // Given a process that starts and trusts what an earlier one has written
         let connector = Arc::new(Unreadable::default());
         let settings = SyncSettings::default();
-        let actors = ActorPool::new(
+        let actors = Fleets::new(
             connector.clone(),
             Arc::new(|_: &Key| ()),
             Arc::new(|| true),

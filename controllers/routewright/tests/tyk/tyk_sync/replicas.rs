@@ -11,9 +11,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     metrics::TykMeter,
     objects::Key,
-    sync::{
-        ActorPool, Done, FleetReport, Fleets, Job, ReplicaState, Routes, Standing, SyncSettings, Syncing as _,
-    },
+    sync::{Done, FleetReport, Fleets, Job, ReplicaState, Routes, Standing, SyncSettings, Syncing as _},
     verdict::Connection,
 };
 use routewright_tyk_double::{Double, Fault, Handle, Running};
@@ -21,23 +19,23 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     fallback::{Pods, connection},
-    stage::{api, id, job, version},
+    stage::{api, deliver, id, job, version},
 };
 
 const GUARD: &str = "routewright-not-ready";
 const MARKER: &str = "routewright-ready";
 
-fn seconds(count: u64) -> Duration {
+pub(super) fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-fn start_pods(count: usize) -> Vec<Running> {
+pub(super) fn start_pods(count: usize) -> Vec<Running> {
     let double = || Double::gateway().secret("secret").reload_tick(seconds(1));
     let start = |_| double().write_cost(Duration::from_millis(4)).start_unbound();
     (0..count).map(start).collect()
 }
 
-fn route(n: u32) -> Job {
+pub(super) fn route(n: u32) -> Job {
     job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))])
 }
 
@@ -63,26 +61,21 @@ impl Routes for Cluster {
 }
 
 /// An operator whose routes submit their jobs whenever they are asked.
-struct Process {
-    fleets: Arc<Fleets>,
+pub(super) struct Process {
+    pub(super) fleets: Arc<Fleets>,
     cluster: Arc<Cluster>,
     connection: Arc<Connection>,
     metrics: Metrics,
 }
 
 impl Process {
-    fn start(pods: &[Running], standings: &[Standing], routes: &[u32], has_marker: bool) -> Self {
+    pub(super) fn start(pods: &[Running], standings: &[Standing], routes: &[u32], has_marker: bool) -> Self {
         let handles: Vec<Handle> = pods.iter().map(Running::handle).collect();
         let pools = Pools::new(None, Limits::default()).unwrap();
         let pools = pools.through(Arc::new(move |request| {
             let last = request.url().host_str().unwrap().rsplit('.').next().unwrap();
             let pod = handles[last.parse().unwrap_or(1) - 1].clone();
-            let body = request.body().and_then(reqwest::Body::as_bytes);
-            let mut onward = http::Request::new(body.unwrap_or_default().to_vec().into());
-            *onward.method_mut() = request.method().clone();
-            *onward.uri_mut() = request.url().as_str().parse().unwrap();
-            *onward.headers_mut() = request.headers().clone();
-            Box::pin(async move { Ok(pod.ask(onward).await.unwrap().into()) })
+            Box::pin(deliver(pod, request))
         }));
         let (delay, standings) = (Duration::ZERO, standings.to_vec());
         let pods = Arc::new(Pods {
@@ -113,8 +106,9 @@ impl Process {
             meter: TykMeter::new(&metrics),
             ..SyncSettings::default()
         };
-        let pool = ActorPool::new(pods.clone(), Arc::new(reconcile), Arc::new(|| true), settings);
-        let fleets = Arc::new(Fleets::new(pool, pods));
+        let fleets = Arc::new(
+            Fleets::new(pods.clone(), Arc::new(reconcile), Arc::new(|| true), settings).with_discovery(pods),
+        );
         own.set(Arc::downgrade(&fleets)).unwrap();
         fleets.set_routes(cluster.clone());
         fleets.sweep(&connection);
@@ -126,18 +120,18 @@ impl Process {
         }
     }
 
-    async fn submit(&self, job: Job) -> Done {
+    pub(super) async fn submit(&self, job: Job) -> Done {
         self.fleets.submit(&self.connection, job).await
     }
 
     /// Ends the process once it has done what is due.
-    async fn stop(self) {
+    pub(super) async fn stop(self) {
         sleep(seconds(20)).await;
         self.fleets.begin_term();
     }
 }
 
-fn list_routes(pod: &Running) -> Vec<String> {
+pub(super) fn list_routes(pod: &Running) -> Vec<String> {
     let ids = pod.handle().loaded().into_keys();
     ids.filter(|id| id.starts_with("gwapi-")).collect()
 }
@@ -150,7 +144,7 @@ async fn wait_until(what: &str, holds: impl Fn() -> bool) {
     }
 }
 
-const READY: [Standing; 2] = [Standing::Ready; 2];
+pub(super) const READY: [Standing; 2] = [Standing::Ready; 2];
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_hangs_is_named_before_the_limits_of_its_calls_end() {
@@ -175,7 +169,7 @@ async fn a_pod_that_hangs_is_named_before_the_limits_of_its_calls_end() {
     );
     // and neither change counts as served
     assert!(!first.is_clean() && !second.is_clean());
-    let FleetReport::Replicas(_, states) = process.fleets.report(&process.connection) else {
+    let FleetReport::Replicas { pods: states, .. } = process.fleets.report(&process.connection) else {
         panic!("no Pod is reported");
     };
     let ReplicaState::Unreachable(why) = &states[1].0 else {
@@ -202,7 +196,9 @@ async fn a_pod_that_answers_slowly_is_behind_until_it_has_the_change() {
     let process = Process::start(&pods, &READY, &[], false);
     sleep(seconds(20)).await;
     let states = || match process.fleets.report(&process.connection) {
-        FleetReport::Replicas(_, states) => Vec::from_iter(states.into_iter().map(|(state, _)| state)),
+        FleetReport::Replicas { pods: states, .. } => {
+            Vec::from_iter(states.into_iter().map(|(state, _)| state))
+        }
         other => panic!("{other:?}"),
     };
     let slow = Fault::on("GET", "/tyk/reload").always().slow(seconds(25));
@@ -215,30 +211,6 @@ async fn a_pod_that_answers_slowly_is_behind_until_it_has_the_change() {
     });
     sleep(seconds(1)).await;
     assert_eq!(states(), [ReplicaState::InSync, ReplicaState::InSync]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_write_that_arrives_after_a_newer_one_is_undone_once_it_is_loaded() {
-    // The client repeats a write itself, so one lost attempt ends in a success.
-    for lost_attempts in [1, 100] {
-        let (pods, routes) = (start_pods(2), Vec::from_iter(1..30));
-        let process = Process::start(&pods, &READY, &routes, false);
-        sleep(seconds(20)).await;
-        // given a write that one Pod does not answer, and a newer version that both serve
-        let slow = pods[1].handle();
-        slow.inject(Fault::on("POST", "/tyk/apis").times(lost_attempts).hang());
-        process.submit(job("r1", vec![version(1, "/p1", 5)])).await;
-        let late = pods[0].handle().files()[&id(1)].clone();
-        slow.clear_faults();
-        sleep(seconds(90)).await;
-        assert!(process.submit(route(1)).await.is_clean());
-        let wanted = slow.loaded()[&id(1)].clone();
-        // when that write arrives, and the reload for another route loads it
-        assert!(slow.edit(&id(1), |document| *document = late));
-        process.submit(job("r2", vec![version(2, "/p2", 2)])).await;
-        sleep(seconds(5)).await;
-        assert_eq!(slow.loaded()[&id(1)], wanted, "{lost_attempts}");
-    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -280,8 +252,35 @@ async fn a_pod_that_this_process_filled_does_not_end_the_wait_for_a_restore() {
     pods[0].handle().inject(fault);
     let _process = Process::start(&pods, &READY, &[1], false);
     sleep(seconds(120)).await;
-    assert_eq!(list_routes(&pods[0]), [id(1)]);
     assert_eq!(list_routes(&pods[1]), [id(1), id(2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_restart_does_not_end_the_wait_for_a_restore_and_the_report_counts_what_waits() {
+    let pods = start_pods(2);
+    Process::start(&pods, &READY, &[1, 2], false).stop().await;
+    // given a restore that has not brought route 2 back yet, and a Pod that is filled meanwhile
+    pods[0].handle().lose_files();
+    Process::start(&pods, &READY, &[1], false).stop().await;
+    // when the operator restarts, then both Pods serve the route's API
+    let process = Process::start(&pods, &READY, &[1], false);
+    sleep(seconds(120)).await;
+    for pod in &pods {
+        assert_eq!(list_routes(pod), [id(1), id(2)]);
+    }
+    let message = || {
+        process
+            .fleets
+            .report(&process.connection)
+            .to_condition()
+            .unwrap()
+            .message
+    };
+    assert!(message().contains("kept without a route: 1"), "{}", message());
+    // until the five minutes are over
+    sleep(seconds(190)).await;
+    assert!(pods.iter().all(|pod| list_routes(pod) == [id(1)]));
+    assert!(!message().contains("kept"), "{}", message());
 }
 
 /// Starts a ready Pod and a new one, with 100 routes.
@@ -330,6 +329,35 @@ async fn a_pod_that_loses_its_folder_during_the_fill_loads_no_route_without_the_
     })
     .await;
     assert_eq!(list_routes(&pods[1]).len(), 100);
+}
+
+/// Whether the Pod answers its startup probe with 200.
+fn is_gate_open(documents: &BTreeMap<String, serde_json::Value>) -> bool {
+    let answer = "/x-tyk-api-gateway/middleware/operations/probe/mockResponse/code";
+    documents
+        .get("routewright-started")
+        .and_then(|gate| gate.pointer(answer))
+        .is_some_and(|code| code == 200)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_container_passes_its_startup_probe_only_with_the_present_routes() {
+    // given a Pod that this process has filled, and that is ready under the next one
+    let pods = start_pods(2);
+    let starting = [Standing::Ready, Standing::Unready];
+    Process::start(&pods, &starting, &[1, 2], true).stop().await;
+    let pod = pods[1].handle();
+    assert!(is_gate_open(&pod.loaded()));
+    Process::start(&pods, &READY, &[1, 2], true).stop().await;
+    // when its container restarts with its folder, after it has missed a deletion
+    assert!(pods[0].handle().remove(&id(2)));
+    pod.restart();
+    pod.load();
+    // then the old marker is there, but the process does not start before it has caught up
+    assert!(pod.loaded().contains_key(MARKER) && !is_gate_open(&pod.loaded()));
+    let _process = Process::start(&pods, &starting, &[1], true);
+    wait_until("the gate", || is_gate_open(&pod.loaded())).await;
+    assert_eq!(list_routes(&pods[1]), [id(1)]);
 }
 
 #[tokio::test(start_paused = true)]

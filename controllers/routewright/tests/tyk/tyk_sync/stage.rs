@@ -19,7 +19,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, Done, Job, SyncSettings, Syncing as _},
+    sync::{Connector, Done, Fleets, Job, SyncSettings, Syncing as _},
     translate::{OasApi as Api, Owner},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -89,7 +89,6 @@ pub(crate) fn settings() -> SyncSettings {
         check_every: Duration::from_secs(3600),
         canary: Duration::from_secs(3600),
         backoff: (Duration::from_millis(50), Duration::from_millis(400)),
-        burst: (50, Duration::from_millis(5)),
         settle: vec![Duration::from_millis(20); 2],
         hold: Duration::from_millis(300),
         checks_per_second: 1000,
@@ -124,11 +123,32 @@ fn impatient() -> Limits {
     }
 }
 
+/// Hands a request to a stand-in without a socket, so that the clock can be paused.
+pub(crate) async fn deliver(tyk: Handle, request: reqwest::Request) -> reqwest::Result<reqwest::Response> {
+    let body = request.body().and_then(reqwest::Body::as_bytes);
+    let mut onward = http::Request::new(body.unwrap_or_default().to_vec().into());
+    *onward.method_mut() = request.method().clone();
+    *onward.uri_mut() = request.url().as_str().parse().unwrap();
+    *onward.headers_mut() = request.headers().clone();
+    match tyk.ask(onward).await {
+        Some(answer) => Ok(answer.into()),
+        // The only way to make such an error without a socket.
+        None => reqwest::Response::from(http::Response::builder().status(599).body("").unwrap())
+            .error_for_status(),
+    }
+}
+
+fn lead_to(tyk: &Running, limits: Limits) -> Pools {
+    let tyk = tyk.handle();
+    let pools = Pools::new(None, limits).unwrap();
+    pools.through(Arc::new(move |request| Box::pin(deliver(tyk.clone(), request))))
+}
+
 /// One Tyk and one process.
 pub(crate) struct Stage {
     pub(crate) tyk: Arc<Running>,
     pub(crate) mode: Mode,
-    pub(crate) actors: ActorPool,
+    pub(crate) actors: Fleets,
     pub(crate) given: Arc<Given>,
     pub(crate) leads: Arc<AtomicBool>,
     pub(crate) drifted: Arc<Mutex<Vec<Key>>>,
@@ -146,12 +166,14 @@ impl Stage {
 
     /// A process that soon gives a request up.
     pub(crate) async fn impatient(mode: Mode) -> Self {
-        Self::process_within(Self::tyk_of(mode).await, mode, settings(), impatient())
+        let tyk = Self::tyk_of(mode).await;
+        let pools = lead_to(&tyk, impatient());
+        Self::process_within(tyk, mode, settings(), pools)
     }
 
     /// A process before a stand-in with settings of its own.
     pub(crate) async fn of(double: Double) -> Self {
-        let tyk = double.secret(SECRET).start().await.unwrap();
+        let tyk = double.secret(SECRET).start_unbound();
         let mode = match tyk.mode() {
             routewright_tyk_double::Mode::Gateway => Mode::OpenSource,
             routewright_tyk_double::Mode::Dashboard => Mode::Dashboard,
@@ -164,7 +186,7 @@ impl Stage {
             Mode::OpenSource => Double::gateway(),
             Mode::Dashboard => Double::dashboard(),
         };
-        Arc::new(double.secret(SECRET).org("org1").start().await.unwrap())
+        Arc::new(double.secret(SECRET).org("org1").start_unbound())
     }
 
     /// A new process before the same Tyk.
@@ -173,15 +195,16 @@ impl Stage {
     }
 
     pub(crate) fn process(tyk: Arc<Running>, mode: Mode, settings: SyncSettings) -> Self {
-        Self::process_within(tyk, mode, settings, limits())
+        let pools = lead_to(&tyk, limits());
+        Self::process_within(tyk, mode, settings, pools)
     }
 
-    fn process_within(tyk: Arc<Running>, mode: Mode, settings: SyncSettings, limits: Limits) -> Self {
+    fn process_within(tyk: Arc<Running>, mode: Mode, settings: SyncSettings, pools: Pools) -> Self {
         let leads = Arc::new(AtomicBool::new(true));
         let lease = Arc::clone(&leads);
         let may_write: MayWrite = Arc::new(move || lease.load(Ordering::SeqCst));
         let given = Arc::new(Given {
-            pools: Pools::new(None, limits).unwrap(),
+            pools,
             may_write: Arc::clone(&may_write),
             meter: settings.meter.clone(),
             credential: Mutex::new(SECRET.to_owned()),
@@ -193,7 +216,7 @@ impl Stage {
         let drifted: Arc<Mutex<Vec<Key>>> = Arc::default();
         let told = Arc::clone(&drifted);
         let connector: Arc<dyn Connector> = given.clone();
-        let actors = ActorPool::new(
+        let actors = Fleets::new(
             connector,
             Arc::new(move |key: &Key| told.lock().unwrap().push(key.clone())),
             may_write,
@@ -220,7 +243,11 @@ impl Stage {
 
     /// A process before the gateway at `url`; the stand-in beside it is not asked.
     pub(crate) async fn before(url: &str, secret: &str, settings: SyncSettings) -> Self {
-        let mut stage = Self::with(Mode::OpenSource, settings).await;
+        let (tyk, pools) = (
+            Self::tyk_of(Mode::OpenSource).await,
+            Pools::new(None, limits()).unwrap(),
+        );
+        let mut stage = Self::process_within(tyk, Mode::OpenSource, settings, pools);
         *stage.given.credential.lock().unwrap() = secret.to_owned();
         stage.connection = Arc::new(Connection {
             url: url.trim_end_matches('/').to_owned(),
@@ -343,7 +370,7 @@ pub(crate) fn job(route: &str, apis: Vec<Api>) -> Job {
         apis: apis.into_iter().map(|api| Arc::new(api.into())).collect(),
         remove: Vec::new(),
         wanted_elsewhere: Vec::new(),
-        certificates: Vec::new(),
+        certificates: BTreeMap::new(),
         trusted: false,
     }
 }

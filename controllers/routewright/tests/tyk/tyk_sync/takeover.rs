@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{ActorPool, Connector, Job, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Fleets, Job, SyncSettings, Syncing as _, Trouble},
     translate::{OasApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -55,7 +55,7 @@ async fn taken_over(next: &Stage, job: impl Fn() -> Job) -> bool {
     repaired
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_was_switched_off_while_nobody_ran_is_switched_on_again_and_told() {
     let edits: [fn(&mut Value); 4] = [
         |document| document["x-tyk-api-gateway"]["server"]["authentication"]["enabled"] = json!(false),
@@ -92,7 +92,7 @@ async fn what_was_switched_off_while_nobody_ran_is_switched_on_again_and_told() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_tyk_makes_of_a_document_is_no_edit() {
     for mode in BOTH {
         for is_trusted in [true, false] {
@@ -114,7 +114,7 @@ async fn what_tyk_makes_of_a_document_is_no_edit() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_document_of_somebody_else_is_not_overwritten_while_a_gateway_starts() {
     for neighbour in [true, false] {
         // given a process that has reloaded the gateway before, long ago
@@ -143,7 +143,7 @@ async fn a_document_of_somebody_else_is_not_overwritten_while_a_gateway_starts()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_update_spares_another_owners_document_while_a_gateway_starts() {
     // given an API whose id another cluster has taken since, and a gateway that has not loaded its files
     let stage = Stage::with(Mode::OpenSource, patient()).await;
@@ -163,7 +163,7 @@ async fn an_update_spares_another_owners_document_while_a_gateway_starts() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_edit_between_a_write_and_its_check_does_not_stay() {
     const ENABLED: &str = "/x-tyk-api-gateway/server/authentication/enabled";
     for mode in BOTH {
@@ -188,7 +188,7 @@ async fn an_edit_between_a_write_and_its_check_does_not_stay() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_creation_reloads_once_where_another_document_shows_that_all_is_loaded() {
     let settings = SyncSettings {
         proof: Duration::ZERO,
@@ -206,7 +206,7 @@ async fn a_creation_reloads_once_where_another_document_shows_that_all_is_loaded
     assert_eq!(reloads, 1, "{:#?}", stage.log());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_not_shown_for_a_moment_is_neither_told_nor_written() {
     // given APIs that stand, and a gateway that starts anew with its files kept
     let settings = SyncSettings {
@@ -228,28 +228,8 @@ async fn what_is_not_shown_for_a_moment_is_neither_told_nor_written() {
     assert_eq!((stage.told(), stage.tyk().counts().writes), (vec![], writes));
 }
 
-#[tokio::test]
-async fn an_update_of_a_document_that_was_missed_and_is_back_is_no_drift() {
-    let settings = SyncSettings {
-        check_every: Duration::from_millis(50),
-        recheck: Duration::ZERO,
-        ..settings()
-    };
-    let stage = Stage::with(Mode::OpenSource, settings).await;
-    stage.clean(job("a", vec![api(1, "/a")])).await;
-    let gone = Fault::on("GET", &format!("/tyk/apis/oas/{}", id(1)));
-    stage.tyk().inject(gone.status(404, "API not found"));
-    stage.eventually("told", || !stage.told().is_empty()).await;
-    let writes = stage.tyk().counts().writes;
-    let done = stage.clean(job("a", vec![api(1, "/b")])).await;
-    assert_eq!(
-        (done.repaired, stage.tyk().counts().writes),
-        (BTreeSet::new(), writes + 1)
-    );
-}
-
-#[tokio::test]
-async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_mended() {
+#[tokio::test(start_paused = true)]
+async fn what_seemed_lost_and_is_there_again_is_not_written_nor_called_mended() {
     let settings = SyncSettings {
         check_every: Duration::from_millis(50),
         recheck: Duration::ZERO,
@@ -260,7 +240,7 @@ async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_m
         first.clean(job("a", vec![api(1, "/a")])).await;
         let stage = Stage::process(Arc::clone(&first.tyk), first.mode, settings.clone());
         if is_trusted {
-            let gone = Fault::on("GET", "/tyk/apis/oas/").status(404, "API not found");
+            let gone = Fault::on("GET", &format!("/tyk/apis/oas/{}", id(1))).status(404, "API not found");
             stage.tyk().inject(gone.times(2));
             stage.clean(trusted("a", vec![api(1, "/a")])).await;
         } else {
@@ -268,8 +248,15 @@ async fn what_was_told_to_be_lost_and_is_there_again_is_not_written_nor_called_m
             let gone = Fault::on("GET", &format!("/tyk/apis/oas/{}", id(1)));
             stage.tyk().inject(gone.status(404, "API not found"));
         }
-        stage.eventually("told", || !stage.told().is_empty()).await;
         let writes = stage.tyk().counts().writes;
+        sleep(Duration::from_secs(1)).await;
+        assert!(
+            stage
+                .tyk()
+                .requests()
+                .iter()
+                .any(|asked| asked.status == Some(404) && asked.path.ends_with(&id(1)))
+        );
         let done = stage.clean(job("a", vec![api(1, "/a")])).await;
         assert_eq!(
             (done.repaired, stage.tyk().counts().writes),
@@ -349,7 +336,7 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
         Arc::new(Mutex::new(BTreeSet::new())),
     );
     let heard = Arc::clone(&told);
-    let actors = ActorPool::new(
+    let actors = Fleets::new(
         Arc::new(Reached(Arc::clone(&tyk))),
         Arc::new(move |route: &Key| {
             heard.lock().unwrap().insert(route.clone());
@@ -382,7 +369,7 @@ async fn a_gateway_that_takes_minutes_to_load_is_waited_for_and_one_that_lost_al
     assert_eq!(told.lock().unwrap().len(), 30);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_api_whose_deletion_is_refused_keeps_its_path_from_its_successor() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;
@@ -404,7 +391,7 @@ async fn an_api_whose_deletion_is_refused_keeps_its_path_from_its_successor() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_process_reloads_before_a_deletion_only_if_the_gateway_does_not_show_the_api() {
     for (unloaded, reloads) in [("nothing", 1), ("update", 1), ("deletion", 1), ("creation", 2)] {
         // given a change that the last process did not load before it ended

@@ -56,7 +56,7 @@ impl Fed {
         }
     }
 
-    fn route(&self, name: &str) -> Answer<RouteVerdict> {
+    fn route(&self, name: &str) -> Answer<std::sync::Arc<RouteVerdict>> {
         self.world.route(&Key::new("web", name))
     }
 

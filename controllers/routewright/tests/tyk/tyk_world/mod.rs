@@ -12,6 +12,6 @@ mod listener_sets;
 mod managed;
 mod managed_access;
 mod presence;
-mod protocols;
+pub(crate) mod protocols;
 mod statuses;
 mod world;

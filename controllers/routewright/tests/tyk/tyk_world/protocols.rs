@@ -9,7 +9,7 @@ use super::world::*;
 
 const EXTENSIONS: &str = "all,grpc-routes,backend-tls";
 
-pub(super) fn install_kinds(server: &ApiServer) {
+pub(crate) fn install_kinds(server: &ApiServer) {
     for (kind, plural) in &OPTIONAL[1..] {
         server.create(bundle_crd(kind, "v1.6.1"));
         server.serve(ResourceDef::custom(GROUP, "v1", kind, plural));
@@ -131,30 +131,34 @@ async fn a_policy_has_an_entry_while_a_route_uses_its_service_and_keeps_those_of
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_that_begins_to_demand_certificates_is_programmed_once_old_apis_are_gone() {
-    // Given a route whose annotation keeps an API that the route no longer wants
-    let mut story = Story::on(ready(), with_extensions("all")).await;
-    story.server.create(route_for("shop.example.com"));
-    story.settle().await;
-    story.server.fault(
-        Matcher::verb(Verb::MergePatch).name("shop"),
-        Fault::Status(500),
-        Times::Always,
-    );
-    story.edit(
-        "HTTPRoute",
-        "shop",
-        json!({"spec": {"hostnames": ["new.example.com"]}}),
-    );
-    story.pass(Duration::from_secs(10)).await;
-    let programmed = |story: &Story| story.conditions("Gateway", "public")[1].clone();
-    assert_eq!(programmed(&story), "Programmed True/Programmed");
-    let authorities = json!([{"group": "", "kind": "ConfigMap", "name": "clients"}]);
-    let tls = json!({"frontend": {"default": {"validation": {"caCertificateRefs": authorities}}}});
-    story.edit("Gateway", "public", json!({"spec": {"tls": tls}}));
-    story.pass(Duration::from_secs(10)).await;
-    assert_eq!(programmed(&story), "Programmed False/Pending");
-    assert!(message(&story.get("Gateway", "public")["status"], "Programmed").contains("HTTPRoute web/shop"));
-    story.server.clear_faults();
-    story.pass(Duration::from_secs(600)).await;
-    assert_eq!(programmed(&story), "Programmed True/Programmed");
+    // The second route leaves the Gateway.
+    for change in [
+        json!({"hostnames": ["new.example.com"]}),
+        json!({"parentRefs": [{"name": "other"}]}),
+    ] {
+        // Given a route whose annotation keeps an API that the route no longer wants
+        let mut story = Story::on(ready(), with_extensions("all")).await;
+        story.server.create(route_for("shop.example.com"));
+        story.settle().await;
+        story.server.fault(
+            Matcher::verb(Verb::MergePatch).name("shop"),
+            Fault::Status(500),
+            Times::Always,
+        );
+        story.edit("HTTPRoute", "shop", json!({"spec": change}));
+        story.pass(Duration::from_secs(10)).await;
+        let programmed = |story: &Story| story.conditions("Gateway", "public")[1].clone();
+        assert_eq!(programmed(&story), "Programmed True/Programmed");
+        let authorities = json!([{"group": "", "kind": "ConfigMap", "name": "clients"}]);
+        let tls = json!({"frontend": {"default": {"validation": {"caCertificateRefs": authorities}}}});
+        story.edit("Gateway", "public", json!({"spec": {"tls": tls}}));
+        story.pass(Duration::from_secs(10)).await;
+        assert_eq!(programmed(&story), "Programmed False/Pending");
+        assert!(
+            message(&story.get("Gateway", "public")["status"], "Programmed").contains("HTTPRoute web/shop")
+        );
+        story.server.clear_faults();
+        story.pass(Duration::from_secs(600)).await;
+        assert_eq!(programmed(&story), "Programmed True/Programmed");
+    }
 }

@@ -1,7 +1,7 @@
 //! Plans and reports for `tyk-httproute` and `tyk-grpcroute`: translates the model's verdict into documents, and Tyk's answers into status.
 //! Sends no request.
 
-use std::marker::PhantomData;
+use std::{marker::PhantomData, sync::Arc};
 
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
@@ -10,7 +10,6 @@ use reconcile_kit::{
 };
 
 use super::{
-    budget::{Budget, Reservation},
     entries::{self, FIELD},
     outcome::SyncResult,
     sync_plan::WantedApis,
@@ -25,7 +24,7 @@ use crate::{
     },
     markers,
     translate::Owner,
-    verdict::{Notice, ParentVerdict},
+    verdict::{ParentVerdict, RouteVerdict},
 };
 
 /// The status fields that this controller owns. The list of parents is atomic, and other controllers write it too.
@@ -55,11 +54,8 @@ pub struct RoutePlan {
     pub(super) is_confirmed: bool,
     /// Status reports on the present generation, so any change of the documents comes from another object.
     pub(super) is_observed: bool,
-    /// The verdict for each of our parents, provided that Tyk serves all APIs.
-    parents: Vec<ParentVerdict>,
-    notices: Vec<Notice>,
-    /// Held for as long as the documents of `wanted`.
-    reservation: Reservation,
+    /// Holds provided that Tyk serves all APIs. Empty for a route that is being deleted or has none of our parents.
+    pub(super) verdict: Arc<RouteVerdict>,
 }
 
 /// Tyk's answers to a [`RoutePlan`].
@@ -87,7 +83,6 @@ impl RouteKind for GrpcMarker {
 pub struct RouteController<M = RouteMarker> {
     index: Index,
     settings: Settings,
-    budget: Budget,
     kind: PhantomData<M>,
 }
 
@@ -97,7 +92,6 @@ impl<M: RouteKind> RouteController<M> {
         Self {
             index,
             settings,
-            budget: Budget::new(),
             kind: PhantomData,
         }
     }
@@ -129,19 +123,15 @@ impl<M: RouteKind> RouteController<M> {
         };
         let annotation = route.annotation(&markers::annotation(&controller));
         let (status, generation) = (route.status_field(FIELD), route.meta().generation);
-        let (wanted, parents, notices) = verdict
-            .map(|v| (WantedApis::of(&v, &self.settings), v.parents, v.notices))
-            .unwrap_or_default();
+        let verdict = verdict.unwrap_or_default();
         Ok(RoutePlan {
             owner,
-            wanted,
+            wanted: WantedApis::of(&verdict),
             recorded: annotation.map(RecordedIds::parse).unwrap_or_default(),
             recorded_digest: annotation.and_then(RecordedIds::parse_digest),
-            is_confirmed: entries::is_confirmed(status.as_ref(), &controller, &parents, generation),
+            is_confirmed: entries::is_confirmed(status.as_ref(), &controller, &verdict.parents, generation),
             is_observed: entries::is_observed(status.as_ref(), &controller, generation),
-            parents,
-            notices,
-            reservation: Reservation::default(),
+            verdict,
         })
     }
 }
@@ -154,17 +144,7 @@ impl<M: RouteKind> Controller for RouteController<M> {
 
     async fn plan(&self, request: &Request<Watched<M>>) -> Result<Plan<RoutePlan>, ReconcileError> {
         let deleting = request.deleting || request.object.meta().deletion_timestamp.is_some();
-        let mut plan = self.build_plan(&request.object, deleting)?;
-        while !plan.reservation.covers(plan.wanted.bytes()) {
-            // The route waits without its documents, and may change meanwhile.
-            let bytes = plan.wanted.bytes();
-            drop(plan);
-            let namespace = request.object.key().namespace.clone();
-            let reservation = self.budget.reserve_bytes(&namespace, bytes).await;
-            plan = self.build_plan(&request.object, deleting)?;
-            plan.reservation = reservation;
-        }
-        Ok(Plan::new(plan))
+        self.build_plan(&request.object, deleting).map(Plan::new)
     }
 
     fn report(&self, route: &Watched<M>, end: End<'_, Self>) -> Report {
@@ -179,11 +159,12 @@ impl<M: RouteKind> Controller for RouteController<M> {
             Report::untouched(outcome.clone())
         } else {
             let judge = |verdict: &ParentVerdict| (verdict.parent.clone(), result.conditions(verdict));
-            let entries = entries::build_entries(controller, plan.parents.iter().map(judge).collect());
+            let entries =
+                entries::build_entries(controller, plan.verdict.parents.iter().map(judge).collect());
             Report::new(outcome.clone()).field(FIELD, StatusField::Entries(entries))
         };
         let notes = result.notes(&markers::annotation(controller));
-        report.notes = plan.notices.iter().map(to_note).chain(notes).collect();
+        report.notes = plan.verdict.notices.iter().map(to_note).chain(notes).collect();
         report
     }
 }

@@ -9,26 +9,29 @@ use std::{
 
 use futures::FutureExt as _;
 use reconcile_kit::{
-    Effects, ErrorClass, Outcome, OwnerPatch, PerObject, ReconcileError, Request, Undone,
+    Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
     events::{EventSink, reference},
     slot::Slot,
 };
 use tracing::Instrument as _;
 
 use super::{
-    budget::WaitingRoom,
     context_cache::ContextCache,
     controller::{RouteController, RouteDone, RouteKind, RoutePlan},
-    jobs::{build_removal_job, build_task_job, create_span, fail_task, list_untouched, redact_errors},
+    jobs::{build_removal_job, build_task_job, create_span, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
     sync_plan::{Leftover, SyncPlan, WantedApi, plan_sync},
+    waiting::WaitingRoom,
 };
 use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::Record,
-    controllers::handshakes::{CERTIFICATE_RETRY, Handshakes},
+    controllers::{
+        handshakes::{CERTIFICATE_RETRY, Handshakes},
+        report::outdated_error,
+    },
     index::{Answer, Index, Watched},
     markers,
     metrics::mark_span_failed,
@@ -52,10 +55,6 @@ pub struct RouteEffects {
     events: Arc<dyn EventSink>,
     room: WaitingRoom,
     handshakes: Handshakes,
-    /// The routes whose last jobs removed APIs. The cache may still show a status that vouches for those APIs.
-    removals: PerObject<()>,
-    /// The same for GRPCRoutes.
-    grpc_removals: PerObject<()>,
 }
 
 impl RouteEffects {
@@ -76,8 +75,6 @@ impl RouteEffects {
             events,
             room: WaitingRoom::new(),
             handshakes: Handshakes::default(),
-            removals: PerObject::default(),
-            grpc_removals: PerObject::default(),
         }
     }
 
@@ -173,7 +170,7 @@ impl RouteEffects {
                 self.contexts.record.add(&task.connection).await;
             }
         }
-        self.sync.keep(list_untouched(plan, &sync_plan)).await;
+        self.sync.keep(&list_untouched(plan, &sync_plan));
         (sync_plan, unreached, known)
     }
 
@@ -232,25 +229,19 @@ impl RouteEffects {
         Err(errors)
     }
 
-    fn find_removals(&self, route: &Key) -> &PerObject<()> {
-        if route.is_grpc {
-            &self.grpc_removals
-        } else {
-            &self.removals
-        }
-    }
-
-    /// Records whether this plan removes APIs. Returns whether the route's previous jobs did.
-    fn track_removals(&self, plan: &RoutePlan, sync_plan: &SyncPlan) -> bool {
-        let (route, uid) = (&plan.owner.route, &plan.owner.uid);
-        let removals = self.find_removals(route);
-        let had_removals = removals.with(&route.namespace, &route.name, uid, |()| ());
-        if !sync_plan.leftovers.is_empty() || sync_plan.tasks.iter().any(|task| !task.remove.is_empty()) {
-            removals.insert(&route.namespace, &route.name, uid, ());
-        } else if !sync_plan.tasks.is_empty() {
-            removals.remove(&route.namespace, &route.name);
-        }
-        had_removals.is_some()
+    /// Completes when the model wants other APIs than the plan. A Pod that hangs must not keep those from its siblings.
+    async fn await_outdated(&self, plan: &RoutePlan) {
+        let route = &plan.owner.route;
+        let is_outdated = || match self.index.route(route) {
+            // The plan of a route that is being deleted is final.
+            _ if plan.verdict.parents.is_empty() => false,
+            Answer::Known(verdict) => {
+                !Arc::ptr_eq(&verdict, &plan.verdict) && !verdict.has_same_apis(&plan.verdict)
+            }
+            Answer::None => true,
+            Answer::Pending(..) => false,
+        };
+        self.index.await_outdated(route, is_outdated).await;
     }
 
     /// Runs the tasks concurrently, and then removes the leftovers one by one.
@@ -262,18 +253,17 @@ impl RouteEffects {
         unreached: &Unreached,
         digest: &str,
     ) -> SyncResult {
-        let follows_removal = self.track_removals(plan, sync_plan);
-        let tasks = sync_plan.tasks.iter().enumerate();
-        let tasks = tasks.map(async |(number, task)| match unreached.get(&number) {
-            Some(error) => fail_task(task, error),
-            None => {
-                let mut job = build_task_job(plan, sync_plan, task, digest);
-                job.trusted &= !follows_removal;
-                self.submit_job(&task.connection, job).await
+        let tasks = sync_plan.tasks.iter().enumerate().map(async |(number, task)| {
+            let job = build_task_job(plan, sync_plan, task, digest);
+            match unreached.get(&number) {
+                Some(error) => job.fail(error),
+                None => self.submit_job(&task.connection, job).await,
             }
         });
-        let size = (sync_plan.before.len(), plan.wanted.bytes());
-        let done = self.room.wait(slot, size, futures::future::join_all(tasks)).await;
+        let done = self
+            .room
+            .wait(slot, sync_plan.before.len(), futures::future::join_all(tasks))
+            .await;
         let mut result = SyncResult::new(sync_plan);
         for (task, done) in sync_plan.tasks.iter().zip(&done) {
             result.record_task(task, done);
@@ -313,10 +303,9 @@ impl RouteEffects {
             Err(errors) => return result.record_blocked(leftover, &asked, &errors),
         };
         let job = build_removal_job(plan, &connection.digest(), asked.clone());
-        let size = (result.recorded.len(), plan.wanted.bytes());
         let mut done = self
             .room
-            .wait(slot, size, self.submit_job(&connection, job))
+            .wait(slot, result.recorded.len(), self.submit_job(&connection, job))
             .await;
         if !self.index.is_context_in_use(&connection.context) {
             redact_errors(&mut done);
@@ -368,7 +357,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
     fn on_gone(&self, namespace: &str, name: &str) {
         let route = M::KIND.name_object(namespace, name);
         self.sync.forget(&route);
-        self.find_removals(&route).remove(namespace, name);
+        self.index.report_confirmed(&route, None);
         self.index.report_failing(&route, BTreeSet::new());
         self.handshakes.record_faults(&route, Vec::new());
         self.contexts.set_blockers(&route, &BTreeSet::new());
@@ -399,9 +388,11 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             self.drop_unrecorded(plan, &mut sync_plan);
             refusal = Some(Box::new(error));
         }
-        let result = self
-            .run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest)
-            .await;
+        let result = tokio::select! {
+            biased;
+            result = self.run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest) => result,
+            () = self.await_outdated(plan) => return Err(outdated_error()),
+        };
         Box::pin(self.publish_events(&request.object, &result)).await;
         if result.is_fenced {
             let message = "this process does not lead";
@@ -419,8 +410,9 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             let digest = is_synced.then_some(digest).or_else(|| metadata.digest.clone());
             Box::pin(metadata.write_ids(&result.recorded, digest)).await?;
         }
-        if result.recorded.is_empty() && !known.is_empty() {
-            self.sync.forget(route);
+        if failing.is_empty() && result.failure().is_none() {
+            let verdict = Some(&plan.verdict).filter(|_| !result.recorded.is_empty());
+            self.index.report_confirmed(route, verdict);
         }
         self.index.report_failing(route, failing);
         self.contexts.set_blockers(route, &result.blocked_on);

@@ -7,9 +7,8 @@ use super::{
     sync_plan::{SyncPlan, TykTask},
 };
 use crate::{
-    client::{TykError, TykErrorClass},
+    client::TykErrorClass,
     sync::{Done, Job, Trouble, Untouched},
-    translate::certificate_id,
     verdict::Connection,
 };
 
@@ -20,7 +19,7 @@ pub(super) fn build_task_job(plan: &RoutePlan, sync_plan: &SyncPlan, task: &TykT
         apis: task.apis.iter().map(|write| Arc::clone(&write.api)).collect(),
         remove: task.remove.iter().cloned().collect(),
         wanted_elsewhere: find_wanted_elsewhere(plan, &task.place.tyk, &task.remove),
-        certificates: task.certificates.iter().cloned().collect(),
+        certificates: task.certificates.clone(),
         // If the annotation lists more ids than are wanted, the process may have ended between recording and writing
         // them. If its digest is another one, the documents have changed since they were written.
         trusted: plan.is_confirmed
@@ -43,16 +42,13 @@ pub(super) fn build_removal_job(plan: &RoutePlan, tyk: &str, mut remove: BTreeSe
         }
     }
     Job {
-        owner: plan.owner.clone(),
-        apis: Vec::new(),
         wanted_elsewhere: find_wanted_elsewhere(plan, tyk, &remove),
         remove: remove.into_iter().collect(),
-        certificates: Vec::new(),
-        trusted: false,
+        ..Job::new(plan.owner.clone())
     }
 }
 
-/// Lists the recorded APIs that stay as they are, and the Tyks that get a job.
+/// Lists the recorded APIs that stay as they are, and the Tyks that get documents.
 pub(super) fn list_untouched(plan: &RoutePlan, sync_plan: &SyncPlan) -> Untouched {
     let is_refused = |id: &String| {
         plan.wanted
@@ -75,12 +71,14 @@ pub(super) fn list_untouched(plan: &RoutePlan, sync_plan: &SyncPlan) -> Untouche
             kept.extend(ids.map(|id| (place.tyk.clone(), id.clone())));
         }
     }
-    let tasks = sync_plan.tasks.iter().map(|task| &task.place.tyk);
-    let leftovers = sync_plan.leftovers.iter().map(|leftover| &leftover.tyk);
     Untouched {
         owner: plan.owner.clone(),
         kept,
-        busy: tasks.chain(leftovers).cloned().collect(),
+        busy: sync_plan
+            .tasks
+            .iter()
+            .map(|task| task.place.tyk.clone())
+            .collect(),
     }
 }
 
@@ -130,19 +128,4 @@ pub(super) fn create_span(
         otel.status_code = tracing::field::Empty,
         error.class = tracing::field::Empty,
     )
-}
-
-/// Returns the result of a task that is skipped because of `error`.
-pub(super) fn fail_task(task: &TykTask, error: &TykError) -> Done {
-    let failed = |id: &str| (id.to_owned(), Trouble::Failed(error.clone()));
-    let org = &task.connection.org;
-    let certificates = task.certificates.iter();
-    Done {
-        troubled: task.ids().map(failed).collect(),
-        remaining: task.remove.iter().map(|id| failed(id)).collect(),
-        certificates: certificates
-            .map(|used| (certificate_id(org, &used.certificate), error.clone()))
-            .collect(),
-        repaired: BTreeSet::new(),
-    }
 }

@@ -12,7 +12,6 @@ use crate::{
     controllers::handshakes::CertificateFault,
     objects::Key,
     sync::{Done, Trouble},
-    translate::certificate_id,
     verdict::ParentVerdict,
 };
 
@@ -84,10 +83,10 @@ impl SyncResult {
 
     pub(super) fn record_task(&mut self, task: &TykTask, done: &Done) {
         for write in &task.apis {
-            let Some(trouble) = done.troubled.get(&write.api.id) else {
+            let Some(trouble) = done.troubled.get(&*write.api.id) else {
                 continue;
             };
-            self.troubled.insert(write.api.id.clone());
+            self.troubled.insert(write.api.id.to_string());
             let why = match trouble {
                 Trouble::Foreign { owner } => {
                     self.failures.push(ErrorClass::Foreign);
@@ -146,9 +145,8 @@ impl SyncResult {
     }
 
     fn record_certificates(&mut self, task: &TykTask, done: &Done) {
-        let org = &task.connection.org;
-        for used in &task.certificates {
-            let Some(error) = done.certificates.get(&certificate_id(org, &used.certificate)) else {
+        for (id, used) in &task.certificates {
+            let Some(error) = done.certificates.get(id) else {
                 continue;
             };
             self.record_failure(error);

@@ -10,12 +10,11 @@ use std::{
 };
 
 use crate::{
-    Settings,
     annotation::{MAX_IDS, RecordedIds, TykPlace},
     digest::hash_fields,
     objects::Key,
     sync::PackedApi,
-    translate::{self, Owner, attach, identity},
+    translate::{self, Owner, attach, certificate_id, identity},
     verdict::{ApiPlan, CertificateUse, Connection, RouteVerdict},
 };
 
@@ -59,24 +58,14 @@ pub(super) struct WantedApis {
 }
 
 impl WantedApis {
-    pub(super) fn of(verdict: &RouteVerdict, settings: &Settings) -> Self {
+    pub(super) fn of(verdict: &Arc<RouteVerdict>) -> Self {
+        let plans = verdict.apis.iter().enumerate();
         Self {
-            apis: verdict
-                .apis
-                .iter()
-                .map(|plan| translate_api(plan, settings))
+            apis: plans
+                .map(|(index, plan)| translate_api(plan, verdict, index))
                 .collect(),
             keep: verdict.keep.values().flatten().cloned().collect(),
         }
-    }
-
-    /// The size of all documents in bytes.
-    pub(super) fn bytes(&self) -> usize {
-        self.apis
-            .iter()
-            .flat_map(|api| &api.document)
-            .map(|api| api.bytes())
-            .sum()
     }
 
     /// A digest of the documents, with the owner that they are written for and the Tyk of each: eight hexadecimal digits,
@@ -87,7 +76,7 @@ impl WantedApis {
             .iter()
             .filter_map(|api| {
                 let document = api.document.as_ref().ok()?;
-                Some((api.id.as_str(), api.connection.digest(), document.digest.as_str()))
+                Some((api.id.as_str(), api.connection.digest(), &*document.digest))
             })
             .collect();
         parts.sort();
@@ -99,18 +88,16 @@ impl WantedApis {
     }
 }
 
-fn translate_api(plan: &ApiPlan, settings: &Settings) -> WantedApi {
+/// `plan` has this `index` in `verdict`.
+fn translate_api(plan: &ApiPlan, verdict: &Arc<RouteVerdict>, index: usize) -> WantedApi {
     // The model checks for conflicts too. This check ensures that no unchecked document is written.
     let document = match attach::conflict(plan) {
         Ok(Some(message)) => Err(Refused {
             reason: "AttachmentConflict",
             message,
         }),
-        Ok(None) | Err(_) => translate::translate(plan, settings)
-            .map(|api| {
-                let attached = plan.base.as_ref().map(|base| base.document.clone());
-                Arc::new(PackedApi::from(api).with_attached(attached))
-            })
+        Ok(None) | Err(_) => translate::translate(plan)
+            .map(|api| Arc::new(PackedApi::of_plan(&api, verdict, index)))
             .map_err(|refusal| Refused {
                 reason: "TranslationFailed",
                 message: refusal.to_string(),
@@ -142,13 +129,14 @@ pub(super) struct TykTask {
     pub(super) place: TykPlace,
     pub(super) apis: Vec<ApiToWrite>,
     pub(super) remove: BTreeSet<String>,
-    pub(super) certificates: BTreeSet<CertificateUse>,
+    /// By Tyk's id.
+    pub(super) certificates: BTreeMap<String, CertificateUse>,
 }
 
 impl TykTask {
     /// Returns the ids of the APIs to write.
     pub(super) fn ids(&self) -> impl Iterator<Item = &str> {
-        self.apis.iter().map(|write| write.api.id.as_str())
+        self.apis.iter().map(|write| &*write.api.id)
     }
 }
 
@@ -188,7 +176,7 @@ impl SyncPlan {
             let is_new = |write: &mut ApiToWrite| !exists(&task.place.tyk, &write.api.id);
             for dropped in task.apis.extract_if(.., is_new) {
                 for leftover in &mut self.leftovers {
-                    leftover.remove.remove(&dropped.api.id);
+                    leftover.remove.remove(&*dropped.api.id);
                 }
             }
         }
@@ -202,14 +190,11 @@ impl SyncPlan {
 /// * Every other id is removed where it is recorded.
 pub(super) fn plan_sync(wanted: &WantedApis, recorded: RecordedIds) -> SyncPlan {
     let mut tasks = create_tasks(wanted);
-    let mut before = recorded.regroup(|tyk| {
-        let task = tasks.values().find(|task| task.place.tyk == tyk)?;
-        Some(task.place.context.clone())
-    });
+    let mut before = recorded.regroup(|tyk| Some(tasks.get(tyk)?.place.context.clone()));
     let mut sync_plan = SyncPlan::default();
     let mut kept: BTreeSet<&str> = wanted.keep.iter().map(String::as_str).collect();
     for api in &wanted.apis {
-        let Some(task) = tasks.get_mut(&(api.connection.digest(), &*api.connection.org)) else {
+        let Some(task) = tasks.get_mut(&api.connection.digest()) else {
             continue;
         };
         let full = || Refused {
@@ -228,7 +213,14 @@ pub(super) fn plan_sync(wanted: &WantedApis, recorded: RecordedIds) -> SyncPlan 
         match document {
             Ok(document) => {
                 before.add(&task.place, api.id.as_str());
-                task.certificates.extend(api.certificates.iter().cloned());
+                // A certificate belongs to an organisation, and one gateway can serve several.
+                let with_id = |used: &CertificateUse| {
+                    (
+                        certificate_id(&api.connection.org, &used.certificate),
+                        used.clone(),
+                    )
+                };
+                task.certificates.extend(api.certificates.iter().map(with_id));
                 task.apis.push(ApiToWrite {
                     gateway: api.gateway.clone(),
                     label: api.label.clone(),
@@ -257,55 +249,37 @@ pub(super) fn plan_sync(wanted: &WantedApis, recorded: RecordedIds) -> SyncPlan 
     sync_plan
 }
 
-/// Tasks by Tyk and organisation.
-type Tasks<'a> = BTreeMap<(String, &'a str), TykTask>;
+/// Tasks by Tyk.
+type Tasks = BTreeMap<String, TykTask>;
 
-fn create_tasks(wanted: &WantedApis) -> Tasks<'_> {
-    // Two contexts may lead to one Tyk, and share a task then. But certificates belong to an organisation, and a Tyk
-    // gateway can have several, so each organisation has its own task.
-    let mut connections: BTreeMap<(String, &str), Arc<Connection>> = BTreeMap::new();
-    for api in &wanted.apis {
-        let chosen = connections
-            .entry((api.connection.digest(), &api.connection.org))
-            .or_insert_with(|| Arc::clone(&api.connection));
-        if api.connection.context < chosen.context {
-            *chosen = Arc::clone(&api.connection);
-        }
+/// Two contexts may lead to one Tyk, and share the task of the first then.
+fn create_tasks(wanted: &WantedApis) -> Tasks {
+    let mut connections: Vec<&Arc<Connection>> = wanted.apis.iter().map(|api| &api.connection).collect();
+    connections.sort_by_key(|connection| &connection.context);
+    let mut tasks = Tasks::new();
+    for connection in connections {
+        tasks.entry(connection.digest()).or_insert_with(|| TykTask {
+            place: TykPlace::of(connection),
+            connection: Arc::clone(connection),
+            apis: Vec::new(),
+            remove: BTreeSet::new(),
+            certificates: BTreeMap::new(),
+        });
     }
-    let mut places: BTreeMap<&str, TykPlace> = BTreeMap::new();
-    for ((tyk, _), chosen) in &connections {
-        let place = places.entry(tyk).or_insert_with(|| TykPlace::of(chosen));
-        if chosen.context < place.context {
-            *place = TykPlace::of(chosen);
-        }
-    }
-    connections
-        .iter()
-        .filter_map(|((tyk, org), connection)| {
-            let task = TykTask {
-                place: places.get(tyk.as_str())?.clone(),
-                connection: Arc::clone(connection),
-                apis: Vec::new(),
-                remove: BTreeSet::new(),
-                certificates: BTreeSet::new(),
-            };
-            Some(((tyk.clone(), *org), task))
-        })
-        .collect()
+    tasks
 }
 
-/// Hands each unwanted id to the first task of its Tyk. Returns the ids of Tyks without a task.
-fn assign_removals(before: &RecordedIds, kept: &BTreeSet<&str>, tasks: &mut Tasks<'_>) -> Vec<Leftover> {
+/// Hands each unwanted id to the task of its Tyk. Returns the ids of Tyks without a task.
+fn assign_removals(before: &RecordedIds, kept: &BTreeSet<&str>, tasks: &mut Tasks) -> Vec<Leftover> {
     let mut leftovers: BTreeMap<&str, Leftover> = BTreeMap::new();
     for (place, ids) in before.places() {
         let unwanted = ids.iter().filter(|id| !kept.contains(id.as_str()));
-        let here = tasks.values().filter(|task| task.place.tyk == place.tyk);
-        let written: BTreeSet<&str> = here.flat_map(TykTask::ids).collect();
+        let written: BTreeSet<&str> = tasks.get(&place.tyk).into_iter().flat_map(TykTask::ids).collect();
         let unwanted: Vec<String> = unwanted
             .filter(|id| !written.contains(id.as_str()))
             .cloned()
             .collect();
-        match tasks.values_mut().find(|task| task.place.tyk == place.tyk) {
+        match tasks.get_mut(&place.tyk) {
             Some(task) => task.remove.extend(unwanted),
             None if unwanted.is_empty() => {}
             None => {
@@ -384,7 +358,7 @@ mod tests {
     /// Of each task: what stands, what goes.
     fn tasks(sync_plan: &SyncPlan) -> Vec<(Vec<String>, Vec<String>)> {
         let of = |task: &TykTask| {
-            let stand = task.apis.iter().map(|s| s.api.id.clone()).collect();
+            let stand = task.apis.iter().map(|s| s.api.id.to_string()).collect();
             (stand, task.remove.iter().cloned().collect())
         };
         sync_plan.tasks.iter().map(of).collect()
@@ -519,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn two_organisations_of_one_gateway_are_two_tasks_of_one_place() {
+    fn two_organisations_of_one_gateway_share_one_task() {
         let a = connection("a", "http://tyk");
         let b = Arc::new(Connection {
             org: "other".into(),
@@ -530,8 +504,8 @@ mod tests {
             let sync_plan = plan_sync(&wanted(made, &[]), recorded(&[(&b, &[2, 3]), (&a, &[1, 4])]));
             // then each is written as its organisation wants it, and what goes goes once
             let mut all = tasks(&sync_plan);
-            all.sort();
-            assert_eq!(all, [(vec![id(1)], vec![id(3), id(4)]), (vec![id(2)], vec![])]);
+            all[0].0.sort();
+            assert_eq!(all, [(vec![id(1), id(2)], vec![id(3), id(4)])]);
             assert!(sync_plan.tasks.iter().all(|task| task.place == TykPlace::of(&a)));
             assert_eq!(sync_plan.before, recorded(&[(&a, &[1, 2, 3, 4])]));
             assert!(sync_plan.leftovers.is_empty());

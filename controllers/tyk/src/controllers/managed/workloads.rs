@@ -11,7 +11,7 @@ use super::{
 use crate::{
     managed::{CONTROL_PORT, MAIN_PORT},
     objects::managed::{ContainerSettings, ManagedSettings},
-    sync::{MARKER_HOST, MARKER_PATH},
+    sync::{GATE_HOST, MARKER_HOST, MARKER_PATH},
     tyk_settings::POLICIES_PATH,
     verdict::ManagedPlane,
 };
@@ -26,10 +26,7 @@ const DRAIN_SECONDS: u16 = 10;
 pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision: &str) -> Value {
     let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
-    let marker = json!({
-        "path": MARKER_PATH, "port": MAIN_PORT,
-        "httpHeaders": [{"name": "Host", "value": MARKER_HOST}],
-    });
+    let probe = |host| json!({"path": MARKER_PATH, "port": MAIN_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
     let mut mounts = vec![
         json!({"name": "config", "mountPath": "/etc/tyk", "readOnly": true}),
         json!({"name": "apps", "mountPath": APPS_PATH}),
@@ -56,7 +53,9 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
             json!([{"prefix": "TYK_GW_STORAGE_", "secretRef": {"name": name}}])
         }),
         "ports": [{"name": "control", "containerPort": CONTROL_PORT, "protocol": "TCP"}],
-        "readinessProbe": {"httpGet": marker, "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 3},
+        // Only the operator lets a process pass, so the kubelet waits a day before it restarts the container.
+        "startupProbe": {"httpGet": probe(GATE_HOST), "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": 86_400},
+        "readinessProbe": {"httpGet": probe(MARKER_HOST), "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 3},
         "livenessProbe": {
             "httpGet": {"path": "/hello", "port": CONTROL_PORT},
             "periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 6,

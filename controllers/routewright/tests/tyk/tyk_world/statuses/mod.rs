@@ -128,7 +128,7 @@ impl Syncing for Choosy {
             done.troubled = job
                 .apis
                 .into_iter()
-                .map(|api| (api.id.clone(), Trouble::Failed(why())))
+                .map(|api| (api.id.to_string(), Trouble::Failed(why())))
                 .collect();
         }
         done

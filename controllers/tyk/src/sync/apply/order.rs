@@ -1,0 +1,79 @@
+//! Orders the writes and deletions of a batch. A Dashboard has its gateways load every single change, and another client may
+//! reload an open-source gateway at any time, so each state in between should serve. Sends nothing.
+
+use std::{collections::HashSet, sync::Arc};
+
+use crate::{
+    sync::{
+        diff::{Removal, Write},
+        document::{Placement, Summary},
+        observed::Observed,
+    },
+    verdict::Mode,
+};
+
+/// A removal to send, and its document if Tyk shows one.
+pub(super) type Going = (Removal, Option<Box<Summary>>);
+
+/// Splits removals into those to send before the writes, and those to send afterwards. A removal comes afterwards only if a
+/// write may replace its document, and no write needs its place.
+pub(super) fn split_removals(
+    removals: Vec<Going>,
+    writes: &[Write],
+    observed: &Observed,
+) -> (Vec<Going>, Vec<Going>) {
+    let entries: HashSet<usize> = writes.iter().map(|write| write.entry).collect();
+    let slots: HashSet<u64> = writes.iter().map(|write| write.api.place.slot).collect();
+    let paths = writes.iter().map(|write| write.api.path.trim_end_matches('/'));
+    let paths: HashSet<&str> = paths.collect();
+    let changes_targets = |write: &Write| write.exists && !write.api.place.targets.is_empty();
+    let has_new_targets = writes.iter().any(changes_targets);
+    let is_in_the_way = |removal: &Removal, shown: &Summary| {
+        let record = observed.documents.get(&removal.id);
+        // Without `enable_duplicate_slugs`, a Dashboard refuses a path that another host has. Internal APIs need that setting.
+        let has_path = observed.mode == Mode::Dashboard
+            && !shown.is_internal
+            && paths.contains(shown.path.trim_end_matches('/'));
+        has_path
+            || slots.contains(&shown.place.slot)
+            || record.is_some_and(|record| slots.contains(&record.place.slot))
+    };
+    removals.into_iter().partition(|(removal, shown)| {
+        let may_be_replaced = has_new_targets || entries.contains(&removal.entry);
+        !may_be_replaced || shown.as_ref().is_none_or(|shown| is_in_the_way(removal, shown))
+    })
+}
+
+/// Groups writes so that a document comes after its targets.
+pub(super) fn layer_writes(writes: Vec<Write>) -> Vec<Vec<Write>> {
+    build_layers(writes, |write| (&write.id, Some(&write.api.place)))
+}
+
+/// Groups removals so that a document goes before its targets.
+pub(super) fn layer_removals(removals: Vec<Going>) -> Vec<Vec<Removal>> {
+    let layers = build_layers(removals, |(removal, shown)| {
+        (&removal.id, shown.as_ref().map(|shown| &shown.place))
+    });
+    let strip = |layer: Vec<Going>| layer.into_iter().map(|(removal, _)| removal).collect();
+    layers.into_iter().rev().map(strip).collect()
+}
+
+/// Puts each item into a later layer than its targets. Items that name each other share the last layer.
+fn build_layers<T>(mut items: Vec<T>, describe: fn(&T) -> (&Arc<str>, Option<&Placement>)) -> Vec<Vec<T>> {
+    let mut layers = Vec::new();
+    while !items.is_empty() {
+        let left: HashSet<Arc<str>> = items.iter().map(|item| Arc::clone(describe(item).0)).collect();
+        let waits = |item: &T| {
+            let (_, place) = describe(item);
+            place.is_some_and(|place| place.targets.iter().any(|id| left.contains(id)))
+        };
+        let (later, ready): (Vec<T>, Vec<T>) = items.into_iter().partition(waits);
+        if ready.is_empty() {
+            layers.push(later);
+            break;
+        }
+        layers.push(ready);
+        items = later;
+    }
+    layers
+}

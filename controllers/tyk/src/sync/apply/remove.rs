@@ -1,0 +1,109 @@
+//! Deletes documents and confirms that they are gone. `inspect` has checked their owner before.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures::{StreamExt as _, stream};
+use serde_json::Value;
+
+use super::{Batch, read::Occupant};
+use crate::{
+    sync::{Trouble, diff::Removal},
+    translate::EXTENSION,
+    verdict::Mode,
+};
+
+/// Stands for the mark of a placeholder, which no entry wants.
+const PLACEHOLDER_MARK: u128 = 0;
+
+/// A removal that Tyk accepted, and whether Tyk's answer proves that the document is gone.
+pub(super) type SentRemoval = (Removal, bool);
+
+impl Batch<'_> {
+    /// Returns the accepted removals, and the ids that give up their host and path with the next reload.
+    pub(super) async fn delete_documents(
+        &mut self,
+        removals: Vec<Removal>,
+    ) -> (Vec<SentRemoval>, BTreeSet<Arc<str>>) {
+        let (mut deleted, mut going) = (Vec::new(), BTreeSet::new());
+        let answers: Vec<_> = stream::iter(removals)
+            .map(|removal| async {
+                let (id, session) = (&*removal.id, self.session);
+                let answer = match self.placeholder(&removal) {
+                    // Tyk deletes only what is loaded.
+                    Some(placeholder) => {
+                        let placeholder = &placeholder;
+                        let put = session
+                            .call(|api| async move { api.write_document(id, placeholder, true).await });
+                        put.await.map(|()| false)
+                    }
+                    None => session.call(|api| async move { api.delete(id).await }).await,
+                };
+                self.record_doubt(&removal.id, removal.unloadable.then_some(PLACEHOLDER_MARK));
+                (removal, answer)
+            })
+            .buffer_unordered(self.settings.parallel)
+            .collect()
+            .await;
+        for (mut removal, answer) in answers {
+            match answer {
+                Ok(sure) => {
+                    self.changes += 1;
+                    self.wrote |= !sure;
+                    self.shared.observed().loading.record_write();
+                    if removal.unloadable {
+                        removal.unloadable = false;
+                    } else {
+                        going.insert(Arc::clone(&removal.id));
+                    }
+                    deleted.push((removal, sure));
+                }
+                Err(error) => {
+                    self.record_possible_write(&error);
+                    self.fail_removal(&removal, error);
+                }
+            }
+        }
+        (deleted, going)
+    }
+
+    /// Builds a document that loads, serves no requests and can be deleted.
+    fn placeholder(&self, removal: &Removal) -> Option<Value> {
+        if !removal.unloadable || self.mode == Mode::Dashboard {
+            return None;
+        }
+        let id = &*removal.id;
+        let document = serde_json::json!({
+            "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
+            EXTENSION: {
+                "info": {"id": id, "orgId": self.session.connection.org, "name": id,
+                    "state": {"active": false, "internal": true}},
+                "server": {"listenPath": {"value": format!("/{id}-removed/"), "strip": true}},
+                "upstream": {"url": "http://removed.invalid"}}});
+        let api = crate::translate::OasApi {
+            id: id.to_owned(),
+            document,
+        };
+        Some(crate::translate::stamp(api, &removal.owner).document)
+    }
+
+    /// Returns the removals whose documents Tyk still shows.
+    pub(super) async fn confirm_deletions(&mut self, removals: Vec<SentRemoval>) -> Vec<Removal> {
+        let (sure, unsure): (Vec<_>, Vec<_>) = removals.into_iter().partition(|(_, sure)| *sure);
+        let mut left = Vec::new();
+        let asked = unsure.into_iter().map(|(removal, _)| removal).collect();
+        let mut gone: Vec<Removal> = sure.into_iter().map(|(removal, _)| removal).collect();
+        for (removal, answer) in self.read_ids(asked, |removal| &removal.id).await {
+            match Occupant::of(answer, &removal.owner) {
+                Ok(Occupant::Nothing) => gone.push(removal),
+                Ok(Occupant::Own(_)) => left.push(removal),
+                Ok(Occupant::Foreign(owner)) => self.report_remaining(&removal, Trouble::Foreign { owner }),
+                Err(error) => self.fail_removal(&removal, error),
+            }
+        }
+        for removal in gone {
+            self.log_change("removed", removal.entry, &removal.id, &removal.owner.route);
+            self.shared.observed().record_gone(&removal.id, &removal.owner);
+        }
+        left
+    }
+}

@@ -1,0 +1,272 @@
+//! The fleets of a process, one for each Tyk, behind the interface that reconciles use.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, OnceLock},
+};
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{
+    Connector, Done, Drifted, FleetReport, Job, Listing, Prober, Routes, SyncSettings, Syncing, Untouched,
+    apply::fenced_error,
+    converge::list_member,
+    fleet::Fleet,
+    roster::{Discovery, Standing},
+    shared::{Outside, Seams},
+    supervisor::supervise,
+};
+use crate::{
+    client::{Bundle, TykError, http::MayWrite},
+    objects::Key,
+    verdict::{CertificateUse, Connection, Mode},
+};
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FleetKey {
+    tyk: String,
+    mode: Mode,
+    /// The Service that the context names. A credential thus goes only to the Pods that its own context names.
+    service: Option<Key>,
+}
+
+impl FleetKey {
+    fn of(connection: &Connection) -> Self {
+        let (url, org) = connection.tyk();
+        Self {
+            tyk: format!("{url}\n{org}"),
+            mode: connection.mode,
+            service: connection.fleet.service.clone(),
+        }
+    }
+}
+
+/// Dropping this ends the fleet.
+struct Supervised(Arc<Fleet>);
+
+impl Drop for Supervised {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
+/// The fleets of a process. They start when a connection is first used, and end with this value.
+pub struct Fleets {
+    seams: Seams,
+    discovery: Option<Arc<dyn Discovery>>,
+    fleets: Mutex<BTreeMap<FleetKey, Supervised>>,
+    term_began: Mutex<Instant>,
+}
+
+impl Fleets {
+    /// Reaches each Tyk at its URL through `connector`, and writes only while `may_write`. Calls `drifted` for each route
+    /// whose answer has changed.
+    pub fn new(
+        connector: Arc<dyn Connector>,
+        drifted: Drifted,
+        may_write: MayWrite,
+        settings: SyncSettings,
+    ) -> Self {
+        let outside = Outside {
+            drifted,
+            routes: OnceLock::new(),
+            link_listener: OnceLock::new(),
+            report_listener: OnceLock::new(),
+        };
+        Self {
+            seams: Seams {
+                connector,
+                may_write,
+                settings,
+                outside: Arc::new(outside),
+            },
+            discovery: None,
+            fleets: Mutex::default(),
+            term_began: Mutex::new(Instant::now()),
+        }
+    }
+
+    /// Keeps each Pod of an open-source gateway in step.
+    #[must_use]
+    pub fn with_discovery(mut self, discovery: Arc<dyn Discovery>) -> Self {
+        self.discovery = Some(discovery);
+        self
+    }
+
+    /// Returns the fleet of a connection, and starts it if needed. Fails if this process does not lead.
+    fn open(&self, connection: &Arc<Connection>) -> Result<Arc<Fleet>, TykError> {
+        let mut fleets = self.fleets.lock();
+        let key = FleetKey::of(connection);
+        if let Some(Supervised(fleet)) = fleets.get(&key).filter(|known| known.0.is_alive()) {
+            fleet.state().set_connection(connection);
+            return Ok(Arc::clone(fleet));
+        }
+        fleets.retain(|_, other| other.0.is_alive());
+        if !(self.seams.may_write)() {
+            return Err(fenced_error());
+        }
+        let fleet = Arc::new(Fleet::new(
+            self.seams.clone(),
+            connection,
+            *self.term_began.lock(),
+        ));
+        // The context names another Service now. Its routes, and those of other contexts, say again what they want.
+        let is_replaced = |other: &FleetKey, old: &mut Supervised| {
+            other.tyk == key.tyk && old.0.latest().context == connection.context
+        };
+        let replaced: Vec<_> = fleets.extract_if(.., is_replaced).collect();
+        fleets.insert(key, Supervised(Arc::clone(&fleet)));
+        drop(fleets);
+        for (_, old) in replaced {
+            let routes: Vec<Key> = old
+                .0
+                .state()
+                .desired
+                .entries()
+                .map(|entry| entry.route().clone())
+                .collect();
+            fleet.notify(routes);
+        }
+        let discovery = self
+            .discovery
+            .clone()
+            .filter(|_| connection.mode == Mode::OpenSource);
+        tokio::spawn(supervise(Arc::clone(&fleet), discovery));
+        Ok(fleet)
+    }
+
+    fn find(&self, connection: &Connection) -> Option<Arc<Fleet>> {
+        Some(Arc::clone(&self.fleets.lock().get(&FleetKey::of(connection))?.0))
+    }
+
+    fn list(&self) -> Vec<Arc<Fleet>> {
+        let fleets = self.fleets.lock();
+        let alive = fleets.values().filter(|one| one.0.is_alive());
+        alive.map(|one| Arc::clone(&one.0)).collect()
+    }
+}
+
+/// Waits until the fleet has an answer. Fails if the fleet ends first.
+async fn await_answer<T>(fleet: &Fleet, answer: impl Fn() -> Option<T>) -> Result<T, TykError> {
+    let mut progress = fleet.progress.subscribe();
+    while fleet.is_alive() {
+        if let Some(answer) = answer() {
+            return Ok(answer);
+        }
+        drop(progress.changed().await);
+    }
+    Err(fenced_error())
+}
+
+#[async_trait]
+impl Syncing for Fleets {
+    async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
+        let answer = async {
+            let fleet = self.open(connection)?;
+            fleet.publish(connection, &job);
+            await_answer(&fleet, || fleet.take_answer(&job.owner.route)).await
+        };
+        answer.await.unwrap_or_else(|error| job.fail(&error))
+    }
+
+    async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
+        // Without the lease, the job fails as fenced.
+        let Ok(fleet) = self.open(connection) else {
+            return Ok(());
+        };
+        let context = &connection.context;
+        let answer = await_answer(&fleet, || fleet.state().reach(context)).await;
+        let mut state = fleet.state();
+        answer
+            .unwrap_or(Ok(()))
+            .inspect_err(|_| drop(state.unreached.insert(route.clone(), context.clone())))
+    }
+
+    async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
+        self.seams.connector.bundle(used).await
+    }
+
+    async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
+        let mut listing = Listing::default();
+        let members = async {
+            let fleet = self.open(connection)?;
+            let is_known = || fleet.state().reach(&connection.context).map(drop);
+            await_answer(&fleet, is_known)
+                .await
+                .map(|()| fleet.list_members())
+        };
+        let members = members.await.unwrap_or_else(|error| {
+            listing.errors.push(error);
+            Vec::new()
+        });
+        let staying = members
+            .iter()
+            .filter(|member| member.standing() < Standing::Leaving);
+        for answer in join_all(staying.map(|member| list_member(member, connection, &installation))).await {
+            match answer {
+                Ok(found) => listing.apis.extend(found),
+                Err(error) => listing.errors.push(error),
+            }
+        }
+        listing
+    }
+
+    fn keep(&self, untouched: &Untouched) {
+        self.list().iter().for_each(|fleet| fleet.keep(untouched));
+    }
+
+    fn forget(&self, route: &Key) {
+        self.list().iter().for_each(|fleet| fleet.forget(route));
+    }
+
+    fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
+        let fleets = self.list();
+        let known = fleets.iter().map(|fleet| {
+            let state = fleet.state();
+            (Arc::clone(&state.desired.latest), state.list_known(route))
+        });
+        known.filter(|(_, ids)| !ids.is_empty()).collect()
+    }
+
+    fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
+        let members = self.find(connection).map(|fleet| fleet.list_members());
+        members
+            .iter()
+            .flatten()
+            .any(|member| member.shared.observed().has_alias(tyk))
+    }
+
+    fn begin_term(&self) {
+        *self.term_began.lock() = Instant::now();
+        self.fleets.lock().clear();
+    }
+
+    fn sweep(&self, connection: &Arc<Connection>) {
+        drop(self.open(connection));
+    }
+
+    fn prober(&self) -> Option<Arc<dyn Prober>> {
+        Some(Arc::new(self.seams.clone()))
+    }
+
+    fn set_routes(&self, routes: Arc<dyn Routes>) {
+        let _ = self.seams.outside.routes.set(routes);
+    }
+
+    fn report(&self, connection: &Connection) -> FleetReport {
+        match connection.mode {
+            Mode::Dashboard => FleetReport::Single,
+            Mode::OpenSource => self
+                .find(connection)
+                .map(|fleet| fleet.state().report.clone())
+                .unwrap_or_default(),
+        }
+    }
+
+    fn listen_to_reports(&self, listener: Box<dyn Fn() + Send + Sync>) {
+        let _ = self.seams.outside.report_listener.set(listener);
+    }
+}

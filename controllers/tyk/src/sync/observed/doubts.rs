@@ -1,0 +1,88 @@
+//! The writes and deletions that got no answer. Tyk has no preconditions, so such a request can still undo a later one.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+
+/// For this long, a request without an answer may still reach Tyk. TCP gives up after about this time.
+pub(in crate::sync) const LATE_WRITE: Duration = Duration::from_secs(15 * 60);
+
+#[derive(Debug)]
+struct Doubt {
+    /// The mark of each lost write; `None` for a deletion.
+    requests: Vec<Option<u128>>,
+    lost_at: Instant,
+    look_at: Instant,
+}
+
+#[derive(Debug, Default)]
+pub(in crate::sync) struct Doubts(BTreeMap<Arc<str>, Doubt>);
+
+impl Doubts {
+    /// Records a lost request, which is looked after at `look_at` and then ever more rarely.
+    pub(in crate::sync) fn record(&mut self, id: &Arc<str>, request: Option<u128>, look_at: Instant) {
+        let mut requests = self.0.remove(id).map(|old| old.requests).unwrap_or_default();
+        // Two different requests contradict every state.
+        if requests.len() < 2 && !requests.contains(&request) {
+            requests.push(request);
+        }
+        let doubt = Doubt {
+            requests,
+            lost_at: Instant::now(),
+            look_at,
+        };
+        self.0.insert(Arc::clone(id), doubt);
+    }
+
+    /// Whether a lost request would leave something else than the mark `wanted`, or than nothing.
+    pub(in crate::sync) fn contradicts(&self, id: &str, wanted: Option<u128>) -> bool {
+        let doubt = self.0.get(id);
+        doubt.is_some_and(|doubt| doubt.requests.iter().any(|request| *request != wanted))
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.0.keys()
+    }
+
+    pub(in crate::sync) fn next_at(&self) -> Option<Instant> {
+        self.0.values().map(|doubt| doubt.look_at).min()
+    }
+
+    /// Returns the ids to look after now. The last look comes after [`LATE_WRITE`], and has `rest` for its work.
+    pub(super) fn take_due(&mut self, now: Instant, rest: Duration) -> Vec<Arc<str>> {
+        self.0
+            .retain(|_, doubt| now < doubt.look_at || doubt.look_at <= doubt.lost_at + LATE_WRITE);
+        let mut due = Vec::new();
+        for (id, doubt) in self.0.iter_mut().filter(|(_, doubt)| doubt.look_at <= now) {
+            let end = doubt.lost_at + LATE_WRITE;
+            doubt.look_at = match now < end {
+                true => end.min(now + (now - doubt.lost_at)),
+                false => now + rest,
+            };
+            due.push(Arc::clone(id));
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lost_write_is_looked_after_ever_more_rarely_until_it_cannot_arrive() {
+        let (mut doubts, began, first) = (Doubts::default(), Instant::now(), Duration::from_secs(30));
+        doubts.record(&"a".into(), Some(1), began + first);
+        assert!(doubts.contradicts("a", None) && !doubts.contradicts("a", Some(1)));
+        let mut looks = Vec::new();
+        while let Some(now) = doubts.next_at() {
+            looks.extend(
+                doubts
+                    .take_due(now, first)
+                    .iter()
+                    .map(|_| (now - began).as_secs()),
+            );
+        }
+        assert_eq!(looks, [30, 60, 120, 240, 480, 900]);
+    }
+}

@@ -1,6 +1,21 @@
 //! The model: holds the latest objects and computes their verdicts. `apply` is incremental; the verdicts do not depend on
 //! the order of events. No I/O, no clock, no secrets.
 //!
+//! Take the route `shop/cart`, which sends `shop.example.com/cart` through the Gateway `infra/edge` to the Service `cart`:
+//!
+//! ```text
+//!  OperatorContext, Secret ──▶ class ──▶ gateway ──▶ route ──▶ claims ──▶ finish ──▶ RouteVerdict
+//!                              which     which       a draft   who has    status,
+//!                              Tyk?      listeners?    ▲       the path?  one ApiPlan
+//!                                                      │
+//!                                   Service, ReferenceGrant, attached definition
+//! ```
+//!
+//! The route's stage finds the listener that admits it, resolves `cart` to an address, and drafts one API. `claims` gives the
+//! host and path to the oldest route that wants them. `finish` then writes the verdict: `Accepted`, `ResolvedRefs` and the plan
+//! from which `translate` builds the document. If the Service is deleted, only this route is drafted again, because only its
+//! stage has read that Service.
+//!
 //! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `rivals`, `claims`,
 //! `finish`, and the verdicts of each `definition` and `backend_tls` policy. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
 //! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.

@@ -290,6 +290,11 @@ impl Episode<'_> {
     /// The writes that follow from the changes go wrong.
     fn disturb_writes(&mut self) {
         let (how, seconds) = (history::how(self.random), self.random.between(5, 60));
+        let how = match (how, self.half) {
+            // Three in four of these outlast the client's patience.
+            (How::Late(millis), Half::Tyk) => How::Late(millis * 10),
+            _ => how,
+        };
         let (site, mood) = (self.site, Mood::Flaky(how));
         let action = match (self.random.chance(1, 3), self.half) {
             (true, Half::Garage) => Action::Garage {

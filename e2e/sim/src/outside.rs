@@ -77,6 +77,8 @@ pub trait Ear: Send + Sync {
     fn heard(&self, call: Outside);
     /// A call that would change something met this on its way.
     fn disturbed(&self, call: &str, fault: &'static str);
+    /// A call took effect after the process had given it up.
+    fn arrived_late(&self, call: &str);
     /// The process is about to learn this secret access key.
     fn learned(&self, secret: &str);
     /// A change took effect. Whether the process dies before it hears of it.
@@ -153,6 +155,68 @@ pub struct TykSite {
     lost: AtomicBool,
     /// The gateway restarts and refuses connections until then.
     listens_at: Mutex<Duration>,
+    /// Counts the restarts, which end the requests that are under way.
+    restarts: AtomicU64,
+    runtime: tokio::runtime::Handle,
+}
+
+/// A write or deletion on its way. If its caller gives up or dies first, it arrives all the same.
+struct UnderWay {
+    site: Arc<TykSite>,
+    /// `None` once it has arrived, or has been refused.
+    request: Option<http::Request<Bytes>>,
+    restarts: u64,
+    /// How long after the caller has given up.
+    delay: Duration,
+    listener: Listener,
+}
+
+impl Drop for UnderWay {
+    fn drop(&mut self) {
+        let Some(request) = self.request.take() else {
+            return;
+        };
+        let (site, listener) = (Arc::downgrade(&self.site), Arc::clone(&self.listener));
+        let (restarts, delay) = (self.restarts, self.delay);
+        self.site.runtime.spawn(async move {
+            tokio::time::sleep(delay).await;
+            let Some(site) = site
+                .upgrade()
+                .filter(|site| site.restarts.load(Ordering::Relaxed) == restarts)
+            else {
+                return;
+            };
+            let call = format!("{} {}", request.method(), request.uri().path());
+            // Tyk has no conditional write, so no client can spare a document that has arrived meanwhile.
+            if !lock(&site.taken).contains_key(&find_id(&request)) && site.handle.ask(request).await.is_some()
+            {
+                listener.arrived_late(&call);
+            }
+        });
+    }
+}
+
+/// Returns the id of the document that a request is about.
+fn find_id(request: &http::Request<Bytes>) -> String {
+    let sent: serde_json::Value = serde_json::from_slice(request.body()).unwrap_or_default();
+    let id = sent["x-tyk-api-gateway"]["info"]["id"].as_str();
+    id.or_else(|| request.uri().path().rsplit('/').next())
+        .unwrap_or_default()
+        .to_owned()
+}
+
+fn convert_request(request: &reqwest::Request) -> http::Request<Bytes> {
+    let body = request.body().and_then(reqwest::Body::as_bytes);
+    let mut onward = http::Request::new(body.map(Bytes::copy_from_slice).unwrap_or_default());
+    let url = request.url();
+    let path = url.query().map_or_else(
+        || url.path().to_owned(),
+        |query| format!("{}?{query}", url.path()),
+    );
+    *onward.method_mut() = request.method().clone();
+    *onward.uri_mut() = path.parse().unwrap_or_default();
+    *onward.headers_mut() = request.headers().clone();
+    onward
 }
 
 /// Everything outside.
@@ -187,6 +251,8 @@ impl Sites {
             credentials: Mutex::default(),
             lost: AtomicBool::new(false),
             listens_at: Mutex::default(),
+            restarts: AtomicU64::new(0),
+            runtime: host.within(tokio::runtime::Handle::current),
         };
         lock(&self.tyks).insert(url.to_owned(), Arc::new(site));
     }
@@ -288,7 +354,19 @@ impl Sites {
         };
         let writes = request.method() != http::Method::GET;
         let call = format!("{} {}", request.method(), url.path());
+        let onward = convert_request(&request);
+        let mut under_way = UnderWay {
+            site: Arc::clone(&site),
+            request: writes.then(|| onward.clone()),
+            restarts: site.restarts.load(Ordering::Relaxed),
+            delay: Duration::from_millis(if writes { lock(random).below(40_000) } else { 0 }),
+            listener: Arc::clone(listener),
+        };
         let fate = site.way.go(listener, &call, writes).await;
+        let is_refused = determinism::now() < *lock(&site.listens_at);
+        under_way
+            .request
+            .take_if(|_| is_refused || matches!(fate, Some(How::Broken | How::Refused(_))));
         match fate {
             Some(How::Broken) => return Err(unreachable_error()),
             Some(How::Refused(status)) => {
@@ -299,34 +377,18 @@ impl Sites {
             }
             _ => {}
         }
-        let mut onward = http::Request::new(
-            request
-                .body()
-                .and_then(reqwest::Body::as_bytes)
-                .map(Bytes::copy_from_slice)
-                .unwrap_or_default(),
-        );
-        *onward.method_mut() = request.method().clone();
-        let path = url.query().map_or_else(
-            || url.path().to_owned(),
-            |query| format!("{}?{query}", url.path()),
-        );
-        if let Ok(uri) = path.parse() {
-            *onward.uri_mut() = uri;
-        }
-        *onward.headers_mut() = request.headers().clone();
         for name in ["x-tyk-authorization", "authorization"] {
             if let Some(value) = request.headers().get(name).and_then(|value| value.to_str().ok()) {
                 lock(&site.credentials).insert(value.to_owned());
             }
         }
         let sent: serde_json::Value = serde_json::from_slice(onward.body()).unwrap_or_default();
-        let id = sent["x-tyk-api-gateway"]["info"]["id"].as_str();
-        let id = id.or_else(|| url.path().rsplit('/').next()).unwrap_or_default();
-        if determinism::now() < *lock(&site.listens_at) {
+        let id = &find_id(&onward);
+        if is_refused {
             return Err(unreachable_error());
         }
         let answer = site.handle.ask(onward).await;
+        under_way.request = None;
         if !writes {
             if let Some(askers) = lock(&site.taken).get_mut(id) {
                 askers.insert(who.to_owned());
@@ -460,7 +522,14 @@ impl TykSite {
     /// Restarts the gateway: it is away for two seconds, and then answers before it has loaded its files.
     pub fn restart_slowly(&self) {
         *lock(&self.listens_at) = determinism::now() + Duration::from_secs(2);
+        self.restarts.fetch_add(1, Ordering::Relaxed);
         self.handle.unload();
+    }
+
+    /// Restarts the gateway, which loads its files at once.
+    pub fn restart(&self) {
+        self.restarts.fetch_add(1, Ordering::Relaxed);
+        self.handle.load();
     }
 
     /// Replaces the document under `id` by one of another owner.
@@ -490,7 +559,7 @@ impl TykSite {
         self.lost.store(true, Ordering::Relaxed);
         lock(&self.taken).clear();
         self.handle.lose_files();
-        self.handle.load();
+        self.restart();
     }
 
     /// Whether it ever lost its files.

@@ -863,6 +863,11 @@ impl Ear for Ears {
         self.judge.disturbed_outside(call, fault);
     }
 
+    fn arrived_late(&self, call: &str) {
+        self.judge.tell(format!("* {call} of {} arrives late", self.who));
+        self.judge.disturbed_outside(call, "late arrival");
+    }
+
     fn learned(&self, secret: &str) {
         self.judge.keep_in_secrets(secret);
     }

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 pub use self::{rules::judge_end, steps::write};
 use crate::{
+    net::How,
     outside::{Mood, TykSite},
     world::World,
 };
@@ -25,6 +26,7 @@ pub const FIRST_PROTOCOL_SEED: u64 = 4_000_000_000;
 const URL: &str = "http://fleet.tyk.svc:8080";
 const MARKER: &str = "routewright-ready";
 const GUARD: &str = "routewright-not-ready";
+const GATE: &str = "routewright-started";
 const MAX_PODS: usize = 4;
 /// A ready Pod turns unready after this many failed probes.
 const FAILURE_THRESHOLD: u8 = 3;
@@ -69,10 +71,21 @@ pub enum FleetEvent {
         /// For so long.
         seconds: u64,
     },
-    /// The process of a Pod restarts without its files.
-    RestartEmpty {
+    /// For a while, every second write or deletion reaches a Pod only after the operator has given it up.
+    DelayWrites {
         /// Which one.
         nth: usize,
+        /// For so long.
+        seconds: u64,
+    },
+    /// The process of a Pod restarts.
+    Restart {
+        /// Which one.
+        nth: usize,
+        /// The seconds until it listens.
+        starts_in: u64,
+        /// It has lost its files.
+        is_empty: bool,
     },
 }
 
@@ -81,11 +94,15 @@ struct Pod {
     /// The last byte of its address.
     number: usize,
     site: Arc<TykSite>,
-    /// When its folder was last empty, or was taken over.
+    /// When its process started.
     born_at: Duration,
     answers_at: Duration,
     /// The end of a partition.
     reachable_at: Duration,
+    /// Its writes are delayed until then.
+    is_slow_until: Duration,
+    /// Its process has passed the startup probe.
+    has_started: bool,
     /// Since when the slice shows it as ready.
     ready_since: Option<Duration>,
     /// It has passed a probe since `born_at`.
@@ -102,12 +119,29 @@ fn build_url(number: usize) -> String {
 }
 
 impl Pod {
-    /// Whether the probe succeeds. Without the guard, a route without a hostname answers it.
-    fn passes_probe(&self, loaded: &BTreeMap<String, Value>, has_marker: bool, now: Duration) -> bool {
+    /// Whether the probes succeed. Without the guard or the gate, a route without a hostname answers in its place.
+    fn passes_probe(&mut self, loaded: &BTreeMap<String, Value>, has_marker: bool, now: Duration) -> bool {
         let has_no_host = |api: &Value| api["x-tyk-api-gateway"]["server"]["customDomain"]["enabled"] != true;
-        let is_answered =
-            loaded.contains_key(MARKER) || (!loaded.contains_key(GUARD) && loaded.values().any(has_no_host));
-        now >= self.answers_at && (!has_marker || is_answered)
+        let has_catch_all = loaded.values().any(has_no_host);
+        let is_open = |gate: &Value| {
+            gate["x-tyk-api-gateway"]["middleware"]["operations"]["probe"]["mockResponse"]["code"] == 200
+        };
+        let is_listening = now >= self.answers_at;
+        self.has_started |= is_listening && loaded.get(GATE).map_or(has_catch_all, is_open);
+        let is_answered = loaded.contains_key(MARKER) || (!loaded.contains_key(GUARD) && has_catch_all);
+        is_listening && (!has_marker || (self.has_started && is_answered))
+    }
+
+    fn restart(&mut self, world: &World, answers_at: Duration, is_empty: bool) {
+        if is_empty {
+            world.judge.tamper();
+            self.site.lose_files();
+        }
+        self.site.restart();
+        self.site.set_mood(Mood::Down);
+        (self.born_at, self.answers_at) = (world.now(), self.answers_at.max(answers_at));
+        (self.ready_since, self.has_passed, self.was_troubled) = (None, false, true);
+        self.has_started = false;
     }
 
     fn describe_endpoint(&self) -> Value {
@@ -195,6 +229,8 @@ impl SimulatedFleet {
                     born_at: after(0),
                     answers_at: after(starts_in),
                     reachable_at: after(0),
+                    is_slow_until: after(0),
+                    has_started: false,
                     ready_since: None,
                     has_passed: false,
                     was_troubled: false,
@@ -230,13 +266,18 @@ impl SimulatedFleet {
                     pod.site.handle.freeze();
                 }
             }
-            FleetEvent::RestartEmpty { nth } => {
-                world.judge.tamper();
+            FleetEvent::DelayWrites { nth, seconds } => {
                 if let Some(pod) = self.find_pod(nth) {
-                    pod.site.lose_files();
-                    pod.site.set_mood(Mood::Down);
-                    (pod.born_at, pod.answers_at) = (after(0), pod.answers_at.max(after(2)));
-                    (pod.ready_since, pod.has_passed, pod.was_troubled) = (None, false, true);
+                    pod.is_slow_until = after(seconds);
+                }
+            }
+            FleetEvent::Restart {
+                nth,
+                starts_in,
+                is_empty,
+            } => {
+                if let Some(pod) = self.find_pod(nth) {
+                    pod.restart(world, after(starts_in), is_empty);
                 }
             }
             FleetEvent::Begin { .. } | FleetEvent::Add { .. } => {}
@@ -259,7 +300,12 @@ impl SimulatedFleet {
         let now = world.now();
         for pod in &mut self.pods {
             if now >= pod.answers_at.max(pod.reachable_at) {
-                pod.site.set_mood(Mood::Well);
+                let is_slow = now < pod.is_slow_until;
+                pod.site.set_mood(if is_slow {
+                    Mood::Flaky(How::Late(60_000))
+                } else {
+                    Mood::Well
+                });
                 pod.site.handle.thaw();
             }
             let loaded = pod.site.handle.loaded();
@@ -285,7 +331,12 @@ pub fn tick(world: &mut World, activity: u64) {
     };
     let now = world.now();
     let is_moving = |pod: &Pod| {
-        let is_troubled = pod.answers_at.max(pod.reachable_at).saturating_add(ATTENTION) > now;
+        let is_troubled = pod
+            .answers_at
+            .max(pod.reachable_at)
+            .max(pod.is_slow_until)
+            .saturating_add(ATTENTION)
+            > now;
         pod.leaves.is_some() || is_troubled || pod.ready_since.is_none()
     };
     if fleet.changed.1 != activity || fleet.pods.iter().any(is_moving) {
@@ -320,6 +371,7 @@ pub fn mend(world: &mut World) {
     };
     for pod in &mut fleet.pods {
         (pod.answers_at, pod.reachable_at) = (pod.answers_at.min(now), pod.reachable_at.min(now));
+        pod.is_slow_until = pod.is_slow_until.min(now);
     }
     if fleet.find_pod(0).is_none() {
         fleet

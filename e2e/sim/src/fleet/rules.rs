@@ -72,7 +72,15 @@ fn list_wanted(world: &World, route: &Value) -> BTreeSet<String> {
 /// Returns the listen paths of each route in a Pod.
 fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<String, BTreeSet<String>> {
     let mut served = BTreeMap::<_, BTreeSet<_>>::new();
-    for (_, api) in loaded.iter().filter(|(id, _)| id.starts_with("gwapi-")) {
+    // The placeholder that precedes a deletion is inactive and internal, so no request reaches it.
+    let is_active = |api: &Value| {
+        let state = &api["x-tyk-api-gateway"]["info"]["state"];
+        state["active"] == true || state["internal"] != true
+    };
+    for (_, api) in loaded
+        .iter()
+        .filter(|(id, api)| id.starts_with("gwapi-") && is_active(api))
+    {
         let owner = &api["x-routewright-owner"]["route"];
         let path = api["x-tyk-api-gateway"]["server"]["listenPath"]["value"].as_str();
         let paths = served

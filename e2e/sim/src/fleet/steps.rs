@@ -73,7 +73,7 @@ fn draw_pod(random: &mut Random) -> Action {
 fn draw_trouble(random: &mut Random) -> Action {
     let (nth, who) = (*random.pick(&[0, 1, 2, 3]), (0, LEADER));
     let seconds = *random.pick(&[2, 8, 40, 200]);
-    match random.below(12) {
+    match random.below(15) {
         0..3 => draw_pod(random),
         3 | 4 => {
             let is_killed = random.chance(1, 2);
@@ -87,7 +87,12 @@ fn draw_trouble(random: &mut Random) -> Action {
                 refuses,
             })
         }
-        8 => Action::Fleet(FleetEvent::RestartEmpty { nth }),
+        8 | 12 => Action::Fleet(FleetEvent::Restart {
+            nth,
+            starts_in: seconds.min(40),
+            is_empty: random.chance(1, 2),
+        }),
+        13 | 14 => Action::Fleet(FleetEvent::DelayWrites { nth, seconds }),
         // The operator must be back before the quiet hour.
         9 => Action::PowerOff {
             who,

@@ -101,7 +101,7 @@ fn add_gateway_fields(schema: &mut schemars::Schema) {
         "The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`. GRPCRoutes need both.";
     let no_default = "The gateways set neither `http_server_options.certificates` nor `ssl_certificates`. Client certificates need that.";
     let embed = "An open-source gateway of version 5.14 or newer gets the listeners' certificates and keys inside of APIs, so HTTPS does not depend on Redis.";
-    let marker = "Each Pod of an open-source gateway answers `GET /routewright-ready` for the host `routewright_ready` with 200 once it has all routes. Use that as its readiness probe.";
+    let marker = "Each Pod of an open-source gateway answers `GET /routewright-ready` for the host `routewright_ready` with 200 once it has all routes. Use that as its readiness probe, and the same request for the host `routewright_started` as its startup probe.";
     let service = serde_json::json!({
         "description": "The Service of the gateways' control API, if the URL does not name it. Each of its Pods is kept in sync.",
         "type": "object", "nullable": true, "required": ["name"],

@@ -331,6 +331,7 @@ spec:
                     description: >-
                       Each Pod of an open-source gateway answers `GET /routewright-ready` for the
                       host `routewright_ready` with 200 once it has all routes. Use that as its readiness
+                      probe, and the same request for the host `routewright_started` as its startup
                       probe.
                     type: boolean
                   reservedPorts:

@@ -245,6 +245,58 @@ async fn no_request_fails_while_pods_come_and_go() {
     .await;
 }
 
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn a_restarted_container_is_not_ready_with_the_routes_of_its_folder() {
+    scenario(
+        "a_restarted_container_is_not_ready_with_the_routes_of_its_folder",
+        async |s| {
+            s.cluster.own_node()?;
+            let mut world = start(&s).await?;
+            apply_routes(&world).await?;
+            use_marker(&world)?;
+            settle(&world, 3).await?;
+            reports(&world, "InSync", "is in sync").await?;
+            // Given a container that is killed while no operator runs, and a route that goes meanwhile
+            let (victim, (address, _)) = list_pods(&world).await?.pop_first().unwrap();
+            let last = ROUTES - 1;
+            world.looked().await?;
+            world.operator.kill()?;
+            Process::of_pod(&victim, program(&world))?.signal(Signal::KILL)?;
+            world.stage.delete("HTTPRoute", &format!("r{last}")).await?;
+            let has_restarted = |pod: &Value| {
+                let mut containers = pod["status"]["containerStatuses"].as_array()?.iter();
+                containers
+                    .find(|one| one["restartCount"] == 1 && one["state"]["running"].is_object())
+                    .map(drop)
+            };
+            world
+                .stage
+                .until("a restart", "Pod", &victim, has_restarted)
+                .await?;
+            // When the new process has loaded the old folder, then the Pod stays out of the Service
+            if world.tyk.chart.is_some() {
+                pod_answers(&world, address, &host(last), 200).await?;
+            }
+            wait::throughout("the Pod is not ready", WATCHED, || async {
+                let pods = list_pods(&world).await.map_err(|e| e.to_string())?;
+                (!pods[&victim].1).then_some(()).ok_or(format!("{pods:?}"))
+            })
+            .await?;
+            // and it returns only without the route
+            world.operator.restart()?;
+            settle(&world, 3).await?;
+            let answer = world
+                .cluster
+                .fetch(&host(last), address, choose_pod_port(&world.tyk), "/")
+                .await?;
+            assert_eq!(answer.status, 404);
+            pod_answers(&world, address, &host(0), 200).await
+        },
+    )
+    .await;
+}
+
 /// The name of the gateway's process.
 fn program(world: &World) -> &'static str {
     match world.tyk.which {

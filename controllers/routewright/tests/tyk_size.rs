@@ -30,17 +30,21 @@ use std::{
 
 use async_trait::async_trait;
 use fake_apiserver::{Fault, Matcher, Times};
+use futures::{
+    StreamExt as _,
+    future::join_all,
+    stream::{self, BoxStream},
+};
 use routewright::cli::translate::{Output, answer_for, input::Source, render};
 use routewright_tyk::{
     Settings,
-    client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
-    sync::{Connector, Fleets, Syncing as _},
-    translate::{Owner, stamp},
+    client::{Bundle, Listed, StoredCertificate, TykClient, TykError, http::Dial},
+    sync::{Connector, Discovery, Done, Fleets, Replica, Roster, Standing, Syncing as _},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::{Value, json};
 
-use stage::{Stage, api, id, owner, settings, trusted};
+use stage::{Stage, api, settings};
 use tokio::time::sleep;
 use tyk_burst::Burst;
 
@@ -71,49 +75,6 @@ unsafe impl GlobalAlloc for Counting {
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-const ROUTES: u32 = 500;
-const EACH: u32 = 10;
-
-/// A Tyk that holds nothing and knows what it should hold: every document is made when it is asked for.
-struct Made;
-
-fn route(n: u32) -> Owner {
-    owner(&format!("r{}", n / EACH))
-}
-
-#[async_trait]
-impl TykClient for Made {
-    fn mode(&self) -> Mode {
-        Mode::OpenSource
-    }
-    async fn get(&self, wanted: &str) -> Result<Option<Value>, TykError> {
-        let n = u32::from_str_radix(wanted.trim_start_matches("gwapi-"), 16).unwrap();
-        assert_eq!(id(n), wanted);
-        Ok(Some(stamp(api(n, &format!("/p{n}")), &route(n)).document))
-    }
-    async fn list(&self) -> Result<Vec<Listed>, TykError> {
-        Ok(Vec::new())
-    }
-    async fn write_document(&self, _: &str, _: &Value, _: bool) -> Result<(), TykError> {
-        panic!("nothing is to be written")
-    }
-    async fn delete(&self, _: &str) -> Result<bool, TykError> {
-        panic!("nothing is to be deleted")
-    }
-    async fn reload(&self) -> Result<(), TykError> {
-        Ok(())
-    }
-    async fn certificate(&self, _: &str) -> Result<Option<StoredCertificate>, TykError> {
-        Ok(None)
-    }
-    async fn upload(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
-        panic!("nothing is to be uploaded")
-    }
-    async fn replace(&self, _: &str, _: &Bundle) -> Result<String, TykError> {
-        panic!("nothing is to be uploaded")
-    }
-}
-
 struct Ready(Arc<dyn TykClient>);
 
 #[async_trait]
@@ -126,57 +87,71 @@ impl Connector for Ready {
     }
 }
 
-#[tokio::test]
-async fn memory_of_five_thousand_documents_is_printed() {
-    let _alone = COUNTS.lock().await;
-    let stage = Stage::new(Mode::OpenSource).await;
-    let actors = Fleets::new(
-        Arc::new(Ready(Arc::new(Made))),
-        Arc::new(|_| ()),
-        Arc::new(|| true),
-        settings(),
-    );
-    let before = TAKEN.load(Ordering::SeqCst);
-    for number in 0..ROUTES {
-        let apis = (0..EACH).map(|n| number * EACH + n);
-        let apis = apis.map(|n| api(n, &format!("/p{n}"))).collect();
-        let done = actors
-            .submit(&stage.connection, trusted(&format!("r{number}"), apis))
-            .await;
-        assert!(done.is_clean(), "{done:?}");
-    }
-    let kept = TAKEN.load(Ordering::SeqCst) - before;
-    let documents = ROUTES * EACH;
-    println!(
-        "{documents} documents of {ROUTES} routes: {} KiB, {} bytes each",
-        kept / 1024,
-        kept / isize::try_from(documents).unwrap()
-    );
-    for number in 0..ROUTES {
-        let known = actors.known_ids(&routewright_tyk::objects::Key::new("shop", format!("r{number}")));
-        assert_eq!(known[0].1.len(), 10);
+/// The Pods of a Tyk, each with a folder of its own that counts as the Pod's memory, not as the operator's.
+struct Pods {
+    roster: tokio::sync::watch::Receiver<Roster>,
+    folders: [Files; 2],
+}
+
+impl Discovery for Pods {
+    fn follow(&self, _: &Connection) -> BoxStream<'static, Roster> {
+        let mut roster = self.roster.clone();
+        roster.mark_changed();
+        let next = async |mut roster: tokio::sync::watch::Receiver<Roster>| {
+            roster.changed().await.ok()?;
+            let now = roster.borrow_and_update().clone();
+            Some((now, roster))
+        };
+        stream::unfold(roster, next).boxed()
     }
 }
 
-#[tokio::test]
+#[async_trait]
+impl Connector for Pods {
+    async fn connect(&self, _: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::new(self.folders[0].clone()))
+    }
+    async fn connect_to(&self, _: &Connection, dial: &Dial) -> Result<Arc<dyn TykClient>, TykError> {
+        Ok(Arc::new(self.folders[usize::from(dial.address.port())].clone()))
+    }
+    async fn bundle(&self, _: &CertificateUse) -> Result<Bundle, TykError> {
+        panic!("there are no certificates")
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_further_replica_shares_the_ids_and_owners_of_the_first() {
     let _alone = COUNTS.lock().await;
     let stage = Stage::new(Mode::OpenSource).await;
-    let (mut replicas, mut bytes) = (Vec::new(), Vec::new());
-    for _ in 0..2 {
-        let tyk = Arc::new(Ready(Arc::new(Files::default())));
-        // Without the lease the actor checks nothing, so each record stays as the job leaves it.
-        let actors = Fleets::new(tyk, Arc::new(|_| ()), Arc::new(|| false), settings());
-        let before = TAKEN.load(Ordering::SeqCst);
-        for n in 100_000..101_500 {
-            let job = trusted(&format!("shared-{n}"), vec![api(n, &format!("/p{n}"))]);
-            assert!(actors.submit(&stage.connection, job).await.is_clean());
-        }
-        bytes.push((TAKEN.load(Ordering::SeqCst) - before) / 1_500);
-        replicas.push(actors);
-    }
-    println!("bytes per route in the first and the second replica: {bytes:?}");
-    assert!((200..=500).contains(&bytes[1]), "{bytes:?}");
+    let (roster, follower) = tokio::sync::watch::channel(Roster::default());
+    let join = |port: u16| {
+        let replica = Replica {
+            name: port.to_string(),
+            uid: port.to_string(),
+            address: ([127, 0, 0, 1], port).into(),
+        };
+        roster.send_modify(|roster| roster.replicas.extend([(replica, Standing::Ready)]));
+    };
+    let pods = Arc::new(Pods {
+        roster: follower,
+        folders: Default::default(),
+    });
+    join(0);
+    let fleets = Fleets::new(pods.clone(), Arc::new(|_| ()), Arc::new(|| true), settings());
+    let fleets = fleets.with_discovery(pods.clone());
+    let jobs = (0..1_500).map(|n| stage::job(&format!("r{n}"), vec![api(n, &format!("/p{n}"))]));
+    let answers = join_all(jobs.map(|job| fleets.submit(&stage.connection, job))).await;
+    assert!(answers.iter().all(Done::is_clean));
+    let before = TAKEN.load(Ordering::SeqCst);
+    join(1);
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(
+        std::mem::take(&mut *pods.folders[1].0.lock().unwrap()).len(),
+        1_500
+    );
+    let bytes = (TAKEN.load(Ordering::SeqCst) - before) / 1_500;
+    println!("bytes per route in the second replica: {bytes}");
+    assert!((200..=500).contains(&bytes), "{bytes}");
 }
 
 /// A Tyk that keeps its documents as text and loads them at once.
@@ -333,7 +308,7 @@ async fn measure_start(burst: &mut Burst, routes: usize) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_thousand_routes_come_in_two_reloads_and_take_little_memory() {
+async fn a_thousand_routes_come_in_three_reloads_and_take_little_memory() {
     let _alone = COUNTS.lock().await;
     let mut burst = Burst::begin().await;
     // when 1 000 routes are created within two seconds
@@ -356,8 +331,8 @@ async fn a_thousand_routes_come_in_two_reloads_and_take_little_memory() {
     );
     assert!(burst.tyk.loaded.lock().unwrap().is_empty());
     assert!(burst.server.list("HTTPRoute", "").is_empty());
-    // and the first process reloaded once before its first read, and once for all routes
-    assert_eq!(created, 2);
+    // and the first process reloaded before its first read, for the first routes, and for all the others
+    assert_eq!(created, 3);
     // and deletions did not wait for each other, yet shared their reloads
     assert!((3..=5).contains(&deleted), "{deleted} reloads");
     // The goal is half of 10 750.

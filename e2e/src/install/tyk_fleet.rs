@@ -39,10 +39,10 @@ pub fn use_marker(
         Which::Real { .. } => ("gateway", &["plain", "redis"]),
     };
     let delay = json!({"preStop": {"sleep": {"seconds": 3}}});
-    let probe = json!({"periodSeconds": 1, "httpGet": {
-        "path": "/routewright-ready", "port": POD_PORT, "scheme": "HTTP",
-        "httpHeaders": [{"name": "Host", "value": "routewright_ready"}]}});
-    let mut containers: Vec<Value> = vec![json!({"name": main, "lifecycle": delay, "readinessProbe": probe})];
+    let probe = |host| json!({"path": "/routewright-ready", "port": POD_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
+    let mut containers: Vec<Value> = vec![json!({"name": main, "lifecycle": delay,
+        "startupProbe": {"httpGet": probe("routewright_started"), "periodSeconds": 1, "failureThreshold": 86_400},
+        "readinessProbe": {"httpGet": probe("routewright_ready"), "periodSeconds": 1}})];
     containers.extend(
         others
             .iter()

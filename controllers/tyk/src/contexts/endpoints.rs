@@ -114,7 +114,7 @@ impl Discovery for KubeDiscovery {
             Some((key, port))
         });
         let Some((key, port)) = target else {
-            return stream::empty().boxed();
+            return stream::iter([Roster::default()]).boxed();
         };
         let next = async |mut watch: ServiceWatch| Some((watch.next_roster().await, watch));
         stream::unfold(ServiceWatch::start(&self.hub, key, port), next).boxed()

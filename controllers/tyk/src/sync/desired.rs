@@ -69,9 +69,9 @@ pub(super) struct Entry {
     /// Sorted by id. A map would take 500 bytes for one API.
     apis: Vec<(Arc<str>, Want)>,
     /// See [`Job::certificates`].
-    pub(super) certificates: Vec<(Arc<str>, CertificateUse)>,
+    pub(super) certificates: Box<[(Arc<str>, CertificateUse)]>,
     /// See [`Job::wanted_elsewhere`].
-    pub(super) wanted_elsewhere: Vec<(String, String)>,
+    pub(super) wanted_elsewhere: Box<[(String, String)]>,
     pub(super) trust: Trust,
     /// Set while the route is missing.
     pub(super) orphan: Option<OrphanOrigin>,
@@ -83,8 +83,8 @@ impl Entry {
             owner: Arc::new(owner),
             context: None,
             apis: Vec::new(),
-            certificates: Vec::new(),
-            wanted_elsewhere: Vec::new(),
+            certificates: Box::default(),
+            wanted_elsewhere: Box::default(),
             trust: Trust::Unasked,
             orphan: None,
         }
@@ -206,7 +206,7 @@ impl Entry {
             Want::Absent => Some(Want::Owed),
             _ => None,
         });
-        self.certificates = Vec::new();
+        self.certificates = Box::default();
         self.context = None;
     }
 

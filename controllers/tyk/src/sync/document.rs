@@ -8,6 +8,7 @@ use std::{
 };
 
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use crate::{
     objects::document::{Document, canonical},
@@ -67,8 +68,8 @@ enum Source {
 pub struct PackedApi {
     /// The id of the API.
     pub id: Arc<str>,
-    /// See [`digest`].
-    pub digest: Box<str>,
+    /// The SHA-256 of the document, which has no stamp yet.
+    pub(crate) digest: [u8; 32],
     pub(super) place: Placement,
     /// The listen path.
     pub(super) path: Box<str>,
@@ -82,7 +83,7 @@ impl PackedApi {
     fn new(OasApi { id, document }: &OasApi, source: Source) -> Self {
         Self {
             id: id.as_str().into(),
-            digest: digest(document).into(),
+            digest: Sha256::digest(canonical(document)).into(),
             place: Placement::of(document),
             path: path(document).unwrap_or_default().into(),
             is_internal: is_internal(document),

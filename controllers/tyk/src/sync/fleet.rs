@@ -34,6 +34,8 @@ pub(super) struct FleetState {
     /// The routes that wait for a first answer of Tyk, each with its context.
     pub(super) unreached: BTreeMap<Key, Key>,
     pub(super) report: FleetReport,
+    /// The routes that were deleted during the wait for a restore. None is expected back.
+    deleted: BTreeSet<Key>,
 }
 
 pub(super) struct Fleet {
@@ -128,6 +130,7 @@ impl Fleet {
             reported: BTreeMap::new(),
             unreached: BTreeMap::new(),
             report: FleetReport::Unknown,
+            deleted: BTreeSet::new(),
         };
         Self {
             seams,
@@ -169,6 +172,15 @@ impl Fleet {
             self.end();
         }
         !self.has_ended.load(Ordering::SeqCst)
+    }
+
+    /// Whether a route has an entry or waits for an answer, or the Pods need their marker.
+    pub(super) fn is_in_use(&self) -> bool {
+        let state = self.state();
+        state.desired.entries().next().is_some()
+            || !state.unreached.is_empty()
+            || self.progress.receiver_count() > 0
+            || state.desired.latest.fleet.has_marker
     }
 
     /// Has these routes reconciled. Call this without a lock.
@@ -224,6 +236,7 @@ impl Fleet {
         state.desired.unplanned.remove(route);
         state.reported.remove(route);
         state.unreached.remove(route);
+        state.deleted.extend(self.awaits_restore().then(|| route.clone()));
         for member in &state.members {
             member.progress().agenda.repaired.remove(route);
         }
@@ -276,6 +289,10 @@ impl Fleet {
             .collect()
     }
 
+    fn awaits_restore(&self) -> bool {
+        Instant::now() < self.term_began + self.seams.settings.sweep_after
+    }
+
     /// Decides about the documents of a missing route: they go, wait, or belong to a route that is back.
     fn decide_orphan(&self, state: &FleetState, entry: &mut Entry) {
         let Some(origin) = entry.orphan.filter(|_| entry.has(&Want::Keep)) else {
@@ -286,10 +303,9 @@ impl Fleet {
             .seams
             .routes()
             .and_then(|routes| routes.exists(entry.route()));
-        let is_spared = |id: &str| {
-            now < self.term_began + settings.sweep_after
-                && !state.members.iter().any(|member| member.proves_removal(id))
-        };
+        let may_return = self.awaits_restore() && !state.deleted.contains(entry.route());
+        let is_spared =
+            |id: &str| may_return && !state.members.iter().any(|member| member.proves_removal(id));
         let decide = |id: &str| match (origin, exists) {
             (OrphanOrigin::Swept, Some(true)) => Some(Want::Found),
             (OrphanOrigin::Swept, Some(false)) if !is_spared(id) => Some(Want::Owed),

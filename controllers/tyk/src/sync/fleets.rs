@@ -156,6 +156,7 @@ async fn await_answer<T>(fleet: &Fleet, answer: impl Fn() -> Option<T>) -> Resul
         if let Some(answer) = answer() {
             return Ok(answer);
         }
+        fleet.wake.notify_one();
         drop(progress.changed().await);
     }
     Err(fenced_error())

@@ -36,3 +36,4 @@ spec:
               valueFrom:
                 secretKeyRef: {name: tyk-operator-conf, key: TYK_AUTH}
           readinessProbe: {{ toJson $gateway.readinessProbe }}
+          startupProbe: {{ toJson $gateway.startupProbe }}

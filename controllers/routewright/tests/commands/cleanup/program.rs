@@ -162,11 +162,15 @@ async fn what_the_operator_made_goes_and_nothing_else() {
         // and what it says of Tyk is no secret
         assert!(!said(&output).contains(CREDENTIAL), "{}", said(&output));
         // and again there is nothing to do
-        let steps = tyk.handle().steps();
+        let writes = tyk.handle().counts().writes;
         let again = cluster.cleanup(&[]).await;
         assert_eq!(again.status.code(), Some(0), "{}", said(&again));
         assert!(text(&again.stdout).contains(&deleted(0)), "{}", said(&again));
-        assert_eq!(tyk.handle().steps(), steps, "{kind:?}: nothing is asked of Tyk");
+        assert_eq!(
+            tyk.handle().counts().writes,
+            writes,
+            "{kind:?}: Tyk is only listed"
+        );
         // and nothing holds the objects
         cluster.server.delete("HTTPRoute", "shop", "r");
         cluster.server.delete("Gateway", "infra", "edge");
@@ -263,4 +267,40 @@ async fn apis_that_are_kept_are_taken_up_by_the_next_operator() {
         assert!(text(&output.stdout).contains(&deleted(2)), "{}", said(&output));
         assert_eq!((tyk.loaded().len(), cluster.traces("r")), (0, [false; 3]));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_api_of_a_vanished_route_goes_from_each_pod_and_a_hanging_pod_is_named() {
+    // given two Pods with the API of a route that was deleted by force while no operator ran
+    let pods = [Kind::Gateway.start().await, Kind::Gateway.start().await];
+    let cluster = Cluster::new().await;
+    let mut context = context("main", &pods[0].handle().url());
+    context["spec"]["gateway"] = json!({"controlServiceRef": {"name": "control"}});
+    cluster.server.create(context);
+    cluster.server.create(json!({"apiVersion": "v1", "kind": "Service",
+        "metadata": {"namespace": "tyk", "name": "control"}, "spec": {"ports": [{"name": "api", "port": 9696}]}}));
+    for (name, pod) in ["pod-a", "pod-b"].into_iter().zip(&pods) {
+        cluster.server.create(json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+            "metadata": {"namespace": "tyk", "name": name, "labels": {"kubernetes.io/service-name": "control"}},
+            "addressType": "IPv4", "ports": [{"name": "api", "port": pod.handle().address().port()}],
+            "endpoints": [{"addresses": ["127.0.0.1"], "targetRef": {"name": name, "uid": name}}]}));
+    }
+    cluster.server.create(route(&["/a"]));
+    cluster.operated(&[("r", "Accepted: 1 API")]).await;
+    let release = json!({"metadata": {"finalizers": null}});
+    cluster.server.edit("HTTPRoute", "shop", "r", release);
+    cluster.server.delete("HTTPRoute", "shop", "r");
+    let counts = || pods.each_ref().map(|pod| pod.loaded().len());
+    assert_eq!(counts(), [1, 1]);
+    // when one Pod hangs, then the other one is emptied, and the command fails with the Pod's name
+    pods[1].handle().freeze();
+    let output = cluster.cleanup(&["--tyk-timeout", "12"]).await;
+    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    assert!(text(&output.stderr).contains("pod-b"), "{}", said(&output));
+    assert_eq!(counts(), [0, 1]);
+    // when it answers again, then the second run finds the API, which no object names
+    pods[1].handle().thaw();
+    let output = cluster.cleanup(&[]).await;
+    assert_eq!(output.status.code(), Some(0), "{}", said(&output));
+    assert_eq!(counts(), [0, 0]);
 }

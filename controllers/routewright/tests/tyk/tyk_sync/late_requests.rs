@@ -23,10 +23,10 @@ async fn arrive(pod: &Handle, method: reqwest::Method, path: &str, body: &Value)
     assert_eq!(deliver(pod.clone(), request).await.unwrap().status(), 200);
 }
 
-/// Returns the document that a Pod serves for API 1. An inactive one takes no request.
+/// Returns the document that a Pod serves for API 1. The placeholder before a deletion is internal.
 fn find_served(pod: &Handle) -> Option<Value> {
     let loaded = pod.loaded().remove(&id(1));
-    loaded.filter(|document| document["x-tyk-api-gateway"]["info"]["state"]["active"] == true)
+    loaded.filter(|document| document["x-tyk-api-gateway"]["info"]["state"]["internal"] != true)
 }
 
 /// Changes another route, which reloads the Pod, and checks all the while what the Pod serves for API 1.

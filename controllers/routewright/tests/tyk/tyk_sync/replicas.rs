@@ -283,6 +283,36 @@ async fn a_second_restart_does_not_end_the_wait_for_a_restore_and_the_report_cou
     assert!(!message().contains("kept"), "{}", message());
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_last_route_does_not_spread_from_a_pod_that_missed_its_deletion() {
+    let pods = start_pods(2);
+    Process::start(&pods, &READY, &[1], false).stop().await;
+    assert!(pods[0].handle().remove(&id(1)));
+    let _process = Process::start(&pods, &READY, &[], false);
+    sleep(seconds(120)).await;
+    assert!(list_routes(&pods[0]).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_route_that_this_process_saw_deleted_waits_for_no_restore() {
+    // given a Pod with old files that answers only after the deletion of route 2
+    let pods = start_pods(2);
+    Process::start(&pods[..1], &READY[..1], &[1, 2], false)
+        .stop()
+        .await;
+    for document in pods[0].handle().files().into_values() {
+        pods[1].handle().create(document);
+    }
+    pods[0].handle().lose_files();
+    pods[1].handle().freeze();
+    let process = Process::start(&pods, &READY, &[1], false);
+    sleep(seconds(20)).await;
+    process.fleets.forget(&route(2).owner.route);
+    pods[1].handle().thaw();
+    sleep(seconds(20)).await;
+    assert!(pods.iter().all(|pod| list_routes(pod) == [id(1)]));
+}
+
 /// Starts a ready Pod and a new one, with 100 routes.
 fn start_fill() -> (Vec<Running>, Process) {
     let (pods, routes) = (start_pods(2), Vec::from_iter(0..100));

@@ -158,6 +158,11 @@ async fn a_gateway_that_begins_to_demand_certificates_is_programmed_once_old_api
             message(&story.get("Gateway", "public")["status"], "Programmed").contains("HTTPRoute web/shop")
         );
         story.server.clear_faults();
+        story.edit(
+            "HTTPRoute",
+            "shop",
+            json!({"spec": {"parentRefs": [{"name": "public"}]}}),
+        );
         story.pass(Duration::from_secs(600)).await;
         assert_eq!(programmed(&story), "Programmed True/Programmed");
     }

@@ -13,7 +13,7 @@ use crate::{
     verdict::Connection,
 };
 
-/// The shortest time between two probes that the actors ask for. It limits the status writes while a Tyk flaps.
+/// The shortest time between two probes that sync asks for. It limits the status writes while a Tyk flaps.
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// The end of one probe.
@@ -113,8 +113,8 @@ impl ConnectionHealth {
         records.insert(connection.context.clone(), record);
     }
 
-    /// Brings the probes forward whose result contradicts an actor, and returns their contexts. The actor's finding itself is
-    /// not shown: an actor also calls a link down that fails only for writes, and then alternates between up and down.
+    /// Brings the probes forward whose result contradicts a member, and returns their contexts. The member's finding itself is
+    /// not shown: a member also calls a link down that fails only for writes, and then alternates between up and down.
     pub(crate) fn record_hint(&self, link: &Connection, is_up: bool) -> Vec<Key> {
         let mut contexts = Vec::new();
         for (context, record) in self.0.lock().iter_mut() {

@@ -119,7 +119,13 @@ impl<M: RouteKind> RouteController<M> {
             cluster,
             controller: controller.clone(),
             uid: route.uid().unwrap_or_default(),
-            route: key,
+            // Sync keeps the owner, so it shares the model's copy of the name.
+            route: verdict
+                .as_ref()
+                .and_then(|verdict| verdict.apis.first())
+                .map(|api| api.route.clone())
+                .filter(|own| *own == key)
+                .unwrap_or(key),
         };
         let annotation = route.annotation(&markers::annotation(&controller));
         let (status, generation) = (route.status_field(FIELD), route.meta().generation);

@@ -71,19 +71,23 @@ impl WantedApis {
     /// A digest of the documents, with the owner that they are written for and the Tyk of each: eight hexadecimal digits,
     /// equal in every process.
     pub(super) fn digest(&self, owner: &Owner) -> String {
-        let mut parts: Vec<(&str, String, &str)> = self
+        let mut parts: Vec<(&str, String, String)> = self
             .apis
             .iter()
             .filter_map(|api| {
                 let document = api.document.as_ref().ok()?;
-                Some((api.id.as_str(), api.connection.digest(), &*document.digest))
+                Some((
+                    api.id.as_str(),
+                    api.connection.digest(),
+                    crate::objects::hex(document.digest.iter()),
+                ))
             })
             .collect();
         parts.sort();
         let owner = [&owner.cluster, &owner.controller, &owner.uid].map(|text| &**text);
         let apis = parts
             .iter()
-            .flat_map(|(id, tyk, document)| [*id, tyk.as_str(), *document]);
+            .flat_map(|(id, tyk, document)| [*id, tyk.as_str(), document.as_str()]);
         hash_fields(owner.into_iter().chain(apis), 4)
     }
 }

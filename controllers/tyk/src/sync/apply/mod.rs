@@ -73,7 +73,7 @@ impl Batch<'_> {
     fn log_change(&self, change: &'static str, entry: usize, id: &str, route: &Key) {
         self.settings.meter.changed(self.mode, change);
         let tyk = &self.session.connection.url;
-        match self.orphan_origin(entry) {
+        match self.orphan_origin(entry).filter(|_| change == "removed") {
             Some(origin) => {
                 self.settings.meter.orphan(self.mode, origin.label());
                 info!(api = id, %route, %tyk, "Tyk API removed: its HTTPRoute is gone");

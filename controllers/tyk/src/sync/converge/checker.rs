@@ -95,7 +95,12 @@ impl Checker {
 
     /// Starts the reads that are due, and returns when the next one is.
     pub(super) fn start_due(&mut self, now: Instant) -> Option<Instant> {
+        let is_needed = self.member.replica.is_some() || self.fleet.is_in_use();
         let mut progress = self.member.progress();
+        // An unused Tyk is left to the probe of its context.
+        if !is_needed && progress.sweep.due_at().is_none_or(|at| at > now) {
+            return progress.sweep.due_at();
+        }
         let probes = progress.links.take_due_probes(now);
         let probe_at = progress.links.next_probe_at();
         let link = progress.links.choose(None).and_then(Link::working);

@@ -58,10 +58,17 @@ fn list_missing(member: &Member, entry: &Entry) -> Vec<Arc<str>> {
     missing.map(|(id, _)| Arc::clone(id)).collect()
 }
 
+/// Whether an orphan must not spread: a member came without it, and nothing shows that this member had lost its folder.
+fn may_be_deleted(members: &[Arc<Member>], id: &str) -> bool {
+    let has_live_routes = |member: &Arc<Member>| member.progress().sweep.has_inherited_live;
+    members.iter().any(|member| member.came_without(id)) && !members.iter().any(has_live_routes)
+}
+
 pub(super) async fn borrow_copies(fleet: &Fleet, member: &Arc<Member>, entries: &[Arc<Entry>]) -> Borrowed {
-    let siblings = fleet.list_members().into_iter();
-    let serving =
-        siblings.filter(|other| !Arc::ptr_eq(other, member) && other.standing() != Standing::Unready);
+    let members = fleet.list_members();
+    let serving = members
+        .iter()
+        .filter(|other| !Arc::ptr_eq(other, member) && other.standing() != Standing::Unready);
     let sources: Vec<WorkingLink> = serving
         .filter_map(|other| other.progress().links.choose(None)?.working())
         .collect();
@@ -71,6 +78,9 @@ pub(super) async fn borrow_copies(fleet: &Fleet, member: &Arc<Member>, entries: 
     };
     for (index, entry) in borrowed.entries.iter_mut().enumerate() {
         for id in list_missing(member, entry) {
+            if entry.orphan.is_some() && may_be_deleted(&members, &id) {
+                continue;
+            }
             match read_copy(&sources, &id, entry).await {
                 Ok(Some(copy)) => Arc::make_mut(entry).serve(&Arc::new(copy), &fleet.here),
                 Ok(None) => {}

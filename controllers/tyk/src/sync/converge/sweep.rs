@@ -74,7 +74,14 @@ pub(super) fn record_found(fleet: &Fleet, member: &Member, found: BTreeMap<Strin
     let mut finds = Vec::new();
     for (id, owner) in found {
         let record = observed.documents.get(&id);
-        progress.sweep.has_inherited |= record.is_none_or(|record| !record.was_created);
+        if record.is_none_or(|record| !record.was_created) {
+            progress.sweep.has_inherited = true;
+            progress.sweep.has_inherited_live |= fleet
+                .seams
+                .routes()
+                .and_then(|routes| routes.exists(&owner.route))
+                == Some(true);
+        }
         if record.is_none() {
             let entry = state.desired.get(&owner.route);
             let known_id = entry.and_then(|entry| entry.wants().find(|(other, _)| ***other == *id));

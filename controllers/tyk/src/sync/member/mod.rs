@@ -269,13 +269,16 @@ impl Member {
         has_ended && !self.shared.observed().doubts.contradicts(id, None)
     }
 
-    /// Whether an earlier process filled this member, and the sweep did not find this id there. A restore leaves all replicas
-    /// alike, so a sibling that has the id has missed its removal.
-    pub(super) fn proves_removal(&self, id: &str) -> bool {
-        let progress = self.progress();
-        let is_witness =
-            self.arrival != Arrival::Newcomer && progress.sweep.is_done && progress.sweep.has_inherited;
+    /// Whether the member served before this term, and the sweep did not find this id there.
+    pub(super) fn came_without(&self, id: &str) -> bool {
+        let is_witness = self.arrival != Arrival::Newcomer && self.progress().sweep.is_done;
         is_witness && self.shared.observed().documents.get(id).is_none()
+    }
+
+    /// A restore leaves all replicas alike. So if an earlier process filled this one, a sibling that has the id has missed its
+    /// removal.
+    pub(super) fn proves_removal(&self, id: &str) -> bool {
+        self.came_without(id) && self.progress().sweep.has_inherited
     }
 
     /// Returns `None` while a member that served before this term is being checked, and nothing is known against it.

@@ -14,6 +14,8 @@ pub(in crate::sync) struct SweepProgress {
     pub(in crate::sync) is_done: bool,
     /// The member had documents of this installation that this process did not write.
     pub(in crate::sync) has_inherited: bool,
+    /// Some of those belong to a route that exists.
+    pub(in crate::sync) has_inherited_live: bool,
     /// No lost request of an earlier leader arrives after this time, so a last sweep finds what those have left.
     last_at: Option<Instant>,
 }

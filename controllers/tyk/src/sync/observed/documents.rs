@@ -126,26 +126,14 @@ struct DocumentFailure {
     retry_at: Instant,
 }
 
-/// A sorted set of ids. Most sets have one id, and the smallest tree has room for eleven.
+/// Ids by a key that several may share. Most keys have one id, so a set for each would waste memory.
 #[derive(Debug, Default)]
-struct IdSet(Vec<Arc<str>>);
+struct IdIndex<K>(BTreeSet<(K, Arc<str>)>);
 
-impl IdSet {
-    fn find(&self, id: &str) -> Result<usize, usize> {
-        self.0.binary_search_by(|other| (**other).cmp(id))
-    }
-
-    fn insert(&mut self, id: &Arc<str>) {
-        if let Err(at) = self.find(id) {
-            self.0.reserve_exact(1);
-            self.0.insert(at, Arc::clone(id));
-        }
-    }
-
-    fn remove(&mut self, id: &str) {
-        if let Ok(at) = self.find(id) {
-            self.0.remove(at);
-        }
+impl<K: Ord + Clone> IdIndex<K> {
+    fn find(&self, key: K) -> impl Iterator<Item = &Arc<str>> {
+        let later = self.0.range((key.clone(), Arc::default())..);
+        later.map_while(move |(other, id)| (*other == key).then_some(id))
     }
 }
 
@@ -153,9 +141,9 @@ impl IdSet {
 pub(crate) struct Documents {
     /// Boxed, or each spare bucket would have the size of a record.
     records: HashMap<Arc<str>, Box<DocumentRecord>>,
-    by_slot: HashMap<u64, IdSet>,
+    by_slot: IdIndex<u64>,
     /// The documents that name an id.
-    by_target: HashMap<Arc<str>, IdSet>,
+    by_target: IdIndex<Arc<str>>,
     failures: BTreeMap<Arc<str>, DocumentFailure>,
     version: u64,
 }
@@ -209,19 +197,14 @@ impl Documents {
             version: self.version,
             ..DocumentRecord::unread(Arc::clone(owner), state)
         };
-        let (old_slot, slot) = (old.map(|old| old.place.slot), api.place.slot);
-        if old_slot != Some(slot) {
-            if let Some(old_slot) = old_slot {
-                self.leave_slot(old_slot, id);
-            }
-            self.by_slot.entry(slot).or_default().insert(id);
-        }
         if let Some(old) = self.records.insert(Arc::clone(id), Box::new(record)) {
-            self.leave_targets(&old.place, id);
+            self.leave_place(&old.place, id);
         }
-        for target in &api.place.targets {
-            self.by_target.entry(Arc::clone(target)).or_default().insert(id);
-        }
+        self.by_slot.0.insert((api.place.slot, Arc::clone(id)));
+        let targets = api.place.targets.iter();
+        self.by_target
+            .0
+            .extend(targets.map(|target| (Arc::clone(target), Arc::clone(id))));
     }
 
     /// Records an id of which only the owner is known, unless the id has a record.
@@ -297,36 +280,21 @@ impl Documents {
 
     pub(super) fn remove(&mut self, id: &str) {
         self.clear_failure(id);
-        if let Some(record) = self.records.remove(id) {
-            self.leave_slot(record.place.slot, id);
-            self.leave_targets(&record.place, id);
+        if let Some((id, record)) = self.records.remove_entry(id) {
+            self.leave_place(&record.place, &id);
         }
     }
 
-    fn leave_slot(&mut self, slot: u64, id: &str) {
-        if let Some(ids) = self.by_slot.get_mut(&slot) {
-            ids.remove(id);
-            if ids.0.is_empty() {
-                self.by_slot.remove(&slot);
-            }
-        }
-    }
-
-    fn leave_targets(&mut self, place: &Placement, id: &str) {
+    fn leave_place(&mut self, place: &Placement, id: &Arc<str>) {
+        self.by_slot.0.remove(&(place.slot, Arc::clone(id)));
         for target in &place.targets {
-            if let Some(ids) = self.by_target.get_mut(target) {
-                ids.remove(id);
-                if ids.0.is_empty() {
-                    self.by_target.remove(target);
-                }
-            }
+            self.by_target.0.remove(&(Arc::clone(target), Arc::clone(id)));
         }
     }
 
     /// Returns the id and the route of each served document that names `target`.
-    pub(crate) fn find_sources(&self, target: &str) -> impl Iterator<Item = (&str, &Key)> {
-        let ids = self.by_target.get(target).into_iter().flat_map(|ids| &ids.0);
-        ids.filter_map(|id| {
+    pub(crate) fn find_sources(&self, target: &Arc<str>) -> impl Iterator<Item = (&str, &Key)> {
+        self.by_target.find(Arc::clone(target)).filter_map(|id| {
             let record = self.get(id).filter(|record| record.is_served())?;
             Some((&**id, &record.owner.route))
         })
@@ -340,7 +308,7 @@ impl Documents {
         place: &Placement,
         is_leaving: impl Fn(&str) -> bool,
     ) -> Option<(Arc<str>, Key)> {
-        self.by_slot.get(&place.slot)?.0.iter().find_map(|other| {
+        self.by_slot.find(place.slot).find_map(|other| {
             let record = self.get(other)?;
             // A gateway renames the second API of a place, and the Dashboard does not show that. But behind a Dashboard, tags
             // may send the two APIs to different gateways.
@@ -353,7 +321,7 @@ impl Documents {
     /// Returns the routes whose documents wait for a slot, and ends the back-off of those that Tyk renamed.
     pub(super) fn free_slot(&mut self, slot: u64, now: Instant) -> BTreeSet<Key> {
         let mut waiting = BTreeSet::new();
-        for other in self.by_slot.get(&slot).into_iter().flat_map(|ids| &ids.0) {
+        for other in self.by_slot.find(slot) {
             let Some(record) = self.records.get_mut(other) else {
                 continue;
             };

@@ -31,3 +31,5 @@ annotations:
     - {kind: GarageReferenceGrant, version: v1beta1, name: garagereferencegrants.garage.rajsingh.info, displayName: Garage reference grant, description: Lets other namespaces use a GarageCluster.}
     - {kind: OperatorContext, version: v1alpha1, name: operatorcontexts.tyk.tyk.io, displayName: Tyk connection, description: The address and credential of a Tyk.}
     - {kind: TykOasApiDefinition, version: v1alpha1, name: tykoasapidefinitions.tyk.tyk.io, displayName: Tyk API definition, description: Tyk settings that are attached to an HTTPRoute.}
+    - {kind: SecurityPolicy, version: v1alpha1, name: securitypolicies.tyk.tyk.io, displayName: Tyk policy, description: The routes and limits of keys and tokens.}
+    - {kind: TykSession, version: v1alpha1, name: tyksessions.tyk.tyk.io, displayName: Tyk API key, description: An API key whose value is in a Secret.}

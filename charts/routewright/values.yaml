@@ -44,6 +44,12 @@ tyk:
   cleanupOnUninstall: true
   # That Job leaves the APIs in Tyk: Tyk goes on serving them, and no operator follows their routes.
   keepApis: false
+  policies:
+    # Write SecurityPolicies to open-source gateways: the routes and limits of keys and JWTs. Implies `tyk.enabled`.
+    enabled: false
+  sessions:
+    # Keep the API keys of TykSessions in Tyk. Implies `tyk.policies.enabled`. Lets the operator create Secrets in all namespaces.
+    enabled: false
   managed:
     # Run a Tyk for each Gateway of the class `tyk.managed.className`. Implies `tyk.enabled`, `crds.tyk.enabled`, and all
     # extensions unless `tyk.extensions` lists some. Lets the operator write Deployments, Services and Secrets in all namespaces.

@@ -10,6 +10,7 @@ use crate::{
     grant::GarageReferenceGrant,
     key::GarageKey,
     tyk::{OperatorContext, TykOasApiDefinition},
+    tyk_access::{SecurityPolicy, TykSession},
 };
 
 /// First lines of every generated file.
@@ -29,6 +30,8 @@ pub fn all() -> Result<Vec<CustomResourceDefinition>, GenerateError> {
         crd::<GarageReferenceGrant>()?,
         crd::<OperatorContext>()?,
         crd::<TykOasApiDefinition>()?,
+        crd::<SecurityPolicy>()?,
+        crd::<TykSession>()?,
     ])
 }
 
@@ -104,13 +107,15 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    const KINDS: [&str; 6] = [
+    const KINDS: [&str; 8] = [
         "GarageBucket",
         "GarageCluster",
         "GarageKey",
         "GarageReferenceGrant",
         "OperatorContext",
         "TykOasApiDefinition",
+        "SecurityPolicy",
+        "TykSession",
     ];
 
     #[test]
@@ -200,6 +205,8 @@ mod tests {
                 "garagereferencegrants.garage.rajsingh.info v1beta1 grg",
                 "operatorcontexts.tyk.tyk.io v1alpha1 ",
                 "tykoasapidefinitions.tyk.tyk.io v1alpha1 tykoas",
+                "securitypolicies.tyk.tyk.io v1alpha1 tykpolicies",
+                "tyksessions.tyk.tyk.io v1alpha1 ",
             ]
         );
     }

@@ -33,6 +33,7 @@ pub mod reference;
 pub mod rules;
 pub mod site;
 pub mod tyk;
+pub mod tyk_access;
 
 pub use bucket::{
     BackendReference, BucketQuotas, BucketWebsite, DeletionPolicy, ExposureParentStatus, GarageBucket,
@@ -49,6 +50,7 @@ pub use key::{GarageKey, GarageKeySpec, GarageKeyStatus};
 pub use tyk::{
     OperatorContext, OperatorContextSpec, TYK_GROUP, TykOasApiDefinition, TykOasApiDefinitionSpec,
 };
+pub use tyk_access::{SecurityPolicy, TykSession};
 
 /// API group of the kinds for Garage. Users of Garage on Kubernetes already have it.
 pub const GROUP: &str = "garage.rajsingh.info";

@@ -1,10 +1,15 @@
-//! Read access to the status of the reconciled kinds, for the framework. The types live in `bucket`, `cluster` and `key`.
+//! Read access to the status of the reconciled kinds, for the framework. The types live in `bucket`, `cluster`, `key` and `tyk_access`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use reconcile_kit::Object;
 use serde_json::Value;
 
-use crate::{bucket::GarageBucket, cluster::GarageCluster, key::GarageKey};
+use crate::{
+    bucket::GarageBucket,
+    cluster::GarageCluster,
+    key::GarageKey,
+    tyk_access::{SecurityPolicy, TykSession},
+};
 
 impl Object for GarageBucket {
     fn conditions(&self) -> &[Condition] {
@@ -41,6 +46,34 @@ impl Object for GarageCluster {
     fn status_field(&self, field: &str) -> Option<Value> {
         let phase = self.status.as_ref()?.phase.as_deref()?;
         (field == "phase").then(|| phase.into())
+    }
+}
+
+impl Object for SecurityPolicy {
+    fn conditions(&self) -> &[Condition] {
+        let status = self.status.as_ref();
+        status.and_then(|s| s.conditions.as_deref()).unwrap_or_default()
+    }
+
+    fn status_field(&self, field: &str) -> Option<Value> {
+        serde_json::to_value(self.status.as_ref()?)
+            .ok()?
+            .get(field)
+            .cloned()
+    }
+}
+
+impl Object for TykSession {
+    fn conditions(&self) -> &[Condition] {
+        let status = self.status.as_ref();
+        status.and_then(|s| s.conditions.as_deref()).unwrap_or_default()
+    }
+
+    fn status_field(&self, field: &str) -> Option<Value> {
+        serde_json::to_value(self.status.as_ref()?)
+            .ok()?
+            .get(field)
+            .cloned()
     }
 }
 

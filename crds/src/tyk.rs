@@ -330,7 +330,7 @@ pub struct TykOasApiDefinitionSpec {
     /// Domain of the API. Not together with targetRefs: the route gives it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custom_domain: Option<Open>,
-    /// Policies of JWT authentication. Not together with targetRefs: put it into the document.
+    /// Policies of JWT authentication. With targetRefs, `defaultPoliciesRef` lists SecurityPolicies of this namespace, each as `name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt_auth: Option<Open>,
     /// Certificates for upstreams. Not together with targetRefs: put it into the document.

@@ -8,8 +8,8 @@ use std::{
 };
 
 use routewright_crds::{
-    GROUP, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, OperatorContext, TYK_GROUP,
-    TykOasApiDefinition, all,
+    GROUP, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, OperatorContext, SecurityPolicy,
+    TYK_GROUP, TykOasApiDefinition, TykSession, all,
 };
 use serde_json::{Value, json};
 
@@ -152,6 +152,8 @@ fn check(origin: &str, object: &Value) -> bool {
         "GarageReferenceGrant" => serde_json::from_value::<GarageReferenceGrant>(object.clone()).map(drop),
         "OperatorContext" => serde_json::from_value::<OperatorContext>(object.clone()).map(drop),
         "TykOasApiDefinition" => serde_json::from_value::<TykOasApiDefinition>(object.clone()).map(drop),
+        "SecurityPolicy" => serde_json::from_value::<SecurityPolicy>(object.clone()).map(drop),
+        "TykSession" => serde_json::from_value::<TykSession>(object.clone()).map(drop),
         _ => panic!("{origin}: no type for {kind}"),
     };
     decoded.unwrap_or_else(|e| panic!("{origin}: {e}"));

@@ -94,7 +94,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               jwtAuth:
-                description: "Policies of JWT authentication. Not together with targetRefs: put it into the document."
+                description: >-
+                  Policies of JWT authentication. With targetRefs, `defaultPoliciesRef` lists
+                  SecurityPolicies of this namespace, each as `name`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               mutualTLS:

@@ -27,6 +27,7 @@ mod restore;
 mod samples;
 mod traffic;
 mod tyk;
+mod tyk_access;
 mod tyk_fleet;
 mod tyk_managed;
 mod tyk_quick_start;

@@ -192,6 +192,7 @@ async fn every_sample_becomes_what_its_table_says() {
                 "tyk/platform.yaml" => accepted(&s, "tyk", "gatewayclass/tyk,gateway/public,operatorcontext/public")?,
                 "tyk/shop.yaml" => accepted(&s, "shop", "httproute/shop")?,
                 "tyk/authentication.yaml" => accepted(&s, "shop", "tykoasapidefinition/shop-access")?,
+                "tyk/keys.yaml" => accepted(&s, "shop", "securitypolicy/customers,tyksession/ada")?,
                 other => panic!("samples/{other}: say here what it becomes"),
             }
             seen.insert(file);

@@ -65,6 +65,7 @@ fn build_readme_step() -> Step {
             format!("kubectl apply -f - <<'ROUTE'\n{route}ROUTE"),
             wait("Accepted"),
             wait("ResolvedRefs"),
+            "kubectl -n shop wait tyksession/ada --for=condition=Ready --timeout=1m".to_owned(),
             r#"ask -H "Authorization: $key""#.to_owned(),
         ],
         promised: vec!["200".to_owned()],

@@ -5,6 +5,12 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 */}}
 {{- define "routewright.defaults" -}}
 {{- include "routewright.fill" (dict "values" .Values "defaults" (.Files.Get "files/values.yaml" | fromYaml)) }}
+{{- if .Values.tyk.sessions.enabled }}
+{{- $_ := set .Values.tyk.policies "enabled" true }}
+{{- end }}
+{{- if .Values.tyk.policies.enabled }}
+{{- $_ := set .Values.tyk "enabled" true }}
+{{- end }}
 {{- if .Values.tyk.managed.enabled }}
 {{- $_ := set .Values.tyk "enabled" true }}
 {{- $_ := set .Values.crds.tyk "enabled" true }}
@@ -477,6 +483,26 @@ spec:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [backendtlspolicies/status]
   verbs: [patch]
+{{- end }}
+{{- if .Values.tyk.policies.enabled }}
+- apiGroups: [tyk.tyk.io]
+  resources: [securitypolicies]
+  verbs: [list, watch, patch]
+- apiGroups: [tyk.tyk.io]
+  resources: [securitypolicies/status]
+  verbs: [patch]
+{{- end }}
+{{- if .Values.tyk.sessions.enabled }}
+- apiGroups: [tyk.tyk.io]
+  resources: [tyksessions]
+  verbs: [list, watch, patch]
+- apiGroups: [tyk.tyk.io]
+  resources: [tyksessions/status]
+  verbs: [patch]
+# The Secrets of generated keys.
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [create]
 {{- end }}
 {{- if .Values.tyk.managed.enabled }}
 # The objects of managed data planes. `get` finds the owner of a foreign object that has the name of one.

@@ -37,9 +37,12 @@ metadata:
   labels: {{- include "routewright.labels" . | nindent 4 }}
   annotations: {{- $rights | nindent 4 }}
 rules:
-# GRPCRoutes and policies keep their traces when their extension is disabled.
+# Optional kinds keep their traces when their extension or toggle is disabled.
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, httproutes, grpcroutes]
+  verbs: [list, patch]
+- apiGroups: [tyk.tyk.io]
+  resources: [securitypolicies, tyksessions]
   verbs: [list, patch]
 {{- if not .Values.tyk.keepApis }}
 - apiGroups: [gateway.networking.k8s.io]
@@ -60,7 +63,7 @@ rules:
   resources: [operatorcontexts, tykoasapidefinitions]
   verbs: [list]
 - apiGroups: [tyk.tyk.io]
-  resources: [operatorcontexts/status, tykoasapidefinitions/status]
+  resources: [operatorcontexts/status, tykoasapidefinitions/status, securitypolicies/status, tyksessions/status]
   verbs: [patch]
 # The ways to Tyk that the routes name, each by its name.
 - apiGroups: [tyk.tyk.io]

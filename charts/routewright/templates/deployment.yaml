@@ -10,6 +10,12 @@
 {{- if .Values.tyk.managed.enabled }}
 - {name: ENABLE_TYK_MANAGED, value: {{ .Values.tyk.managed.enabled | quote }}}
 {{- end }}
+{{- if .Values.tyk.policies.enabled }}
+- {name: ENABLE_TYK_POLICIES, value: "true"}
+{{- end }}
+{{- if .Values.tyk.sessions.enabled }}
+- {name: ENABLE_TYK_SESSIONS, value: "true"}
+{{- end }}
 - {name: TYK_CONTROLLER_NAME, value: {{ .Values.tyk.controllerName | quote }}}
 {{- if .Values.tyk.extensions }}
 - {name: TYK_EXTENSIONS, value: {{ join "," .Values.tyk.extensions | quote }}}

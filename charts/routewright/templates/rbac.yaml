@@ -26,6 +26,12 @@ rules:
   - gateways.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
   - operatorcontexts.tyk.tyk.io
+  {{- if .Values.tyk.policies.enabled }}
+  - securitypolicies.tyk.tyk.io
+  {{- end }}
+  {{- if .Values.tyk.sessions.enabled }}
+  - tyksessions.tyk.tyk.io
+  {{- end }}
   {{- if include "routewright.listenerSets" . }}
   - listenersets.gateway.networking.k8s.io
   {{- end }}

@@ -35,7 +35,7 @@ impl TykPlace {
         }
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let (context, tyk) = text.split_once('@')?;
         let (namespace, name) = context.split_once('/')?;
         let named = |part: &str| {

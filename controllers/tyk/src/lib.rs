@@ -4,6 +4,7 @@
 //! a client; the controllers and `routewright translate` run the same code. `index` feeds the model from watches, `client`
 //! speaks to Tyk, `sync` keeps Tyk in step.
 
+pub mod access;
 pub mod annotation;
 pub mod client;
 pub mod contexts;
@@ -34,6 +35,8 @@ pub struct Settings {
     pub extensions: extension::Extensions,
     /// `--enable-tyk-managed`: `spec.managed` of a class's context counts.
     pub manages_data_planes: bool,
+    /// `--enable-tyk-policies`: a definition may name SecurityPolicies.
+    pub has_policies: bool,
 }
 
 /// Default of `--tyk-controller-name`.
@@ -46,6 +49,7 @@ impl Default for Settings {
             cluster_domain: "cluster.local".to_owned(),
             extensions: extension::Extensions::default(),
             manages_data_planes: false,
+            has_policies: false,
         }
     }
 }

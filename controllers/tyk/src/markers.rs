@@ -32,7 +32,7 @@ pub fn annotation(controller: &str) -> Cow<'static, str> {
 }
 
 /// A controllerName has a slash and up to 253 characters: a name of metadata holds its digest only.
-fn qualify_name(name: &'static str, controller: &str) -> Cow<'static, str> {
+pub(crate) fn qualify_name(name: &'static str, controller: &str) -> Cow<'static, str> {
     if controller == CONTROLLER_NAME {
         return Cow::Borrowed(name);
     }

@@ -929,6 +929,7 @@ fn options(flags: &Flags) -> Options {
             ..Guards::default()
         },
         tyk: controllers::Options {
+            sessions: false,
             enabled: flags.tyk.is_some(),
             definitions: flags.tyk.is_some(),
             settings: match &flags.tyk {

@@ -39,7 +39,7 @@ pub fn use_marker(
         Which::Real { .. } => ("gateway", &["plain", "redis"]),
     };
     let delay = json!({"preStop": {"sleep": {"seconds": 3}}});
-    let probe = |host| json!({"path": "/routewright-ready", "port": POD_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
+    let probe = |host| json!({"scheme": "HTTP", "path": "/routewright-ready", "port": POD_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
     let mut containers: Vec<Value> = vec![json!({"name": main, "lifecycle": delay,
         "startupProbe": {"httpGet": probe("routewright_started"), "periodSeconds": 1, "failureThreshold": 86_400},
         "readinessProbe": {"httpGet": probe("routewright_ready"), "periodSeconds": 1}})];

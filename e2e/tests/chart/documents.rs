@@ -299,6 +299,10 @@ const EXTENSIONS: [&str; 3] = [
 ];
 /// Implies [`TYK`] and [`LISTENER_SETS`].
 const MANAGED: &str = "tyk.managed.enabled=true";
+/// Implies [`TYK`].
+const POLICIES: &str = "tyk.policies.enabled=true";
+/// Implies [`POLICIES`].
+const SESSIONS: &str = "tyk.sessions.enabled=true";
 /// Everything off.
 const NOTHING: &str = "leaderElection.enabled=false";
 /// Makes Roles of what has a namespace.
@@ -312,12 +316,22 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     let all = granted(
         &[
             on.as_slice(),
-            &[MANAGED, "tyk.extensions={all,grpc-routes,backend-tls}"],
+            &[MANAGED, SESSIONS, "tyk.extensions={all,grpc-routes,backend-tls}"],
         ]
         .concat(),
     );
-    let managed = granted(&[NOTHING, MANAGED]);
-    let with_sets = granted(&[NOTHING, TYK, LISTENER_SETS]);
+    // Each of these toggles is compared with what it implies.
+    let implying = [
+        ("`tyk.managed.enabled`", MANAGED, LISTENER_SETS),
+        ("`tyk.policies.enabled`", POLICIES, TYK),
+        ("`tyk.sessions.enabled`", SESSIONS, POLICIES),
+    ]
+    .map(|(name, set, implied)| {
+        (
+            name,
+            &granted(&[NOTHING, set]) - &granted(&[NOTHING, TYK, implied]),
+        )
+    });
     let extended = EXTENSIONS.map(|set| (set, granted(&[NOTHING, TYK, set])));
     let some = on.iter().copied().filter(|set| *set != TYK).chain([NARROW]);
     let narrow = granted(&some.collect::<Vec<_>>());
@@ -349,9 +363,12 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
             .filter(|(_, brings)| brings.contains(&here))
             .map(|(name, _)| *name)
             .collect();
-        if managed.contains(&here) && !with_sets.contains(&here) {
-            by.push("`tyk.managed.enabled`");
-        }
+        by.extend(
+            implying
+                .iter()
+                .filter(|(_, adds)| adds.contains(&here))
+                .map(|(name, _)| *name),
+        );
         let when = match (base.contains(&here), by.as_slice()) {
             // A switch may take rights too: Tyk alone needs none on Garage's kinds.
             (true, _) => {

@@ -194,3 +194,14 @@
               - {downwardAPI: {items: [{path: cores, resourceFieldRef: {containerName: routewright, resource: limits.cpu}}]}}
       at: [jobs/spec/volumes]
       has: [{projected: {sources: [{secret: {optional: true}}, {downwardAPI: {items: [{resourceFieldRef: {containerName: cleanup}}]}}]}}]
+
+- base: {}
+  values:
+    tyk.policies.enabled: {set: true, at: [operator/spec/containers/0/env], has: [{name: ENABLE_TYK_POLICIES, value: "true"}]}
+
+- base: {}
+  values:
+    tyk.sessions.enabled:
+      set: true
+      at: [operator/spec/containers/0/env]
+      has: [{name: ENABLE_TYK_POLICIES, value: "true"}, {name: ENABLE_TYK_SESSIONS, value: "true"}]

@@ -109,7 +109,7 @@ impl Site {
     }
 
     /// Starts the backend, and restricts the Pods that follow. Returns the certificate.
-    async fn prepare_namespace(&self) -> Result<String> {
+    pub(crate) async fn prepare_namespace(&self) -> Result<String> {
         self.cluster.load_part(Part::TestApp).await?;
         self.kubectl(&format!("run echo --image={} --labels=app=echo", image::TESTAPP))?;
         let service = json!({"selector": {"app": "echo"}, "ports": [{"port": 80, "targetPort": 8080}]});

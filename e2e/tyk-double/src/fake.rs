@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::{document::EXTENSION, handle::Handle, server, switches::Switches};
+use crate::{document::EXTENSION, handle::Handle, keys::KeyRedis, server, switches::Switches};
 
 /// Which of the two REST APIs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +41,7 @@ pub struct Double {
     pub(crate) tls: Option<SocketAddr>,
     pub(crate) ports: Vec<RangeInclusive<u16>>,
     pub(crate) log: bool,
+    pub(crate) redis: Option<KeyRedis>,
     pub(crate) behind: Option<SocketAddr>,
     pub(crate) environment: BTreeMap<String, String>,
 }
@@ -74,6 +75,7 @@ impl Double {
             tls: None,
             ports: Vec::new(),
             log: false,
+            redis: None,
             behind: None,
             environment: BTreeMap::new(),
         }
@@ -204,6 +206,12 @@ impl Double {
     /// here are the faults, the stops, the requests and the counts.
     pub fn before(mut self, tyk: SocketAddr) -> Self {
         self.behind = Some(tyk);
+        self
+    }
+
+    /// Keeps the keys in the Redis at `host:port`, which other stand-ins may share.
+    pub fn redis(mut self, address: String, password: String) -> Self {
+        self.redis = Some(KeyRedis { address, password });
         self
     }
 

@@ -11,6 +11,7 @@ use crate::{
     certificate,
     document::{self, Definition, EXTENSION},
     handle::Shared,
+    keys,
     reply::{Body, Reply},
     state::File,
 };
@@ -85,11 +86,15 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Done {
             }
             Reply::json(200, json!({"status": "ok", "message": "removed"}))
         }
-        ("POST", ["keys"]) => key(shared, &request.body),
-        ("DELETE", ["keys", key]) => match shared.state().keys.remove(*key) {
-            Some(_) => done(key, "deleted"),
-            None => Reply::error(404, "There is no such key found"),
-        },
+        ("POST", ["keys"] | ["keys", _]) => keys::write(shared, segments.get(1).copied(), &request.body),
+        ("GET", ["keys", name]) => keys::read(shared, request, name),
+        ("DELETE", ["keys", name]) => keys::delete(shared, request, name),
+        (method, ["policies"] | ["policies", _]) => {
+            shared
+                .state()
+                .policies
+                .answer(method, segments.get(1).copied(), &request.body)
+        }
         ("DELETE", ["apis", "oas"]) => Reply::error(404, MISSING),
         (_, ["apis", "oas"] | ["apis", "oas", _] | ["certs"] | ["certs", _]) => {
             Reply::error(405, "Method not supported")
@@ -232,24 +237,6 @@ fn upload(shared: &Shared, request: &Request) -> Reply {
             }
         },
     }
-}
-
-/// A token for the APIs that the body names, whether they are loaded or not.
-fn key(shared: &Shared, body: &[u8]) -> Reply {
-    let session = serde_json::from_slice::<Value>(body).ok();
-    let Some(session) = session.filter(Value::is_object) else {
-        return Reply::error(400, "Request malformed");
-    };
-    let apis = session.get("access_rights").and_then(Value::as_object);
-    let apis: Vec<String> = apis.into_iter().flatten().map(|(id, _)| id.clone()).collect();
-    // Tyk allows a key for every API only with a setting that is off by default.
-    if apis.is_empty() {
-        return Reply::error(500, "Failed to create key, ensure security settings are correct.");
-    }
-    let mut state = shared.state();
-    let key = format!("{}{:032x}", document::text(&session, "/org_id"), state.fresh());
-    state.keys.insert(key.clone(), apis);
-    done(&key, "added")
 }
 
 /// Liveness and readiness.

@@ -302,6 +302,7 @@ impl Handle {
     pub fn lose_files(&self) {
         self.change(|state| {
             state.files.clear();
+            state.policies = Default::default();
             state.loaded.clear();
         });
         self.shared.log(|| "all files are lost".to_owned());
@@ -310,6 +311,11 @@ impl Handle {
     /// The certificate store is emptied.
     pub fn lose_certificates(&self) {
         self.change(|state| state.certificates.entries.clear());
+    }
+
+    /// The keys are lost, unless they are in a Redis.
+    pub fn lose_keys(&self) {
+        self.shared.state().keys.clear();
     }
 
     /// A new start with the files there are: everything is loaded as if for the first time.

@@ -145,6 +145,11 @@ fn double(words: &[String]) -> Result<Double, String> {
     for range in value("ports", words).iter().flat_map(|list| list.split(',')) {
         double = double.ports(port_range(range)?);
     }
+    if let [Ok(address), Ok(password)] =
+        ["TYK_GW_STORAGE_ADDRS", "TYK_GW_STORAGE_PASSWORD"].map(std::env::var)
+    {
+        double = double.redis(address, password);
+    }
     if let Some(address) = address("data", words)? {
         double = double.data_listen(address);
     }

@@ -30,7 +30,7 @@ use crate::{
     fault::{self, Wrong},
     gateway::{self, Done},
     handle::{Handle, Shared, locked},
-    listener,
+    keys, listener,
     pauses::Side,
     ports::{Port, Ports},
     proxy::{self, Origin},
@@ -336,13 +336,7 @@ async fn data_request(
     port: Option<u16>,
     request: Request<Incoming>,
 ) -> Response<AnyBody> {
-    let opens = |token: &str, api: &str| {
-        let state = shared.state();
-        state
-            .keys
-            .get(token)
-            .is_some_and(|apis| apis.iter().any(|id| id == api))
-    };
+    let opens = |token: &str, api: &str| keys::opens(shared, token, api);
     let around = Surroundings {
         plane: &shared.plane(),
         switches: shared.settings.switches,

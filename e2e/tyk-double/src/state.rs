@@ -10,8 +10,8 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    certificate::Store, compiled_api::Program, document::Definition, normalise, pattern::ListenPath,
-    switches::Switches,
+    certificate::Store, compiled_api::Program, document::Definition, keys::Sessions, normalise,
+    pattern::ListenPath, policies::Policies, switches::Switches,
 };
 
 /// A document as it was written.
@@ -86,8 +86,8 @@ pub(crate) struct State {
     made: u64,
     /// Of an API of the Dashboard: what its users and groups were set to.
     pub(crate) owners: BTreeMap<String, Value>,
-    /// Tokens and the APIs that they open.
-    pub(crate) keys: HashMap<String, Vec<String>>,
+    pub(crate) keys: Sessions,
+    pub(crate) policies: Policies,
 }
 
 impl State {
@@ -136,6 +136,7 @@ impl State {
             loaded.insert(id.clone(), Api::new(Arc::clone(file), path));
         }
         self.loaded = loaded;
+        self.policies.loaded = self.policies.files.clone();
         self.loads += 1;
     }
 

@@ -54,6 +54,16 @@ pub struct RunArgs {
     #[arg(long, env = "ENABLE_TYK_MANAGED", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
     pub enable_tyk_managed: bool,
 
+    /// Write SecurityPolicies to open-source gateways. Needs --enable-tyk. Off: no right on SecurityPolicies is needed, and new
+    /// Pods of Tyk get no policies.
+    #[arg(long, env = "ENABLE_TYK_POLICIES", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub enable_tyk_policies: bool,
+
+    /// Keep the API keys of TykSessions in Tyk, and create their Secrets. Needs --enable-tyk-policies. Off: no right to create
+    /// Secrets is needed, and existing keys stay as they are.
+    #[arg(long, env = "ENABLE_TYK_SESSIONS", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub enable_tyk_sessions: bool,
+
     /// GatewayClasses with this controllerName are served by Tyk.
     #[arg(long, env = "TYK_CONTROLLER_NAME", value_name = "NAME", default_value = tyk::CONTROLLER_NAME)]
     pub tyk_controller_name: String,
@@ -261,7 +271,16 @@ impl RunArgs {
                 "--enable-tyk-managed: needs --enable-tyk, and `all` or `data-planes` in --tyk-extensions",
             ));
         }
+        if self.enable_tyk_policies && !self.enable_tyk {
+            return Err(Failure::usage("--enable-tyk-policies: needs --enable-tyk"));
+        }
+        if self.enable_tyk_sessions && !self.enable_tyk_policies {
+            return Err(Failure::usage(
+                "--enable-tyk-sessions: needs --enable-tyk-policies",
+            ));
+        }
         Ok(controllers::Options {
+            sessions: self.enable_tyk_sessions,
             enabled: self.enable_tyk,
             definitions: self.enable_tyk_definitions.unwrap_or(self.enable_tyk),
             settings: tyk::Settings {
@@ -269,6 +288,7 @@ impl RunArgs {
                 cluster_domain: self.cluster_domain.clone(),
                 extensions: self.tyk_extensions,
                 manages_data_planes: self.enable_tyk_managed,
+                has_policies: self.enable_tyk_policies,
             },
             cluster: cluster.map(str::to_owned),
             record: Some(Key::new(

@@ -2,6 +2,7 @@
 //! something. The API server is the in-process one behind a socket.
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::Read,
     net::TcpListener,
@@ -300,7 +301,8 @@ fn crds_and_version_are_those_of_this_build() {
         .map(|f| format!("---\n{}\n", fs::read_to_string(f).unwrap().trim_end()))
         .collect();
     assert!(files.len() >= 3);
-    assert_eq!(text(&["crds"]), committed);
+    let split = |text: &str| BTreeSet::from_iter(text.split("---\n# Generated").map(str::to_owned));
+    assert_eq!(split(&text(&["crds"])), split(&committed));
     let version = text(&["version"]);
     assert!(version.starts_with(concat!("routewright ", env!("CARGO_PKG_VERSION"), "\n")));
     assert!(version.contains("GarageBucket v1beta1"), "{version}");

@@ -94,7 +94,7 @@ pub(crate) fn authentication_of_a_definition(backends: &Backends) -> Case {
     })
 }
 
-/// Uses keys as docs/src/tyk/authentication.md does, with its document and its words. The limit of the document, ten
+/// Uses keys as docs/src/tyk/keys.md does, with its document and its words. The limit of the document, ten
 /// requests a second for an API, is not reached.
 pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -104,7 +104,7 @@ pub(crate) fn keys_as_the_page_makes_them(backends: &Backends) -> Case {
     let sample: Value = serde_saphyr::from_str(sample).unwrap();
     let document: Value = serde_saphyr::from_str(sample["data"]["oas.yaml"].as_str().unwrap()).unwrap();
     const BODY: &str = r#"{"access_rights": {"$id": {"api_id": "$id"}}}"#;
-    let page = read("docs/src/tyk/authentication.md").replace("\\\"", "\"");
+    let page = read("docs/src/tyk/keys.md").replace("\\\"", "\"");
     // The page repeats the entry for each id, with `sed`.
     let parts = [
         r#"{"access_rights": {$rights}}"#,

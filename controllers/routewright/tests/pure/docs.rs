@@ -219,7 +219,11 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "docs/src/tyk/conditions.md does not explain {missing:?}"
     );
     // and no other, but for what the controllers add to the model's answers
-    let added: BTreeSet<String> = TYK_EVENTS.map(str::to_owned).into();
+    let added: BTreeSet<String> = TYK_EVENTS
+        .into_iter()
+        .chain(["PolicyNotFound"])
+        .map(str::to_owned)
+        .collect();
     assert!(added.is_subset(&explained), "{added:?}");
     let types: BTreeSet<String> = TYPES.map(str::to_owned).into();
     let more: Vec<_> = explained

@@ -12,6 +12,8 @@
 mod gateway;
 #[path = "../support/tyk_places.rs"]
 mod places;
+#[path = "../support/process.rs"]
+mod process;
 #[allow(dead_code, clippy::print_stderr)]
 #[path = "../garage_real/real.rs"]
 mod real_garage;

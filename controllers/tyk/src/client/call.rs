@@ -5,14 +5,15 @@ use serde_json::Value;
 
 use super::{Listed, list::Parse};
 
-/// A request and its retry policy.
-#[derive(Debug)]
+/// A request and its retry policy. Has no `Debug`, which would show a key.
 pub(super) struct Call<'a> {
     /// For metrics and traces.
     pub(super) verb: &'static str,
     pub(super) method: Method,
     /// The path after the base URL. Routewright generates the ids, so they need no escaping.
     pub(super) path: String,
+    /// The last segment of the path, which no message or trace shows.
+    pub(super) key: Option<&'a str>,
     pub(super) query: &'a [(&'a str, &'a str)],
     /// Content type and bytes.
     pub(super) body: Option<(&'a str, &'a [u8])>,
@@ -37,6 +38,7 @@ impl<'a> Call<'a> {
             writes: method != Method::GET,
             method,
             path: path.into(),
+            key: None,
             query: &[],
             body: None,
             changes: None,
@@ -50,6 +52,17 @@ impl<'a> Call<'a> {
     pub(super) fn body(mut self, content_type: &'a str, bytes: &'a [u8]) -> Self {
         self.body = Some((content_type, bytes));
         self
+    }
+
+    pub(super) fn about_key(mut self, key: &'a str) -> Self {
+        self.key = Some(key);
+        self
+    }
+
+    /// Removes the key from a text, which may be an error with the URL or the answer of a proxy.
+    pub(super) fn scrub(&self, text: &str) -> String {
+        self.key
+            .map_or_else(|| text.to_owned(), |key| text.replace(key, "(key)"))
     }
 
     pub(super) fn changing(mut self, id: &'a str) -> Self {

@@ -13,11 +13,12 @@ use super::{
         translate::{Owner, stamp::OWNER},
         verdict::Mode,
     },
-    Bundle, Listed, Signed, StoredCertificate, TykClient, TykError,
+    Bundle, KeyApi, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Unreachable},
     call::Call,
     certificates::CertificateStore,
     http::{Access, Dial, Http, MayWrite, Pools},
+    policies::PolicyApi,
 };
 use crate::metrics::TykMeter;
 
@@ -123,6 +124,9 @@ impl TykClient for GatewayClient {
     }
 
     async fn get(&self, id: &str) -> Result<Option<Value>, TykError> {
+        if let Some(policy) = PolicyApi::of(&self.http, id) {
+            return policy.get().await;
+        }
         let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
         let answer = self.http.call(&call, self.http.deadline()).await?;
         match answer.is_not_found() {
@@ -138,7 +142,18 @@ impl TykClient for GatewayClient {
             .await
     }
 
+    async fn list_policies(&self) -> Result<Vec<Listed>, TykError> {
+        PolicyApi::list(&self.http).await
+    }
+
+    fn keys(&self) -> Option<&dyn KeyApi> {
+        Some(&self.http)
+    }
+
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
+        if let Some(policy) = PolicyApi::of(&self.http, id) {
+            return policy.write(document).await;
+        }
         let body = document.to_string();
         let verb = if exists { "update" } else { "create" };
         let call = Call::new(verb, Method::POST, APIS)
@@ -154,6 +169,9 @@ impl TykClient for GatewayClient {
     }
 
     async fn delete(&self, id: &str) -> Result<bool, TykError> {
+        if let Some(policy) = PolicyApi::of(&self.http, id) {
+            return policy.delete().await.map(|()| false);
+        }
         let mut call = Call::new("delete", Method::DELETE, format!("{APIS}/{id}")).changing(id);
         // Tyk answers this for an API that is deleted but still loaded, so a retry does not help.
         call.tolerated = Some("delete failed");

@@ -285,9 +285,12 @@ impl Http {
 
     async fn send(&self, call: &Call<'_>) -> reqwest::Result<reqwest::Response> {
         let base = self.dial.as_ref().map_or(&self.base, |(_, url)| url);
+        let path = call
+            .key
+            .map_or_else(|| call.path.clone(), |key| format!("{}/{key}", call.path));
         let mut request = self
             .client
-            .request(call.method.clone(), join_url(base, &call.path, call.query))
+            .request(call.method.clone(), join_url(base, &path, call.query))
             .header(self.header.clone(), self.credential.header())
             .header(ACCEPT, "application/json");
         if self.dial.is_some() {
@@ -306,7 +309,10 @@ impl Http {
     async fn exchange(&self, call: &Call<'_>) -> Result<HttpReply, (TykError, Option<Duration>)> {
         let lost = |error: &reqwest::Error| {
             self.meter.request(self.mode, call.verb, 0);
-            let detail = one_line(&self.credential.scrub(&describe_error(error)), MAX_QUOTE);
+            let detail = one_line(
+                &self.credential.scrub(&call.scrub(&describe_error(error))),
+                MAX_QUOTE,
+            );
             (self.error(Unreachable, call, &detail), None)
         };
         self.count_unanswered(call, 1);
@@ -319,7 +325,7 @@ impl Http {
         tracing::Span::current().record("http.response.status_code", status.as_u16());
         let asked = retry_after(&response);
         let target = redirect_target(&response).unwrap_or("nowhere");
-        let to = describe_redirect(&self.credential.scrub(target));
+        let to = describe_redirect(&self.credential.scrub(&call.scrub(target)));
         // Only a streamed list may be large.
         let parse = call.parse.filter(|_| status.is_success());
         let body = LimitedBody::new(response, parse.map_or(self.limits.body, |_| MAX_LIST_BYTES));
@@ -361,7 +367,7 @@ impl Http {
         answer: &HttpReply,
         hint: &str,
     ) -> TykError {
-        let text = extract_message(&answer.body);
+        let text = call.scrub(&extract_message(&answer.body));
         // A reply may quote a document that embeds a key.
         let text = text.split("-----BEGIN").next().unwrap_or_default();
         let text = one_line(&self.credential.scrub(text), MAX_QUOTE);

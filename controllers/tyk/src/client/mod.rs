@@ -9,14 +9,16 @@ use std::fmt;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use crate::{translate::Owner, verdict::Mode};
+use crate::{access::session::KeyValue, translate::Owner, verdict::Mode};
 
 mod call;
 mod certificates;
 pub mod dashboard;
 pub mod gateway;
 pub mod http;
+mod keys;
 mod list;
+mod policies;
 mod pools;
 
 /// No API has this id: real ids are digests.
@@ -151,6 +153,16 @@ pub trait TykClient: Send + Sync + 'static {
     /// Dashboard lists ids alone.
     async fn list(&self) -> Result<Vec<Listed>, TykError>;
 
+    /// Lists the policies of an open-source gateway. The other calls know a policy by the start of its id.
+    async fn list_policies(&self) -> Result<Vec<Listed>, TykError> {
+        Ok(Vec::new())
+    }
+
+    /// Returns the calls about keys; `None` for any Tyk but an open-source gateway.
+    fn keys(&self) -> Option<&dyn KeyApi> {
+        None
+    }
+
     /// Creates the document or replaces the one with its id. `exists`: whether a GET has just shown one (the Dashboard
     /// creates by POST and updates by PUT; the gateway does both by POST). After an ambiguous failure the implementation
     /// asks by id before it repeats a creation.
@@ -190,4 +202,23 @@ pub trait TykClient: Send + Sync + 'static {
     /// Replaces a certificate whose chain changed: the id covers only the first certificate, and an upload never
     /// overwrites. Tyk serves the old certificate meanwhile.
     async fn replace(&self, id: &str, bundle: &Bundle) -> Result<String, TykError>;
+}
+
+/// The calls about the keys of one open-source gateway.
+#[async_trait]
+pub trait KeyApi: Send + Sync {
+    /// Finds a key as a request would. Tyk also finds none while Redis is down.
+    async fn find(&self, value: &KeyValue, org: &str) -> Result<Option<Value>, TykError>;
+
+    /// Like [`Self::find`], by the hash that a write returned.
+    async fn find_hash(&self, hash: &str) -> Result<Option<Value>, TykError>;
+
+    /// Creates or replaces a key, leaves its quota as it is, and returns its hash.
+    async fn write(&self, value: &KeyValue, session: &Value) -> Result<String, TykError>;
+
+    /// Deletes a key, and returns whether Tyk had it.
+    async fn delete(&self, hash: &str) -> Result<bool, TykError>;
+
+    /// Fails while the gateway reports that it lacks Redis.
+    async fn check_redis(&self) -> Result<(), TykError>;
 }

@@ -29,6 +29,14 @@ impl Record for WithGenerated {
         Ok(places)
     }
 
+    async fn list_deleted(&self) -> Vec<String> {
+        self.0.list_deleted().await
+    }
+
+    async fn add_deleted(&self, uid: &str) {
+        self.0.add_deleted(uid).await;
+    }
+
     async fn add(&self, connection: &Connection) {
         if !managed::is_managed(connection) {
             self.0.add(connection).await;

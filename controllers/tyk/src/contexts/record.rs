@@ -32,6 +32,9 @@ use crate::{
 const MANAGER: &str = "routewright-tyk-places";
 /// The key of the ConfigMap that holds the record: a line for each place.
 const KEY: &str = "places";
+/// The key with the uids of the last routes that were deleted while a Pod lagged.
+const DELETED: &str = "deleted";
+const MAX_DELETED: usize = 1024;
 const MAX_PLACES: usize = 256;
 /// Applies to a context that the record lacks, and after a failed read or write.
 const REREAD_AFTER: Duration = Duration::from_secs(60);
@@ -61,6 +64,15 @@ pub trait Record: Send + Sync + 'static {
     /// Records the Tyk of a context, before a route names it. A failure is only logged: its only cost is that the context
     /// is not followed once no class names it.
     async fn add(&self, connection: &Connection);
+
+    /// Returns the uids of [`Self::add_deleted`]; none if the record cannot be read.
+    async fn list_deleted(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Records a deleted route that some Pod may still serve, so that the next leader does not wait for its restore. A failure is
+    /// only logged.
+    async fn add_deleted(&self, _uid: &str) {}
 }
 
 /// Digest of a Tyk's URL, organisation and kind: all of SHA-256, so that no second address with it can be made up.
@@ -226,9 +238,28 @@ impl KubeRecord {
         Ok(())
     }
 
-    async fn write(&self, cached: &mut CachedRecord, places: Places) -> Result<(), kube::Error> {
-        let data = json!({ KEY: format_places(&places) });
-        let written = match &cached.version {
+    /// Returns the version of the ConfigMap, and its deleted routes.
+    async fn read_deleted(&self) -> Result<(Option<String>, Vec<String>), kube::Error> {
+        let map = self.api().get_opt(&self.key.name).await?.unwrap_or_default();
+        let text = map
+            .data
+            .and_then(|mut data| data.remove(DELETED))
+            .unwrap_or_default();
+        Ok((
+            map.metadata.resource_version,
+            text.lines().map(str::to_owned).collect(),
+        ))
+    }
+
+    /// Writes one key, and returns the new version. Without `version`, creates the ConfigMap.
+    async fn write(
+        &self,
+        version: Option<&str>,
+        key: &str,
+        text: String,
+    ) -> Result<Option<String>, kube::Error> {
+        let data = json!({ key: text });
+        let written = match version {
             None => {
                 let map = json!({
                     "metadata": {
@@ -255,14 +286,31 @@ impl KubeRecord {
                     .await?
             }
         };
-        cached.version = written.metadata.resource_version;
-        cached.places = places;
-        Ok(())
+        Ok(written.metadata.resource_version)
     }
 }
 
 #[async_trait]
 impl Record for KubeRecord {
+    async fn list_deleted(&self) -> Vec<String> {
+        self.read_deleted().await.unwrap_or_default().1
+    }
+
+    async fn add_deleted(&self, uid: &str) {
+        let mut cached = self.cached.lock().await;
+        cached.read = None;
+        let add = async {
+            let (version, mut uids) = self.read_deleted().await?;
+            uids.retain(|other| other != uid);
+            uids.insert(0, uid.to_owned());
+            uids.truncate(MAX_DELETED);
+            self.write(version.as_deref(), DELETED, uids.join("\n")).await
+        };
+        if let Err(error) = add.await {
+            warn!(record = %self.key, why = classify(&error).1, "a deleted route cannot be recorded, so a restart may keep its APIs for a restore");
+        }
+    }
+
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String> {
         let mut cached = self.cached.lock().await;
         let stale = cached.read.is_none_or(|at| at.elapsed() >= REREAD_AFTER);
@@ -297,8 +345,16 @@ impl Record for KubeRecord {
                 return;
             }
             places.entry(context.clone()).or_default().insert(place.clone());
-            let Err(error) = self.write(&mut cached, places).await else {
-                return;
+            let error = match self
+                .write(cached.version.as_deref(), KEY, format_places(&places))
+                .await
+            {
+                Ok(version) => {
+                    cached.version = version;
+                    cached.places = places;
+                    return;
+                }
+                Err(error) => error,
             };
             match classify(&error).0 {
                 // Another client has written or deleted it.

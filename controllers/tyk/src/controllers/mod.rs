@@ -1,5 +1,6 @@
 //! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
 
+pub mod access;
 pub mod backend_tls;
 pub mod connectivity;
 pub mod definition;

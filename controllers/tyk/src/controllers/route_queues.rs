@@ -1,12 +1,19 @@
-//! The work queues of the route controllers, as one: a key tells its kind. The key of a port owner leads to `tyk-ports`.
+//! The work queues of the route controllers, as one: a key tells its kind. The key of a port owner leads to `tyk-ports`,
+//! and that of a policy owner to `tyk-securitypolicy`.
 
-use reconcile_kit::{Context, run::WorkQueue};
+use reconcile_kit::{
+    Context,
+    cache::{Change, Handle, Listener},
+    run::WorkQueue,
+};
+use routewright_crds::SecurityPolicy;
 
-use super::{httproute::RouteController, ports::PortController};
+use super::{access::SecurityPolicyController, httproute::RouteController, ports::PortController};
 use crate::{
+    access::policy::list_routes,
     index::{
-        Caches,
-        cached::{GrpcMarker, WatchedGateway, WatchedGrpcRoute, WatchedRoute},
+        Caches, Watched,
+        cached::{GrpcMarker, Marker, WatchedGateway, WatchedGrpcRoute, WatchedRoute},
     },
     objects::Key,
 };
@@ -17,14 +24,16 @@ pub(super) struct RouteQueues {
     ports: WorkQueue<WatchedGateway>,
     /// `None` without the extension, so that no metric names a controller that does not exist.
     grpc: Option<WorkQueue<WatchedGrpcRoute>>,
+    policies: Option<(WorkQueue<SecurityPolicy>, Handle<SecurityPolicy>)>,
 }
 
 impl RouteQueues {
-    pub(super) fn new(context: &Context, has_grpc: bool) -> Self {
+    pub(super) fn new(context: &Context, has_grpc: bool, has_policies: bool) -> Self {
         Self {
             http: context.queue::<RouteController>(),
             ports: context.queue::<PortController>(),
             grpc: has_grpc.then(|| context.queue::<RouteController<GrpcMarker>>()),
+            policies: has_policies.then(|| (context.queue::<SecurityPolicyController>(), context.cache())),
         }
     }
 
@@ -32,6 +41,12 @@ impl RouteQueues {
         for route in routes {
             if let Some(gateway) = route.find_gateway() {
                 self.ports.push_name(Some(&gateway.namespace), &gateway.name);
+                continue;
+            }
+            if let Some(policy) = route.find_policy() {
+                self.policies
+                    .iter()
+                    .for_each(|(queue, _)| queue.push_name(Some(&policy.namespace), &policy.name));
                 continue;
             }
             match (route.is_grpc, &self.grpc) {
@@ -42,11 +57,42 @@ impl RouteQueues {
         }
     }
 
+    /// Returns a listener that enqueues the routes which a changed SecurityPolicy may concern.
+    pub(super) fn follow_policies(&self, caches: &Caches) -> Listener<SecurityPolicy> {
+        let queues = self.clone();
+        let caches = caches.clone();
+        Box::new(move |change| {
+            enqueue_namespace(&queues.http, &caches.routes, change);
+            if let Some(queue) = &queues.grpc {
+                enqueue_namespace(queue, &caches.grpc_routes, change);
+            }
+        })
+    }
+
     /// Enqueues all objects that have jobs, except HTTPRoutes.
     pub(super) fn enqueue_other_kinds(&self, caches: &Caches) {
         self.ports.push_all(&caches.gateways.store());
+        self.policies
+            .iter()
+            .for_each(|(queue, policies)| queue.push_all(&policies.store()));
         if let Some(grpc) = &self.grpc {
             grpc.push_all(&caches.grpc_routes.store());
         }
+    }
+}
+
+/// Enqueues the routes that may name a changed policy in their definitions.
+fn enqueue_namespace<M: Marker>(
+    queue: &WorkQueue<Watched<M>>,
+    routes: &Handle<Watched<M>>,
+    change: &Change<SecurityPolicy>,
+) {
+    let is_same = |old: &SecurityPolicy, new: &SecurityPolicy| list_routes(old) == list_routes(new);
+    match (change, change.find_changed(is_same)) {
+        (Change::Ready, _) => queue.push_all(&routes.store()),
+        (_, Some(policy)) => queue.push_matching(&routes.store(), |route| {
+            policy.metadata.namespace.as_ref() == Some(&route.key().namespace)
+        }),
+        _ => {}
     }
 }

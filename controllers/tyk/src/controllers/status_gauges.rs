@@ -53,6 +53,7 @@ pub const REASONS: &[&str] = &[
     "NotAllowedByListeners",
     "Paused",
     "Pending",
+    "PolicyNotFound",
     "Programmed",
     "RefNotPermitted",
     "ResolvedRefs",

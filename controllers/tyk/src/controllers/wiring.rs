@@ -12,6 +12,7 @@ use reconcile_kit::{
 };
 
 use super::{
+    access::{AccessPlaces, AccessWiring, PolicyBoard},
     backend_tls::{self, PolicyController},
     connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
     definition::{self, AcceptedOwner, DefinitionController},
@@ -60,6 +61,8 @@ pub struct Options {
     pub enabled: bool,
     /// `--enable-tyk-definitions`
     pub definitions: bool,
+    /// `--enable-tyk-sessions`
+    pub sessions: bool,
     /// `--tyk-controller-name` and `--cluster-domain`
     pub settings: Settings,
     /// `--tyk-cluster-id`
@@ -82,8 +85,10 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     }
     operator = operator.unit(build_index_unit(feeding).enabled(options.enabled));
     let has = |extension| options.enabled && options.settings.extensions.has(extension);
+    let has_policies = options.enabled && options.settings.has_policies;
     let wiring = Wiring {
-        routes: RouteQueues::new(&context, has(Extension::GrpcRoutes)),
+        routes: RouteQueues::new(&context, has(Extension::GrpcRoutes), has_policies),
+        board: has_policies.then(|| PolicyBoard::new(&context)),
         gauges: StatusGauges::new(&context.metrics),
         health: ConnectionHealth::default(),
         handshakes: connect_handshakes(&context, &index, has(Extension::ListenerSets)),
@@ -93,7 +98,8 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         caches,
     };
     wiring.connect_queues();
-    let (effects, sync) = wiring.build_route_effects(&reach);
+    let (effects, places) = wiring.build_route_effects(&reach);
+    let sync = Arc::clone(&places.sync);
     operator = wiring.register_classes(operator, &sync);
     operator = wiring.register_gateways(operator, &sync);
     operator = wiring.register_ports(operator, &sync);
@@ -112,7 +118,15 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     if has(Extension::GrpcRoutes) {
         operator = wiring.register_grpc_routes(operator, &effects);
     }
-    operator = wiring.register_http_routes(operator, (effects, sync));
+    if let Some(board) = &wiring.board {
+        let access = AccessWiring {
+            places: &places,
+            board,
+            has_sessions: options.sessions,
+        };
+        operator = access.register(operator, wiring.routes.follow_policies(&wiring.caches));
+    }
+    operator = wiring.register_http_routes(operator, effects, places);
     wiring.register_definitions(operator)
 }
 
@@ -142,15 +156,14 @@ fn connect_handshakes(context: &Context, index: &Index, has_sets: bool) -> Hands
     })
 }
 
-/// The effects of the route controller, and the sync behind them.
-type RouteParts = (Arc<RouteEffects>, Arc<dyn Syncing>);
-
 struct Wiring<'a> {
     context: Context,
     options: &'a Options,
     index: Index,
     caches: Caches,
     routes: RouteQueues,
+    /// `None` without SecurityPolicies.
+    board: Option<PolicyBoard>,
     gauges: StatusGauges,
     health: ConnectionHealth,
     handshakes: Handshakes,
@@ -320,7 +333,8 @@ impl Wiring<'_> {
         routes: &Handle<Watched<M>>,
     ) -> ControllerBuilder<RouteController<M>> {
         let settings = &self.options.settings;
-        let controller = RouteController::new(self.index.clone(), settings.clone());
+        let controller =
+            RouteController::new(self.index.clone(), settings.clone()).with_policies(self.board.clone());
         let count = self.gauges.follow_routes(settings.controller_name.clone());
         self.attach_to_index(operator.controller(controller), routes)
             .listens(routes, count)
@@ -332,11 +346,17 @@ impl Wiring<'_> {
     }
 
     /// This controller runs whenever the index does, so it begins the term of the sync for both kinds.
-    fn register_http_routes(&self, operator: Operator, (effects, sync): RouteParts) -> Operator {
-        let (index, queues, caches) = (self.index.clone(), self.routes.clone(), self.caches.clone());
+    fn register_http_routes(
+        &self,
+        operator: Operator,
+        effects: Arc<RouteEffects>,
+        places: AccessPlaces,
+    ) -> Operator {
+        let queues = self.routes.clone();
+        let caches = self.caches.clone();
         let builder = self.describe_routes(operator, &self.caches.routes);
         self.watch_contexts(builder, &effects)
-            .waits_for(move || begin_term(index.clone(), Arc::clone(&sync), queues.clone(), caches.clone()))
+            .waits_for(move || begin_term(places.clone(), queues.clone(), caches.clone()))
             .shared_effects(effects)
             .status(httproute::CONTRACT)
     }
@@ -366,13 +386,14 @@ impl Wiring<'_> {
             .status(definition::CONTRACT)
     }
 
-    fn build_route_effects(&self, reach: &NewReach) -> RouteParts {
+    fn build_route_effects(&self, reach: &NewReach) -> (Arc<RouteEffects>, AccessPlaces) {
         let (context, name) = (&self.context, &self.options.settings.controller_name);
         let routes = self.routes.clone();
         let Reach { sync, contexts } = reach(context, Arc::new(move |route| routes.enqueue([route])));
         sync.set_routes(Arc::new(IndexedRoutes {
             index: self.index.clone(),
             controller: name.clone(),
+            board: self.board.clone(),
         }));
         let (classes, gateways) = (
             context.queue::<ClassController>(),
@@ -386,12 +407,23 @@ impl Wiring<'_> {
         let record = open_record(&context.client, self.options.record.clone());
         let record = with_managed_planes(record, self.options.settings.manages_data_planes);
         let events = Arc::new(context.events::<RouteController>());
+        let places = AccessPlaces {
+            index: self.index.clone(),
+            sync: sync.clone(),
+            contexts: contexts.clone(),
+            record: record.clone(),
+            controller: name.clone(),
+        };
         let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
-        let effects = Arc::new(effects.with_handshakes(self.handshakes.clone()));
+        let effects = Arc::new(
+            effects
+                .with_handshakes(self.handshakes.clone())
+                .with_policies(self.board.clone()),
+        );
         if self.options.enabled {
             self.follow_classes(Arc::clone(&effects), Arc::clone(&sync));
         }
-        (effects, sync)
+        (effects, places)
     }
 
     /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
@@ -452,11 +484,15 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
 }
 
 /// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
-async fn begin_term(index: Index, sync: Arc<dyn Syncing>, queues: RouteQueues, caches: Caches) {
+async fn begin_term(places: AccessPlaces, queues: RouteQueues, caches: Caches) {
+    let AccessPlaces {
+        index, sync, record, ..
+    } = places;
     sync.begin_term();
     index.forget_confirmed();
     // Their controllers may have started first, and the new term knows nothing of those jobs.
     queues.enqueue_other_kinds(&caches);
+    sync.recall_deleted(record.list_deleted().await);
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);
@@ -481,6 +517,7 @@ async fn report_served(api: ApiKind, kind: Kind, context: Context, index: Index)
 struct IndexedRoutes {
     index: Index,
     controller: String,
+    board: Option<PolicyBoard>,
 }
 
 impl Routes for IndexedRoutes {
@@ -488,13 +525,23 @@ impl Routes for IndexedRoutes {
         Some((self.index.cluster()?, self.controller.clone()))
     }
     fn exists(&self, route: &Key) -> Option<bool> {
-        self.index.exists(route)
+        match route.find_policy() {
+            Some(policy) => self.board.as_ref()?.exists(&policy),
+            None => self.index.exists(route),
+        }
+    }
+    fn has_policies(&self) -> bool {
+        self.board.is_some()
     }
     fn leads_to(&self, connection: &Connection) -> bool {
         let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
         self.index.is_context_in_use(&connection.context) || self.index.connections().iter().any(same)
     }
     fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
-        self.index.list_served(connection)
+        let mut served = self.index.list_served(connection)?;
+        if let Some(board) = &self.board {
+            served.extend(board.list_served(connection, &self.controller)?);
+        }
+        Some(served)
     }
 }

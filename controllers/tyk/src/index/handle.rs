@@ -12,9 +12,9 @@ use tokio::sync::watch;
 
 use super::{
     cached::{self, Watched},
+    confirmations::ServedVerdicts,
     inbox::Inbox,
     readiness::GatedModel,
-    served::ServedVerdicts,
     watches::Caches,
 };
 use crate::{

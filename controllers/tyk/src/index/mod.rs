@@ -4,6 +4,7 @@
 //! Secrets and ConfigMaps that `content` schedules. `readiness` holds back incomplete answers; controllers ask the `handle`.
 
 pub mod cached;
+mod confirmations;
 mod content;
 mod handle;
 mod inbox;

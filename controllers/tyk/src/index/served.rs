@@ -1,10 +1,7 @@
 //! Which verdict of each route Tyk has last confirmed. A Gateway or a policy must not promise what a route's older APIs still
 //! break, and a reconcile must not keep waiting for Tyk once its verdict is outdated.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use reconcile_kit::cache::Handle;
 use tokio::sync::Notify;
@@ -18,25 +15,8 @@ use crate::{
     markers,
     objects::Key,
     translate::identity,
-    verdict::{Changes, Connection, RouteVerdict},
+    verdict::{Connection, RouteVerdict},
 };
-
-#[derive(Default)]
-pub(super) struct ServedVerdicts {
-    /// Has no entry for a route that this term has not confirmed yet.
-    confirmed: BTreeMap<Key, Arc<RouteVerdict>>,
-    /// The reconciles that wait for Tyk, by route or port owner.
-    waiting: BTreeMap<Key, Weak<Notify>>,
-}
-
-impl ServedVerdicts {
-    pub(super) fn wake(&self, changes: &Changes) {
-        let ports = changes.gateways.iter().map(Key::to_port_owner);
-        let owners = changes.routes.iter().cloned().chain(ports);
-        let waiting = owners.filter_map(|owner| self.waiting.get(&owner)?.upgrade());
-        waiting.for_each(|changed| changed.notify_one());
-    }
-}
 
 /// Ends the registration of a reconcile that waits.
 struct Waiting<'a>(&'a Index, &'a Key);
@@ -80,6 +60,16 @@ impl Index {
         };
     }
 
+    /// Whether Tyk serves the APIs of this verdict.
+    pub(crate) fn has_confirmed(&self, route: &Key, verdict: &RouteVerdict) -> bool {
+        let served = self.0.served.lock();
+        verdict.apis.is_empty()
+            || served
+                .confirmed
+                .get(route)
+                .is_some_and(|known| known.has_same_apis(verdict))
+    }
+
     /// Another leader may have changed Tyk since the confirmations.
     pub(crate) fn forget_confirmed(&self) {
         self.0.served.lock().confirmed.clear();
@@ -97,6 +87,24 @@ impl Index {
         while !is_outdated() {
             changed.notified().await;
         }
+    }
+
+    /// Returns the ids in the annotation of a route. Any user may have written them.
+    pub(crate) fn list_recorded(&self, route: &Key) -> RecordedIds {
+        fn read<M: Marker>(routes: &Handle<Watched<M>>, route: &Key, name: &str) -> Option<RecordedIds> {
+            Some(RecordedIds::parse(
+                routes
+                    .store()
+                    .get(&route.namespace, &route.name)?
+                    .annotation(name)?,
+            ))
+        }
+        let name = markers::annotation(self.0.state.lock().model().controller_name());
+        let recorded = self.0.caches.as_ref().and_then(|caches| match route.is_grpc {
+            true => read(&caches.grpc_routes, route, &name),
+            false => read(&caches.routes, route, &name),
+        });
+        recorded.unwrap_or_default()
     }
 
     fn list_unsettled_of<M: Marker>(&self, routes: &Handle<Watched<M>>) -> Vec<UnsettledRoute> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reconcile_kit::{Condition, ConditionStatus};
+use serde_json::Value;
 
 use super::{
     facts::{Attached, DocumentFault},
@@ -12,8 +13,9 @@ use super::{
     view::View,
 };
 use crate::{
+    access::{authentication::set_jwt_policies, policy::identify_jwt_policy},
     extension::Extension,
-    objects::{Key, Kind, TykOasApiDefinition},
+    objects::{Key, Kind, TykOasApiDefinition, document::Document},
     translate::{self, needs::DefinitionNeeds},
     verdict::{BaseDocument, DefinitionVerdict},
 };
@@ -86,8 +88,29 @@ fn document(view: &View<'_>, definition: &TykOasApiDefinition) -> Result<Arc<Bas
     }
     Ok(Arc::new(BaseDocument {
         definition: own.clone(),
-        document: document.clone(),
+        document: add_policies(view, definition, value)?.unwrap_or_else(|| document.clone()),
     }))
+}
+
+/// Returns the document with the ids of the definition's SecurityPolicies; `None` if it names none.
+fn add_policies(
+    view: &View<'_>,
+    definition: &TykOasApiDefinition,
+    mut value: Value,
+) -> Result<Option<Document>, DocumentFault> {
+    let refuse = |why: &str| DocumentFault::Invalid(format!("spec.jwtAuth.defaultPoliciesRef: {why}"));
+    if definition.jwt_policies.is_empty() {
+        return Ok(None);
+    }
+    if !view.settings.has_policies {
+        return Err(refuse(
+            "SecurityPolicies are off in this operator; set tyk.policies.enabled of its chart, or put defaultPolicies into the document",
+        ));
+    }
+    let identify = |name: &String| identify_jwt_policy(&Key::new(&definition.meta.key.namespace, name));
+    let ids: Vec<String> = definition.jwt_policies.iter().map(identify).collect();
+    set_jwt_policies(&mut value, &ids).map_err(refuse)?;
+    Ok(Some(value.into()))
 }
 
 /// Reasons, the one that is reported first when targets differ.

@@ -1,6 +1,6 @@
 //! TykOasApiDefinition, as far as an attached definition needs it.
 
-use routewright_crds::tyk::{TargetReference, TykOas};
+use routewright_crds::tyk::{TargetReference, TykOas, TykReference};
 use serde_json::Value;
 
 use super::{
@@ -19,6 +19,8 @@ pub struct TykOasApiDefinition {
     pub(crate) config_map: Option<ConfigMapRef>,
     /// Field paths of the object itself that set what the route sets, e.g. `spec.customDomain`.
     pub(crate) route_owned: Vec<String>,
+    /// The names in spec.jwtAuth.defaultPoliciesRef.
+    pub(crate) jwt_policies: Vec<String>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
 }
@@ -44,10 +46,9 @@ pub struct ConfigMapRef {
 
 /// Fields of spec that belong to the document of an attached definition and are read nowhere else. Ignoring one
 /// would leave an API more open than its author asked for.
-const NOT_WITH_TARGETS: [&str; 6] = [
+const NOT_WITH_TARGETS: [&str; 5] = [
     "certificatePinning",
     "clientCertificate",
-    "jwtAuth",
     "mutualTLS",
     "upstreamRequestSigning",
     "versioning",
@@ -81,6 +82,14 @@ impl TykOasApiDefinition {
             match name {
                 // The connection is that of the class; categories are a matter of the Dashboard's lists.
                 "targetRefs" | "tykOAS" | "contextRef" | "categories" => {}
+                "jwtAuth" => {
+                    at.forbid_unknown(&["defaultPoliciesRef"]);
+                    at.limit("defaultPoliciesRef", 16);
+                    let own = &self.meta.key.namespace;
+                    self.jwt_policies = at
+                        .field("defaultPoliciesRef")
+                        .read_each(|entry| read_policy(entry, own));
+                }
                 "customDomain" => self.route_owned.push(at.to_string()),
                 _ if NOT_WITH_TARGETS.contains(&name) => {
                     at.refuse("is not supported together with targetRefs; put the setting into the document");
@@ -89,6 +98,17 @@ impl TykOasApiDefinition {
             }
         }
     }
+}
+
+fn read_policy(at: Field<'_>, own: &str) -> Option<String> {
+    let policy: TykReference = at.decode_strict();
+    if non_empty(policy.namespace).is_some_and(|namespace| namespace != own) {
+        at.forbid(
+            "namespace",
+            "only the definition's own namespace is allowed; remove the field",
+        );
+    }
+    at.require("name", policy.name)
 }
 
 fn read_target(at: Field<'_>) -> Option<TargetRef> {

@@ -18,6 +18,8 @@ pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 
 /// Begins the name of a port owner. No route has a colon in its name.
 const PORT_OWNER: &str = "gateway:";
+/// The same for a SecurityPolicy.
+const POLICY_OWNER: &str = "policy:";
 
 /// Where objects of a kind live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,12 +67,32 @@ impl Key {
         if self.is_grpc { "GRPCRoute" } else { "HTTPRoute" }
     }
 
-    /// Returns `Kind namespace/name` of a route, or of the Gateway that a port owner stands for.
+    /// Returns `Kind namespace/name` of a route, or of the Gateway or the SecurityPolicy that an owner stands for.
     pub fn route_title(&self) -> String {
-        match self.find_gateway() {
-            Some(gateway) => format!("Gateway {gateway}"),
-            None => format!("{} {self}", self.route_kind()),
+        match (self.find_gateway(), self.find_policy()) {
+            (Some(gateway), _) => format!("Gateway {gateway}"),
+            (_, Some(policy)) => format!("SecurityPolicy {policy}"),
+            _ => format!("{} {self}", self.route_kind()),
         }
+    }
+
+    /// Names an object that is no GRPCRoute.
+    pub fn of(object: &impl kube::Resource) -> Self {
+        let meta = object.meta();
+        Self::new(
+            meta.namespace.clone().unwrap_or_default(),
+            meta.name.clone().unwrap_or_default(),
+        )
+    }
+
+    /// Returns the key under which this SecurityPolicy owns its documents. Sync treats it like the key of a route.
+    pub fn to_policy_owner(&self) -> Self {
+        Self::new(&self.namespace, format!("{POLICY_OWNER}{}", self.name))
+    }
+
+    /// Returns the SecurityPolicy of a policy owner; `None` for any other key.
+    pub fn find_policy(&self) -> Option<Self> {
+        Some(Self::new(&self.namespace, self.name.strip_prefix(POLICY_OWNER)?))
     }
 
     /// Returns the key under which this Gateway owns its port APIs. Sync treats it like the key of a route.

@@ -37,6 +37,7 @@ pub use gateway::Gateway;
 pub use grant::ReferenceGrant;
 pub use listener_set::ListenerSet;
 pub use meta::{GATEWAY_GROUP, Key, KeyParts, Meta, Scope};
+pub(crate) use problem::Quoted;
 pub use problem::{DecodeError, Problem};
 pub(crate) use reconcile_kit::hex::hex;
 pub use route::HttpRoute;

@@ -432,7 +432,6 @@ fn a_definition_that_would_be_weaker_than_written_has_a_problem() {
     for name in [
         "clientCertificate",
         "mutualTLS",
-        "jwtAuth",
         "certificatePinning",
         "versioning",
         "future",
@@ -443,6 +442,11 @@ fn a_definition_that_would_be_weaker_than_written_has_a_problem() {
             "{found:?}"
         );
     }
+    let found = said(&spec(json!({"jwtAuth": {"jwtScopeToPolicyMappingRef": {}}})).problems);
+    assert!(
+        found[0].starts_with("spec.jwtAuth.jwtScopeToPolicyMappingRef"),
+        "{found:?}"
+    );
     let narrow =
         spec(json!({"targetRefs": [{"group": "g", "kind": "Gateway", "name": "x", "sectionName": "s"}]}));
     assert_eq!(

@@ -29,7 +29,7 @@ pub type DecodeError = Problem;
 const MAX_QUOTED: usize = 63;
 
 /// A user's text as messages show it: short, printable, quoted unless it is a plain word.
-pub(super) struct Quoted<'a>(pub(super) &'a str);
+pub(crate) struct Quoted<'a>(pub(crate) &'a str);
 
 impl Quoted<'_> {
     pub(super) fn is_plain(&self) -> bool {

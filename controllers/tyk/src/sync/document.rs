@@ -11,6 +11,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
+    access::policy::POLICY,
     objects::document::{Document, canonical},
     translate::{
         EXTENSION, OasApi, Owner,
@@ -55,7 +56,7 @@ impl Placement {
 
 /// Where the document of a [`PackedApi`] comes from. It is never a tree, which takes up to a hundred times the memory of text.
 #[derive(Clone)]
-enum Source {
+enum DocumentSource {
     /// The plan with this index. The model holds the verdict anyway, so the desired state costs no document.
     Plan(Arc<RouteVerdict>, usize),
     Text(Box<str>),
@@ -75,12 +76,12 @@ pub struct PackedApi {
     pub(super) path: Box<str>,
     /// Only other APIs reach this API.
     pub(super) is_internal: bool,
-    source: Source,
+    source: DocumentSource,
     attached: Option<Document>,
 }
 
 impl PackedApi {
-    fn new(OasApi { id, document }: &OasApi, source: Source) -> Self {
+    fn new(OasApi { id, document }: &OasApi, source: DocumentSource) -> Self {
         Self {
             id: id.as_str().into(),
             digest: Sha256::digest(canonical(document)).into(),
@@ -95,7 +96,7 @@ impl PackedApi {
     /// Packs the translation of the plan that has this index in a verdict.
     pub(crate) fn of_plan(api: &OasApi, verdict: &Arc<RouteVerdict>, index: usize) -> Self {
         let base = verdict.apis.get(index).and_then(|plan| plan.base.as_ref());
-        Self::new(api, Source::Plan(Arc::clone(verdict), index))
+        Self::new(api, DocumentSource::Plan(Arc::clone(verdict), index))
             .with_attached(base.map(|base| base.document.clone()))
     }
 
@@ -105,7 +106,7 @@ impl PackedApi {
             // Tyk adds its own address here.
             root.remove("servers");
         }
-        let source = Source::Copy(canonical(&document).into());
+        let source = DocumentSource::Copy(canonical(&document).into());
         let id = id.to_owned();
         Self::new(&OasApi { id, document }, source)
     }
@@ -125,9 +126,9 @@ impl PackedApi {
     /// Builds the document again.
     pub fn unpack(&self) -> OasApi {
         let document = match &self.source {
-            Source::Text(text) | Source::Copy(text) => serde_json::from_str(text).ok(),
+            DocumentSource::Text(text) | DocumentSource::Copy(text) => serde_json::from_str(text).ok(),
             // Translation is pure, and has succeeded before.
-            Source::Plan(verdict, index) => verdict
+            DocumentSource::Plan(verdict, index) => verdict
                 .apis
                 .get(*index)
                 .and_then(|plan| Some(translate(plan).ok()?.document)),
@@ -141,7 +142,7 @@ impl PackedApi {
 
 impl From<OasApi> for PackedApi {
     fn from(api: OasApi) -> Self {
-        Self::new(&api, Source::Text(canonical(&api.document).into()))
+        Self::new(&api, DocumentSource::Text(canonical(&api.document).into()))
     }
 }
 
@@ -236,7 +237,7 @@ impl WantedVersion {
 /// The document that is sent for `api` to the Tyk `here`.
 pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> Value {
     let mut unpacked = api.unpack();
-    if matches!(api.source, Source::Copy(_)) {
+    if matches!(api.source, DocumentSource::Copy(_)) {
         return unpacked.document;
     }
     if let Some(root) = unpacked.document.as_object_mut() {
@@ -325,9 +326,11 @@ fn hashed(values: [Option<&Value>; 2]) -> u64 {
     hasher.finish()
 }
 
+/// A policy has no host and path, so its id stands in.
 fn slot(document: &Value) -> u64 {
+    let policy = document.get(POLICY).and_then(|policy| policy.get("id"));
     hashed([
-        part(document, "/server/listenPath/value"),
+        part(document, "/server/listenPath/value").or(policy),
         part(document, "/server/customDomain/name"),
     ])
 }

@@ -20,6 +20,7 @@ use super::{
     desired::{Desired, Entry, OrphanOrigin, Want},
     member::Member,
     observed::DocumentState,
+    roster::Standing,
     shared::Seams,
     status::{Quorum, judge},
 };
@@ -98,6 +99,17 @@ impl FleetState {
             status.as_ref().map_or(1, |known| 2 * u8::from(known.is_err()))
         };
         self.members.iter().map(status).min_by_key(rank)?
+    }
+
+    /// Whether a member that stays has not confirmed every removal of a route.
+    pub(super) fn owes_removal(&self, route: &Key) -> bool {
+        let mut staying = self
+            .members
+            .iter()
+            .filter(|member| member.standing() < Standing::Leaving);
+        self.desired.get(route).is_some_and(|entry| {
+            staying.any(|member| entry.removals().any(|id| !member.has_removed(entry, id)))
+        })
     }
 
     /// Returns the ids under which a route may have a document.
@@ -303,7 +315,9 @@ impl Fleet {
             .seams
             .routes()
             .and_then(|routes| routes.exists(entry.route()));
-        let may_return = self.awaits_restore() && !state.deleted.contains(entry.route());
+        let is_deleted = state.deleted.contains(entry.route())
+            || self.seams.outside.deleted.lock().contains(&entry.owner.uid);
+        let may_return = self.awaits_restore() && !is_deleted;
         let is_spared =
             |id: &str| may_return && !state.members.iter().any(|member| member.proves_removal(id));
         let decide = |id: &str| match (origin, exists) {

@@ -20,7 +20,7 @@ use super::{
     supervisor::supervise,
 };
 use crate::{
-    client::{Bundle, TykError, http::MayWrite},
+    client::{Bundle, TykClient, TykError, http::MayWrite},
     objects::Key,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -72,6 +72,7 @@ impl Fleets {
     ) -> Self {
         let outside = Outside {
             drifted,
+            deleted: Mutex::default(),
             routes: OnceLock::new(),
             link_listener: OnceLock::new(),
             report_listener: OnceLock::new(),
@@ -190,6 +191,26 @@ impl Syncing for Fleets {
         self.seams.connector.bundle(used).await
     }
 
+    async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {
+        let fleet = self.open(connection)?;
+        let find = || {
+            let state = fleet.state();
+            let working = state.members.iter().filter_map(|member| {
+                let link = member
+                    .progress()
+                    .links
+                    .choose(Some(&connection.context))?
+                    .working()?;
+                Some((member.standing(), link.client))
+            });
+            match working.min_by_key(|(standing, _)| *standing) {
+                Some((_, client)) => Some(Ok(client)),
+                None => state.reach(&connection.context)?.err().map(Err),
+            }
+        };
+        await_answer(&fleet, find).await?
+    }
+
     async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
         let mut listing = Listing::default();
         let members = async {
@@ -238,6 +259,14 @@ impl Syncing for Fleets {
             .iter()
             .flatten()
             .any(|member| member.shared.observed().has_alias(tyk))
+    }
+
+    fn owes_removal(&self, route: &Key) -> bool {
+        self.list().iter().any(|fleet| fleet.state().owes_removal(route))
+    }
+
+    fn recall_deleted(&self, uids: Vec<String>) {
+        *self.seams.outside.deleted.lock() = uids.into_iter().collect();
     }
 
     fn begin_term(&self) {

@@ -291,6 +291,11 @@ pub trait Routes: Send + Sync + 'static {
     /// its documents: its context may have come out of an annotation.
     fn leads_to(&self, connection: &Connection) -> bool;
 
+    /// Whether this process manages policies, so that a sweep must list them.
+    fn has_policies(&self) -> bool {
+        false
+    }
+
     /// Lists the routes that want APIs in this Tyk; `None` while the cache is not synced.
     fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
         let _ = connection;
@@ -335,6 +340,20 @@ pub trait Syncing: Send + Sync + 'static {
     /// Reads a certificate with its key, for a document that embeds them. See [`Connector::bundle`].
     async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
         let message = format!("Secret {} cannot be read here", used.secret);
+        Err(TykError::new(TykErrorClass::NoConnection, message))
+    }
+
+    /// Whether a member that did not count for a route's answer may still have one of its documents.
+    fn owes_removal(&self, _route: &Key) -> bool {
+        false
+    }
+
+    /// Takes in the uids of deleted routes, whose documents wait for no restore.
+    fn recall_deleted(&self, _uids: Vec<String>) {}
+
+    /// Returns the client of a member that answers, for a call that any member can serve. Fails if none answers.
+    async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {
+        let message = format!("{} cannot be asked here", connection.url);
         Err(TykError::new(TykErrorClass::NoConnection, message))
     }
 

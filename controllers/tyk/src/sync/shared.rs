@@ -1,6 +1,7 @@
 //! The dependencies of sync, and the part of a member that its batches and checks use. No lock is held across an await.
 
 use std::{
+    collections::BTreeSet,
     panic::AssertUnwindSafe,
     sync::{Arc, OnceLock},
     time::Duration,
@@ -18,6 +19,8 @@ use crate::{
 /// The dependencies that all fleets share.
 pub(super) struct Outside {
     pub(super) drifted: Drifted,
+    /// The uids of the routes whose deletion an earlier leader has recorded.
+    pub(super) deleted: Mutex<BTreeSet<String>>,
     pub(super) routes: OnceLock<Arc<dyn Routes>>,
     pub(super) link_listener: OnceLock<LinkListener>,
     pub(super) report_listener: OnceLock<Box<dyn Fn() + Send + Sync>>,

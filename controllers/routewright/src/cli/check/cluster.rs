@@ -28,13 +28,19 @@ const GARAGE_FEATURES: &[&str] = &[
 const TYK_FEATURES: &[&str] = &["ENABLE_TYK"];
 
 /// Each CRD of the chart, the features that need it, and a field of its spec that another operator's CRD may lack.
-const OWN_CRDS: [(ObjectKind, &[&str], &str); 6] = [
+const OWN_CRDS: [(ObjectKind, &[&str], &str); 8] = [
     (kinds::BUCKET, GARAGE_FEATURES, "websiteExposure"),
     (kinds::GARAGE_CLUSTER, GARAGE_FEATURES, "connectTo"),
     (kinds::GARAGE_GRANT, GARAGE_FEATURES, "from"),
     (kinds::KEY, &["ENABLE_GARAGE_KEYS"], "bucketPermissions"),
     (kinds::CONTEXT, TYK_FEATURES, "dataPlane"),
     (kinds::DEFINITION, TYK_FEATURES, "targetRefs"),
+    (
+        kinds::SECURITY_POLICY,
+        &["ENABLE_TYK_POLICIES"],
+        "access_rights_array",
+    ),
+    (kinds::SESSION, &["ENABLE_TYK_SESSIONS"], "policies"),
 ];
 
 pub(super) fn check_kubernetes(snapshot: &Snapshot) -> Link {

@@ -24,7 +24,7 @@ const BUCKETS: PermissionRule = (
 const BUCKET_STATUS: PermissionRule = (GARAGE, &["garagebuckets/status"], &["patch"]);
 
 /// The permissions that each feature cannot work without. The chart grants these and a few optional ones.
-const FEATURE_RULES: [(&str, &[PermissionRule]); 5] = [
+const FEATURE_RULES: [(&str, &[PermissionRule]); 7] = [
     (
         "ENABLE_INGRESS",
         &[
@@ -87,6 +87,21 @@ const FEATURE_RULES: [(&str, &[PermissionRule]); 5] = [
             ("", &["secrets", "configmaps"], &["get", "list", "watch"]),
             ("", &["services"], READ),
             ("discovery.k8s.io", &["endpointslices"], READ),
+        ],
+    ),
+    (
+        "ENABLE_TYK_POLICIES",
+        &[
+            (TYK_GROUP, &["securitypolicies"], &["list", "watch", "patch"]),
+            (TYK_GROUP, &["securitypolicies/status"], &["patch"]),
+        ],
+    ),
+    (
+        "ENABLE_TYK_SESSIONS",
+        &[
+            (TYK_GROUP, &["tyksessions"], &["list", "watch", "patch"]),
+            (TYK_GROUP, &["tyksessions/status"], &["patch"]),
+            ("", &["secrets"], &["create"]),
         ],
     ),
 ];

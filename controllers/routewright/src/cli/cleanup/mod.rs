@@ -9,6 +9,7 @@ mod preview;
 mod report;
 pub mod stop;
 pub mod tyk;
+mod tyk_access;
 mod tyk_apis;
 
 use std::{io::IsTerminal, path::PathBuf, sync::Arc, time::Duration};
@@ -50,12 +51,12 @@ pub struct CleanupArgs {
     #[arg(long, env = "GARAGE_ONLY", value_name = "KIND", value_parser = ["buckets", "keys"])]
     pub garage_only: Option<String>,
 
-    /// Delete the operator's APIs from Tyk, so that their routes are served no more, and take its finalizers, its annotation
-    /// and its status off HTTPRoutes, Gateways, GatewayClasses and TykOasApiDefinitions. Stop the operator first.
+    /// Delete the operator's APIs, policies and keys from Tyk, so that their routes are served no more, and take its finalizers,
+    /// annotations and statuses off all objects. Stop the operator first.
     #[arg(long)]
     pub tyk: bool,
 
-    /// With --tyk: leave the APIs in Tyk, with annotation and status. Only what keeps objects from being deleted is taken off.
+    /// With --tyk: leave the APIs, policies and keys in Tyk, with annotation and status. Only what keeps objects from being deleted is taken off.
     #[arg(long, requires = "tyk")]
     pub keep_apis: bool,
 
@@ -222,6 +223,11 @@ async fn print_preview(args: &CleanupArgs) -> Result<(), Failure> {
         }
         if args.tyk {
             lines.extend(preview::preview_tyk(
+                snapshot,
+                &args.tyk_controller_name,
+                args.keep_apis,
+            )?);
+            lines.extend(preview::preview_access(
                 snapshot,
                 &args.tyk_controller_name,
                 args.keep_apis,

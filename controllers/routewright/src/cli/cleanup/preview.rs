@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use routewright_tyk::{annotation::RecordedIds, controllers::gatewayclass, markers, objects::Key};
+use routewright_tyk::{
+    access::record::name_marker, annotation::RecordedIds, controllers::gatewayclass, markers, objects::Key,
+};
 use serde_json::Value;
 
 use crate::cli::{
@@ -51,7 +53,28 @@ pub(super) fn preview_garage(
     Ok(Vec::from_iter((held > 0).then_some(line)))
 }
 
-/// Describes `--tyk`.
+/// Describes `--tyk` for SecurityPolicies and TykSessions.
+pub(super) fn preview_access(
+    snapshot: &Snapshot,
+    controller: &str,
+    keeps_apis: bool,
+) -> Result<Vec<String>, Gap> {
+    let marker = name_marker(controller);
+    let [policies, sessions] =
+        [kinds::SECURITY_POLICY, kinds::SESSION].map(|kind| list_if_served(snapshot, kind, ""));
+    let policies = count_held(policies?, &marker);
+    let sessions = count_held(sessions?, &marker);
+    let effect = match keeps_apis {
+        true => "their policies and keys stay in Tyk",
+        false => "DELETE their policies and keys from Tyk",
+    };
+    let line = format!(
+        "remove the finalizer from SecurityPolicies ({policies}) and TykSessions ({sessions}); {effect}"
+    );
+    Ok(Vec::from_iter((policies + sessions > 0).then_some(line)))
+}
+
+/// Describes `--tyk` for the other kinds.
 pub(super) fn preview_tyk(
     snapshot: &Snapshot,
     controller: &str,

@@ -33,7 +33,7 @@ impl fmt::Display for RemainingApi {
 /// The counts and the failures of a cleanup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// APIs that are gone from Tyk.
+    /// APIs and policies that are gone from Tyk.
     pub deleted: usize,
     /// APIs that may still be there.
     pub left: Vec<RemainingApi>,
@@ -45,6 +45,10 @@ pub struct Report {
     pub routes: usize,
     /// GRPCRoutes without the finalizer now.
     pub grpc_routes: usize,
+    /// Keys of TykSessions that are gone from Tyk.
+    pub revoked: usize,
+    /// SecurityPolicies and TykSessions without the finalizer now.
+    pub access_objects: usize,
     /// Entries removed from status.parents, and from status.ancestors of policies.
     pub entries: usize,
     /// GatewayClasses without the finalizer now.
@@ -68,6 +72,14 @@ impl fmt::Display for Report {
         writeln!(f, "HTTPRoutes freed of their finalizer: {}", self.routes)?;
         if self.grpc_routes > 0 {
             writeln!(f, "GRPCRoutes freed of their finalizer: {}", self.grpc_routes)?;
+        }
+        if self.access_objects > 0 {
+            writeln!(f, "keys revoked: {}", self.revoked)?;
+            writeln!(
+                f,
+                "SecurityPolicies and TykSessions freed of their finalizer: {}",
+                self.access_objects
+            )?;
         }
         writeln!(f, "entries removed from status.parents: {}", self.entries)?;
         writeln!(f, "GatewayClasses freed of {CLASS_FINALIZER}: {}", self.classes)?;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use kube::{Client, Resource, ResourceExt, api::DynamicObject};
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
 use routewright_tyk::{
+    annotation::TykPlace,
     controllers::{
         connectivity::{CONNECTED, is_own_condition},
         definition::owns_accepted,
@@ -19,11 +20,13 @@ use routewright_tyk::{
     sync::REPLICAS_IN_SYNC,
 };
 use serde_json::{Map, Value, json};
+use tokio::time::Instant;
 
 use super::{
     objects::{Objects, key_of, status_list, text_at},
     other_installations::find_their_definitions,
-    tyk_apis::{SettledIds, delete_apis, drop_settled, parse_recorded},
+    tyk_access::HeldObjects,
+    tyk_apis::{DeletionPass, SettledIds, delete_apis, drop_settled, list_named_contexts, parse_recorded},
 };
 pub use super::{
     report::{RemainingApi, Report},
@@ -55,10 +58,30 @@ pub async fn clean_with(
 ) -> Result<Report, kube::Error> {
     let mut report = Report::default();
     let routes = Objects::of_routes(client, extensions);
-    let settled = match access {
-        Some(access) => delete_apis(client, &routes, controller, access, &mut report).await?,
-        None => SettledIds::new(),
-    };
+    let policies = HeldObjects::list(client, "SecurityPolicy", controller).await?;
+    let sessions = HeldObjects::list(client, "TykSession", controller).await?;
+    let mut revoked = None;
+    let mut settled = None;
+    if let Some(access) = access {
+        let named = list_named_contexts(client, controller).await?;
+        let pass = DeletionPass::new(access, &named, Instant::now() + access.limit);
+        let connect = async |place: &TykPlace| pass.find_connection(place).await;
+        revoked = Some(sessions.revoke_keys(access, &connect, &mut report).await);
+        settled = Some(
+            delete_apis(
+                client,
+                &routes,
+                &policies.objects,
+                &named,
+                controller,
+                access,
+                &mut report,
+            )
+            .await?,
+        );
+    }
+    sessions.release_sessions(revoked.as_ref(), &mut report).await;
+    policies.release_policies(settled.as_ref(), &mut report).await;
     for apis in [&mut report.left, &mut report.foreign] {
         apis.sort_by(|a, b| {
             (&a.route, &a.id, &a.context, &a.why).cmp(&(&b.route, &b.id, &b.context, &b.why))
@@ -70,7 +93,7 @@ pub async fn clean_with(
         client,
         controller,
         keeps_apis: access.is_none(),
-        settled,
+        settled: settled.unwrap_or_default(),
         foreign_contexts: BTreeSet::new(),
         report,
     };

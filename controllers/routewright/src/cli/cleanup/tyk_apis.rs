@@ -14,6 +14,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 use routewright_tyk::{
+    access::{policy::POLICY_ID, record::AccessRecord},
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::{FollowError, Record, follow_context},
@@ -69,6 +70,8 @@ pub(super) fn drop_settled(recorded: &mut RecordedIds, route: &Key, settled: &Se
 pub(super) async fn delete_apis(
     client: &Client,
     kinds: &[Objects<'_>],
+    policies: &[DynamicObject],
+    named: &BTreeSet<Key>,
     controller: &str,
     access: &TykAccess,
     report: &mut Report,
@@ -92,20 +95,19 @@ pub(super) async fn delete_apis(
         })
         .await?;
     }
-    let named = list_named_contexts(client, controller).await?;
-    add_listed(client, controller, access, &named, &mut routes, report).await?;
+    routes.extend(
+        policies
+            .iter()
+            .map(|policy| RecordedRoute::of_policy(policy, &access.cluster, controller)),
+    );
+    add_listed(client, controller, access, named, &mut routes, report).await?;
     let (mut ports, mut routes): (Vec<_>, Vec<_>) = routes
         .into_iter()
         .partition(|route| route.owner.route.find_gateway().is_some());
     let deadline = Instant::now() + access.limit;
     let mut settled = SettledIds::new();
     loop {
-        let pass = DeletionPass {
-            access,
-            named: &named,
-            deadline,
-            known: Mutex::default(),
-        };
+        let pass = DeletionPass::new(access, named, deadline);
         let mut done: Vec<Vec<ApiResult>> = Vec::new();
         // A connection that outlives its port keeps the routes that the port had last, so the routes go first.
         for owners in [&routes, &ports] {
@@ -216,7 +218,10 @@ async fn add_listed(
 
 /// Returns the OperatorContexts that the operator's classes name, directly or in `spec.dataPlanes` of their contexts. Other
 /// contexts need a record, as in the operator.
-async fn list_named_contexts(client: &Client, controller: &str) -> Result<BTreeSet<Key>, kube::Error> {
+pub(super) async fn list_named_contexts(
+    client: &Client,
+    controller: &str,
+) -> Result<BTreeSet<Key>, kube::Error> {
     let mut named = BTreeSet::new();
     let api = Objects::of_gateway_api(client, "GatewayClass");
     api.for_each_page(async |page| {
@@ -250,6 +255,23 @@ struct RecordedRoute {
     recorded: RecordedIds,
 }
 
+impl RecordedRoute {
+    /// A SecurityPolicy owns its documents as a route does.
+    fn of_policy(policy: &DynamicObject, cluster: &str, controller: &str) -> Self {
+        let mut recorded = RecordedIds::default();
+        for entry in AccessRecord::of(policy, controller).0 {
+            recorded.add(&entry.place, format!("{POLICY_ID}{}", entry.id));
+        }
+        let owner = Owner {
+            cluster: cluster.to_owned(),
+            controller: controller.to_owned(),
+            route: key_of(policy).to_policy_owner(),
+            uid: policy.uid().unwrap_or_default(),
+        };
+        Self { owner, recorded }
+    }
+}
+
 enum Deletion {
     Deleted,
     Foreign,
@@ -263,7 +285,7 @@ struct ApiResult {
 }
 
 /// One pass over the routes. A context that fails is not tried again within the pass.
-struct DeletionPass<'a> {
+pub(super) struct DeletionPass<'a> {
     access: &'a TykAccess,
     /// Contexts that GatewayClasses of the operator name.
     named: &'a BTreeSet<Key>,
@@ -271,8 +293,17 @@ struct DeletionPass<'a> {
     known: Mutex<BTreeMap<Key, Result<Arc<Connection>, TykError>>>,
 }
 
-impl DeletionPass<'_> {
-    async fn find_connection(&self, place: &TykPlace) -> Result<Arc<Connection>, TykError> {
+impl<'a> DeletionPass<'a> {
+    pub(super) fn new(access: &'a TykAccess, named: &'a BTreeSet<Key>, deadline: Instant) -> Self {
+        Self {
+            access,
+            named,
+            deadline,
+            known: Mutex::default(),
+        }
+    }
+
+    pub(super) async fn find_connection(&self, place: &TykPlace) -> Result<Arc<Connection>, TykError> {
         let known = self.known.lock().get(&place.context).cloned();
         let found = match known {
             Some(found) => found,

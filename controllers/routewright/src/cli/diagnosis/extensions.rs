@@ -1,4 +1,4 @@
-//! Tells which optional kinds of Gateway API an installation serves. Pure.
+//! Tells which optional kinds an installation serves. Pure.
 
 use routewright_tyk::extension::{Extension, Extensions};
 use serde_json::Value;
@@ -18,14 +18,18 @@ pub fn list_if_relevant<'a>(
     kind: ObjectKind,
     namespace: &str,
 ) -> Result<&'a [Value], Gap> {
-    let extension = match kind {
-        kinds::GRPC_ROUTE => Extension::GrpcRoutes,
-        kinds::TLS_POLICY => Extension::BackendTls,
+    let serves: fn(&Installation<'_>) -> bool = match kind {
+        kinds::GRPC_ROUTE => |one| has_extension(one, Extension::GrpcRoutes),
+        kinds::TLS_POLICY => |one| has_extension(one, Extension::BackendTls),
+        kinds::SECURITY_POLICY => |one| one.is_enabled("ENABLE_TYK_POLICIES"),
+        kinds::SESSION => |one| one.is_enabled("ENABLE_TYK_SESSIONS"),
         _ => return snapshot.list(kind, namespace),
     };
     let is_served = || {
-        let found = find_installations(snapshot).unwrap_or_default();
-        found.iter().any(|one| has_extension(one, extension))
+        find_installations(snapshot)
+            .unwrap_or_default()
+            .iter()
+            .any(serves)
     };
     match snapshot.list(kind, namespace) {
         Err(Gap::Forbidden(_)) if !is_served() => Err(Gap::NotServed),

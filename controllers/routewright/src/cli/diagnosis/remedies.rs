@@ -222,6 +222,7 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("BackendNotFound", "", Edit, "Create the Service, or correct its name and port in backendRefs."),
     ("UnsupportedProtocol", "BackendTLSPolicy", Plain, "Correct or delete the BackendTLSPolicy that the message names."),
     ("UnsupportedProtocol", "", Plain, "Set appProtocol of the Service's port to http, or remove it."),
+    ("PolicyNotFound", "", Plain, "Create the SecurityPolicy that the message names, with this route in its access_rights_array."),
     ("HostnameConflict", "", Edit, "Give this route or the older route of the other kind another hostname."),
 ];
 
@@ -246,10 +247,32 @@ const DEFINITION_STEPS: &[StepRow] = &[
 ];
 
 #[rustfmt::skip]
+const ACCESS_STEPS: &[StepRow] = &[
+    ("InvalidSpec", "", Edit, FIELD),
+    ("RefNotPermitted", "", Edit, "Name only objects of this namespace."),
+    ("RouteNotFound", "", Edit, "Create the route on a Gateway of Routewright, or correct its entry in spec.access_rights_array."),
+    ("RouteNotServed", "", Plain, "Ask `why` about the route that the message names."),
+    ("RouteNotProtected", "", Plain, "Attach a TykOasApiDefinition with authentication to the route."),
+    ("UnsupportedConnection", "", Plain, "Create the policy in Tyk Dashboard, and remove the entry."),
+    ("MixedAuthentication", "", Edit, "Use one policy for the routes with JWTs, and another for the routes with keys."),
+    ("PolicyNotFound", "", Edit, "Create the SecurityPolicy with a route of Routewright, or correct spec.policies."),
+    ("PolicyInactive", "", Plain, "Activate the SecurityPolicy that the message names."),
+    ("PolicyNotReady", "", Symptom, "Make the SecurityPolicy that the message names ready."),
+    ("SecretNotFound", "", Plain, "Create the Secret with the entry that the message names."),
+    ("InvalidValue", "", Plain, "Put a value from `openssl rand -hex 24` into the Secret, without a line break."),
+    ("Expired", "", Edit, "Set spec.expires to a later time, or remove the field."),
+    ("Conflict", "", Plain, "Choose another name or value, as the message says."),
+    ("TykFailed", "", Plain, "Check that Tyk and its Redis answer, and follow the message. Routewright retries."),
+    ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret, or edit the annotation as the message says."),
+    ("RevocationPending", "", Plain, "Switch off the session cache of the gateway, as the message says."),
+    ("Revoked", "", Symptom, "Wait a quarter of a minute: Routewright checks that the key stays away."),
+];
+
+#[rustfmt::skip]
 const EVENT_STEPS: &[StepRow] = &[
     ("CertUploadFailed", "Redis", Plain, "Start Tyk's Redis, or let Tyk reach it. Routewright retries."),
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
-    ("RedisDataLost", "", Plain, "Create the API keys again, and give Redis a volume with spec.managed.redis.persistent."),
+    ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again, and give Redis a volume with spec.managed.redis.persistent."),
     ("DeletionFailed", "no answer within", Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
@@ -283,6 +306,7 @@ fn find_table(name: &str) -> Vec<&'static [StepRow]> {
         "HTTPRoute" | "GRPCRoute" => vec![ROUTE_STEPS],
         "BackendTLSPolicy" => vec![POLICY_STEPS],
         "TykOasApiDefinition" => vec![DEFINITION_STEPS],
+        "SecurityPolicy" | "TykSession" => vec![ACCESS_STEPS],
         CONNECTION => vec![CONNECTION_STEPS],
         LISTENER => vec![LISTENER_STEPS],
         EVENT => vec![EVENT_STEPS],
@@ -388,6 +412,7 @@ mod tests {
             ("listenerset", "ListenerSet"),
             ("httproute", "HTTPRoute"),
             ("definition", "TykOasApiDefinition"),
+            ("access", "TykSession"),
         ] {
             let rows = read_rows(TYK, &format!("reasons:{mark}:begin"), ":end");
             let is_negative =

@@ -1,5 +1,6 @@
 //! Starts the walk for a kind, and chooses the one next step from its links.
 
+use routewright_tyk::{access::session::MAX_POLICIES, objects::Key};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -16,7 +17,7 @@ use super::{
     url::{NoDestination, find_destination},
     visit::{Content, add_visits},
 };
-use crate::cli::snapshot::{Fields, Snapshot};
+use crate::cli::snapshot::{Fields, Snapshot, kinds};
 
 /// The chain of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -68,6 +69,7 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
             };
             add_visits(&mut chain, &entrance.plan_handshakes(), Content::Application);
         }
+        "SecurityPolicy" | "TykSession" => walk_access(&mut chain, object),
         "BackendTLSPolicy" => walk_policy(&mut chain, object),
         "HTTPRoute" | "GRPCRoute" => walk_route(&mut chain, object, Content::Application),
         "Ingress" => match find_owning_bucket(chain.snapshot, object) {
@@ -85,7 +87,7 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
     // No GatewayClass leads from these kinds to an installation.
     if matches!(
         object.text("kind"),
-        "OperatorContext" | "BackendTLSPolicy" | "TykOasApiDefinition"
+        "OperatorContext" | "BackendTLSPolicy" | "TykOasApiDefinition" | "SecurityPolicy" | "TykSession"
     ) {
         for name in list_controller_names(chain.snapshot) {
             chain.add_operator(Needed::Tyk(name));
@@ -121,6 +123,23 @@ fn walk_policy(chain: &mut Chain<'_>, policy: &Value) {
         let gateway = entry.at("ancestorRef").target(policy.text("metadata.namespace"));
         let subject = format!("{} on {gateway}", policy.title());
         add_conditions(chain, &subject, policy, entry.items("conditions"));
+    }
+}
+
+/// Adds the conditions of a SecurityPolicy, or those of a TykSession and of its policies.
+fn walk_access(chain: &mut Chain<'_>, object: &Value) {
+    match object.items("status.conditions") {
+        [] => chain.add_unreported(
+            &object.title(),
+            "Set tyk.policies.enabled of the chart, or tyk.sessions.enabled for keys too. A policy must name a route of Routewright, and a key such a policy.",
+        ),
+        conditions => add_conditions(chain, &object.title(), object, conditions),
+    }
+    for reference in object.items("spec.policies").iter().take(MAX_POLICIES) {
+        let key = Key::new(object.text("metadata.namespace"), reference.text("name"));
+        if let Ok(policy) = chain.snapshot.get(kinds::SECURITY_POLICY, &key) {
+            chain.add_status(policy);
+        }
     }
 }
 

@@ -95,6 +95,10 @@ pub const GRANT: ObjectKind = ObjectKind::new(
 pub const CONTEXT: ObjectKind = ObjectKind::new(TYK, "OperatorContext", "operatorcontexts");
 /// TykOasApiDefinition
 pub const DEFINITION: ObjectKind = ObjectKind::new(TYK, "TykOasApiDefinition", "tykoasapidefinitions");
+/// SecurityPolicy
+pub const SECURITY_POLICY: ObjectKind = ObjectKind::new(TYK, "SecurityPolicy", "securitypolicies");
+/// TykSession
+pub const SESSION: ObjectKind = ObjectKind::new(TYK, "TykSession", "tyksessions");
 /// Ingress
 pub const INGRESS: ObjectKind = ObjectKind::new(NETWORKING, "Ingress", "ingresses");
 /// IngressClass
@@ -141,4 +145,6 @@ pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (GRPC_ROUTE, &["grpc"]),
     (TLS_POLICY, &["btlspolicy"]),
     (DEFINITION, &["definition", "tykoas"]),
+    (SECURITY_POLICY, &["policy", "tykpolicies"]),
+    (SESSION, &["session"]),
 ];

@@ -188,6 +188,7 @@ impl Relevance {
                 self.contexts.contains(&object.key()) && !object.items("status.conditions").is_empty()
             }
             "TykOasApiDefinition" => !object.items("spec.targetRefs").is_empty(),
+            "SecurityPolicy" | "TykSession" => !object.items("status.conditions").is_empty(),
             _ => true,
         }
     }

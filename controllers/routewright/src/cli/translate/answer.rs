@@ -1,12 +1,13 @@
 //! Computes a cluster's answer to manifests with the operator's own decoders, plans, model and translation. Pure.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use reconcile_kit::{Condition, ConditionStatus, Outcome, Report};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
+    access::AccessVerdict,
     buckets::Exposed,
     input::Found,
     objects::Input,
@@ -15,6 +16,7 @@ use super::{
 use crate::cli::snapshot::Fields;
 use routewright_tyk::{
     Settings,
+    access::policy::NamedRoute,
     controllers::httproute::format_parent_ref,
     extension::Extension,
     model::Model,
@@ -133,6 +135,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
         .map(|(object, _)| Event::Seen(Box::new(object.clone())));
     model.apply_all(bundles.into_iter().chain(seen));
     answer.read_verdicts(&input, &model, settings);
+    answer.record_access(&input, &model, settings);
     for bucket in &exposed {
         answer.record_bucket(bucket, &input, &model, settings);
     }
@@ -183,6 +186,8 @@ impl Answer {
                     continue;
                 }
                 Object::HttpRoute(_) => model.route(key).map(|verdict| {
+                    let changed = input.access.check_route(key, verdict);
+                    let verdict = changed.as_ref().unwrap_or(verdict);
                     self.record_notices(*kind, key, &verdict.notices);
                     self.translate_route(key, verdict);
                     self.rejected |= verdict.parents.iter().any(is_refusing);
@@ -215,6 +220,40 @@ impl Answer {
         );
         for (kind, key) in unanswered {
             self.explain_unanswered((kind, &key), input, model, &missing, settings);
+        }
+    }
+
+    fn record_access(&mut self, input: &Input, model: &Model, settings: &Settings) {
+        let find_route = |route: &Key| {
+            let kind = if route.is_grpc {
+                Kind::GrpcRoute
+            } else {
+                Kind::HttpRoute
+            };
+            match model.route(route) {
+                Some(verdict) => NamedRoute::Ours(Arc::new(verdict.clone())),
+                None if input.objects.contains_key(&(kind, route.clone())) => NamedRoute::Foreign,
+                None => NamedRoute::Missing,
+            }
+        };
+        for AccessVerdict {
+            kind,
+            key,
+            status,
+            is_refused,
+        } in input.access.judge(find_route)
+        {
+            let Some(status) = status.filter(|_| settings.has_policies) else {
+                self.notes
+                    .push(format!("{} {key} is left to Tyk Operator", kind.name));
+                continue;
+            };
+            self.rejected |= is_refused;
+            self.record_status(
+                &json!({"apiVersion": kind.api_version, "kind": kind.name}),
+                &key,
+                status,
+            );
         }
     }
 

@@ -36,6 +36,8 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         kinds::GRANT,
         kinds::CONTEXT,
         kinds::DEFINITION,
+        kinds::SECURITY_POLICY,
+        kinds::SESSION,
         kinds::SERVICE,
         kinds::TLS_POLICY,
         kinds::NAMESPACE,
@@ -99,6 +101,7 @@ fn read_settings(snapshot: &Snapshot) -> Option<Settings> {
             .to_owned(),
         extensions: one.setting("TYK_EXTENSIONS").unwrap_or_default().parse().ok()?,
         manages_data_planes: one.is_enabled("ENABLE_TYK_MANAGED"),
+        has_policies: one.is_enabled("ENABLE_TYK_POLICIES"),
     })
 }
 

@@ -1,6 +1,7 @@
 //! `routewright translate`: what Tyk would serve for these manifests, and why not more. Reads, asks the
 //! code that the controllers run, and prints. The decisions are in `tyk` and `exposure`.
 
+mod access;
 pub mod answer;
 mod buckets;
 mod cluster;
@@ -110,6 +111,7 @@ pub async fn run(args: &TranslateArgs) -> Result<u8, Failure> {
         cluster_domain: args.cluster_domain.trim_matches('.').to_owned(),
         extensions: args.extensions,
         manages_data_planes: false,
+        has_policies: true,
     };
     let answer = match (args.from_cluster, &args.kube) {
         (true, kube) => answer_for_cluster(kube, &sources, settings).await?,
@@ -180,6 +182,7 @@ async fn answer_for_cluster(
         ),
         extensions: choose(given.extensions, default.extensions, installed.extensions),
         manages_data_planes: installed.manages_data_planes,
+        has_policies: installed.has_policies,
     };
     add_findings(answer::answer(input.objects, &settings), findings).map_err(build_input_failure)
 }

@@ -6,6 +6,7 @@ use routewright_tyk::objects::{Key, Kind, Object};
 use serde_json::{Value, json};
 
 use super::{
+    access::AccessObjects,
     buckets::{Buckets, Exposed},
     input::{Found, Place},
 };
@@ -17,6 +18,7 @@ pub(super) struct Input {
     pub(super) objects: BTreeMap<(Kind, Key), (Object, Value)>,
     places: BTreeMap<String, Place>,
     pub(super) buckets: Buckets,
+    pub(super) access: AccessObjects,
     pub(super) bundles: Option<BTreeMap<String, Option<String>>>,
     pub(super) unhandled: BTreeMap<String, usize>,
     /// The routes of other kinds, by title, each with a Gateway that it names.
@@ -51,7 +53,8 @@ impl Input {
                 {
                     self.record_other_route(&value);
                 }
-                match self.buckets.add_object(&api_version, &kind, value) {
+                let added = self.access.add_object(&value);
+                match added.or_else(|| self.buckets.add_object(&api_version, &kind, value)) {
                     Some(Ok(name)) => self.record_place(&format!("{kind} {name}"), place),
                     Some(Err(error)) => self.errors.push(format!("{place}: {error}")),
                     None => *self.unhandled.entry(format!("{api_version} {kind}")).or_default() += 1,

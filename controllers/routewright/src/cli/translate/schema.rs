@@ -19,7 +19,7 @@ use k8s_openapi::{
 use kube::CustomResourceExt;
 use kube_cel::CompiledSchema;
 use routewright_crds::{
-    GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant,
+    GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, SecurityPolicy, TykSession,
     tyk::{OperatorContext, TykOasApiDefinition},
 };
 use routewright_tyk::objects::Kind;
@@ -135,6 +135,8 @@ static KNOWN: LazyLock<Vec<KnownKind>> = LazyLock::new(|| {
         KnownKind::standard::<ReferenceGrantSpec>(kinds::GRANT),
         KnownKind::own::<OperatorContext>(kinds::CONTEXT),
         KnownKind::own::<TykOasApiDefinition>(kinds::DEFINITION),
+        KnownKind::own::<SecurityPolicy>(kinds::SECURITY_POLICY),
+        KnownKind::own::<TykSession>(kinds::SESSION),
         KnownKind::own::<GarageBucket>(kinds::BUCKET),
         KnownKind::own::<GarageCluster>(kinds::GARAGE_CLUSTER),
         KnownKind::own::<GarageKey>(kinds::KEY),

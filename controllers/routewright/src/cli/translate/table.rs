@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::answer::{Answer, Api, ObjectEvent};
+use super::answer::{Answer, Api, ObjectEvent, PortApi};
 use crate::cli::{output::render_table, snapshot::Fields};
 
 /// Renders the tables that have rows, with an empty line between them.
@@ -30,10 +30,7 @@ pub(super) fn render(answer: &Answer) -> String {
         ),
         render_table(
             "PORTAPI GATEWAY PORT",
-            answer.port_apis.iter().map(|api| {
-                let port = api.port.map_or("main".to_owned(), |port| port.to_string());
-                vec![api.id.clone(), api.gateway.clone(), port]
-            }),
+            answer.port_apis.iter().map(format_port_api),
         ),
         render_table(
             "GATEWAYCLASS ACCEPTED REASON MESSAGE",
@@ -73,6 +70,8 @@ pub(super) fn render(answer: &Answer) -> String {
             "TYKOASAPIDEFINITION ACCEPTED MESSAGE",
             of("TykOasApiDefinition").map(|one| format_condition(one, "Accepted")),
         ),
+        render_readiness(answer, "SecurityPolicy"),
+        render_readiness(answer, "TykSession"),
         render_table("GARAGEBUCKET EXPOSED MESSAGE", buckets_with("WebsiteExposed")),
         render_table("GARAGEBUCKET READY MESSAGE", buckets_with("Ready")),
         render_table(
@@ -85,6 +84,20 @@ pub(super) fn render(answer: &Answer) -> String {
         text.push_str("nothing to serve and nothing to say\n");
     }
     text
+}
+
+fn render_readiness(answer: &Answer, kind: &str) -> Option<String> {
+    let statuses = answer
+        .statuses
+        .iter()
+        .filter(|one| read_text(one, "kind") == kind);
+    let heading = format!("{} READY MESSAGE", kind.to_uppercase());
+    render_table(&heading, statuses.map(|one| format_condition(one, "Ready")))
+}
+
+fn format_port_api(api: &PortApi) -> Vec<String> {
+    let port = api.port.map_or("main".to_owned(), |port| port.to_string());
+    vec![api.id.clone(), api.gateway.clone(), port]
 }
 
 fn format_api(api: &Api) -> Vec<String> {

@@ -2,6 +2,7 @@
 //!
 //! Every story runs against the stand-in, and also against a Tyk Gateway if `TYK_GATEWAY_BIN` gives one.
 
+mod access;
 mod attached;
 mod backend_tls;
 mod client_certificates;

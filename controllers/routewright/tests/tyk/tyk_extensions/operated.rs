@@ -123,7 +123,10 @@ impl Operated {
                 let port = allowed_port();
                 let mut redis = Redis { port, process: None };
                 redis.start();
-                let adjust = |config: &mut Value| config["storage"]["port"] = json!(port);
+                let adjust = |config: &mut Value| {
+                    config["storage"]["port"] = json!(port);
+                    config["hash_keys"] = json!(true);
+                };
                 Tyk::Real(
                     TykGateway::start_with(given, Switches::Extended, SECRET, &adjust),
                     redis,
@@ -165,9 +168,11 @@ impl Operated {
         let options = Options {
             tyk: controllers::Options {
                 enabled: true,
+                sessions: true,
                 cluster: Some("cluster-1".into()),
                 settings: Settings {
                     extensions: "all".parse().unwrap(),
+                    has_policies: true,
                     ..Settings::default()
                 },
                 ..Default::default()
@@ -225,9 +230,14 @@ impl Operated {
             Tyk::Real(_, redis) => redis.stop(),
             Tyk::StandIn(running) => {
                 let down = "storage: Redis is either down or was not configured";
-                running
-                    .handle()
-                    .inject(Fault::on("POST", "/tyk/certs").always().status(403, down));
+                running.inject(Fault::on("POST", "/tyk/certs").always().status(403, down));
+                running.inject(
+                    Fault::on("POST", "/tyk/keys")
+                        .always()
+                        .status(500, "Failed to create key"),
+                );
+                running.inject(Fault::on("GET", "/ready").always().status(503, "Redis"));
+                running.lose_keys();
             }
         }
     }
@@ -242,7 +252,8 @@ impl Operated {
     pub(crate) fn empty_redis(&self) {
         match &self.tyk {
             Tyk::Real(_, redis) => assert!(redis.ask("FLUSHALL").unwrap().starts_with("+OK")),
-            Tyk::StandIn(_) => {
+            Tyk::StandIn(running) => {
+                running.lose_keys();
                 for id in self.list_stored() {
                     self.control("DELETE", &format!("/tyk/certs/{}", id.as_str().unwrap()));
                 }

@@ -10,13 +10,13 @@ use std::{
 
 use k8s_openapi::ByteString;
 use rcgen::{KeyPair, PKCS_RSA_SHA256, SigningKey as _};
-use routewright_tyk::translate::identity;
+use routewright_tyk::access::policy::{self, NamedRoute};
 use serde_json::{Value, json};
 
 use super::{
     filters::with_rules,
     pages::{apply_manifests, find_block, furnish, list_rows, read_section},
-    site::{on_a_real_gateway, on_each_gateway, service},
+    site::{on_a_real_gateway, on_each_gateway, service, yaml},
 };
 
 /// Starts a server on loopback, and returns its authority. `answer` gets the request's head in lower case.
@@ -98,10 +98,14 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
         };
         let valid = sign(&key, "sub", json!("ada"));
         assert_eq!(ask(Some(valid.clone())).status, 500, "without the policy");
-        let id = identity(&site.cluster.verdict("shop/shop").apis[0]);
-        let policy = find_block(&page, "json")
-            .replace("API_ID", &id)
-            .replace("ORG", "");
+        let (_, section) = page.split_once("### Create the policy").unwrap();
+        let object = serde_json::from_value(yaml(find_block(section, "yaml"))).unwrap();
+        let route = NamedRoute::Ours(site.cluster.verdict("shop/shop").clone().into());
+        let routes = [(policy::list_routes(&object).remove(0), route)];
+        let granted = policy::grant(&object, &routes, &policy::list_planned(&routes));
+        let policy = policy::build_document(&object, &granted.id, &granted.grants[0]).document
+            [policy::POLICY]
+            .to_string();
         let answer = site.gateway.control("POST", "/tyk/policies", policy.as_bytes());
         assert_eq!(answer.status, 200, "{}", answer.body);
         site.gateway.reload();

@@ -86,6 +86,7 @@ impl Cluster {
     pub(crate) fn new(extensions: &str) -> Self {
         let settings = Settings {
             extensions: extensions.parse().unwrap(),
+            has_policies: true,
             ..Settings::default()
         };
         let (model, objects) = (Model::new(settings.clone()), BTreeMap::new());

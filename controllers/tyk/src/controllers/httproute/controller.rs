@@ -17,7 +17,10 @@ use super::{
 use crate::{
     Settings,
     annotation::RecordedIds,
-    controllers::report::{report_failure, to_note},
+    controllers::{
+        access::PolicyBoard,
+        report::{report_failure, to_note},
+    },
     index::{
         Answer, Index, Watched,
         cached::{GrpcMarker, Marker, RouteMarker},
@@ -83,6 +86,7 @@ impl RouteKind for GrpcMarker {
 pub struct RouteController<M = RouteMarker> {
     index: Index,
     settings: Settings,
+    policies: Option<PolicyBoard>,
     kind: PhantomData<M>,
 }
 
@@ -92,8 +96,13 @@ impl<M: RouteKind> RouteController<M> {
         Self {
             index,
             settings,
+            policies: None,
             kind: PhantomData,
         }
+    }
+
+    pub(in crate::controllers) fn with_policies(self, policies: Option<PolicyBoard>) -> Self {
+        Self { policies, ..self }
     }
 
     fn build_plan(&self, route: &Watched<M>, deleting: bool) -> Result<RoutePlan, ReconcileError> {
@@ -129,7 +138,10 @@ impl<M: RouteKind> RouteController<M> {
         };
         let annotation = route.annotation(&markers::annotation(&controller));
         let (status, generation) = (route.status_field(FIELD), route.meta().generation);
-        let verdict = verdict.unwrap_or_default();
+        let verdict = match &self.policies {
+            Some(policies) => policies.check_route(&owner.route, verdict.unwrap_or_default()),
+            None => verdict.unwrap_or_default(),
+        };
         Ok(RoutePlan {
             owner,
             wanted: WantedApis::of(&verdict),

@@ -28,6 +28,7 @@ use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::Record,
+    controllers::access::PolicyBoard,
     controllers::{
         handshakes::{CERTIFICATE_RETRY, Handshakes},
         report::outdated_error,
@@ -55,6 +56,7 @@ pub struct RouteEffects {
     events: Arc<dyn EventSink>,
     room: WaitingRoom,
     handshakes: Handshakes,
+    policies: Option<PolicyBoard>,
 }
 
 impl RouteEffects {
@@ -75,11 +77,16 @@ impl RouteEffects {
             events,
             room: WaitingRoom::new(),
             handshakes: Handshakes::default(),
+            policies: None,
         }
     }
 
     pub(in crate::controllers) fn with_handshakes(self, handshakes: Handshakes) -> Self {
         Self { handshakes, ..self }
+    }
+
+    pub(in crate::controllers) fn with_policies(self, policies: Option<PolicyBoard>) -> Self {
+        Self { policies, ..self }
     }
 
     /// Lets the port APIs come first: the route's present documents may be the only ones that name a certificate.
@@ -376,6 +383,12 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         if !known.is_empty() && plan.recorded_digest.as_ref() != Some(&digest) {
             Box::pin(self.await_port_apis(plan)).await;
         }
+        if let Some(policies) = &self.policies
+            && !plan.wanted.apis.is_empty()
+            && plan.recorded_digest.as_ref() != Some(&digest)
+        {
+            Box::pin(policies.await_policies(route, &plan.verdict)).await;
+        }
         let mut metadata = RouteMetadata::new(&request.object, plan, owner);
         let mut refusal = None;
         if !request.deleting
@@ -434,9 +447,12 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         owner: &OwnerPatch,
     ) -> Result<Undone<RouteDone>, ReconcileError> {
         let done = self.perform(request, plan, owner).await?;
-        Ok(match done.result.recorded.is_empty() {
-            true => Undone::Released,
-            false => Undone::Pending(done),
-        })
+        if !done.result.recorded.is_empty() {
+            return Ok(Undone::Pending(done));
+        }
+        if self.sync.owes_removal(&plan.owner.route) {
+            self.contexts.record.add_deleted(&plan.owner.uid).await;
+        }
+        Ok(Undone::Released)
     }
 }

@@ -17,21 +17,6 @@ use crate::{
     },
 };
 
-/// What a batch does for the probes of its Pod, apart from the entries of the guard and the marker.
-#[derive(Debug, Default)]
-pub(in crate::sync) struct Readiness {
-    /// The Pod is not ready, and has had its guard. A reload without the guard could let a route answer the probe.
-    pub(in crate::sync) needs_guard: bool,
-    /// The member's count of losses when the batch was planned. After another one, the marker vouches for nothing.
-    pub(in crate::sync) losses: u64,
-    /// The open gate, to be loaded with the marker.
-    pub(in crate::sync) open_gate: Option<Value>,
-    /// The closed gate, to replace the file of an open one.
-    pub(in crate::sync) closed_gate: Option<Value>,
-    /// Why a gate is still to be written.
-    pub(in crate::sync) error: Option<TykError>,
-}
-
 pub(super) fn is_guard(write: &Write) -> bool {
     *write.id == *GUARD_ID
 }
@@ -64,7 +49,7 @@ impl Batch<'_> {
         })
     }
 
-    /// Fails if a reload would let the routes of a Pod that is not ready answer its probe.
+    /// Fails if a reload would let the routes of a Pod answer its probe.
     pub(super) async fn check_guard(&self) -> Result<(), TykError> {
         match self.readiness.needs_guard {
             true => self.find_guard().await,

@@ -35,11 +35,25 @@ mod run;
 mod session;
 mod write;
 
-pub(super) use marker::Readiness;
 use reload::Witness;
 pub(super) use run::{BatchOutcome, run_batch};
 use session::Session;
 pub(super) use session::{PROBE_TIMEOUT, classify_error, fenced_error, internal_error, is_link_error};
+
+/// What a batch does for the probes of its Pod, apart from the entries of the guard and the marker.
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    /// The Pod has had its guard. After a restart, a reload without the guard could let a route answer the probe.
+    pub(super) needs_guard: bool,
+    /// The member's count of losses when the batch was planned. After another one, the marker vouches for nothing.
+    pub(super) losses: u64,
+    /// The open gate, to be loaded with the marker.
+    pub(super) open_gate: Option<serde_json::Value>,
+    /// The closed gate, to replace the file of an open one.
+    pub(super) closed_gate: Option<serde_json::Value>,
+    /// Why a gate is still to be written.
+    pub(super) error: Option<TykError>,
+}
 
 struct Batch<'a> {
     shared: &'a Shared,

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{Batch, read::Occupant};
 use crate::{
+    access::policy::POLICY_ID,
     sync::{Trouble, diff::Removal},
     translate::EXTENSION,
     verdict::Mode,
@@ -68,7 +69,8 @@ impl Batch<'_> {
 
     /// Builds a document that loads, serves no requests and can be deleted.
     fn placeholder(&self, removal: &Removal) -> Option<Value> {
-        if !removal.unloadable || self.mode == Mode::Dashboard {
+        // Tyk deletes the file of a policy whether it is loaded or not.
+        if !removal.unloadable || self.mode == Mode::Dashboard || removal.id.starts_with(POLICY_ID) {
             return None;
         }
         let id = &*removal.id;
@@ -99,6 +101,11 @@ impl Batch<'_> {
                 Ok(Occupant::Foreign(owner)) => self.report_remaining(&removal, Trouble::Foreign { owner }),
                 Err(error) => self.fail_removal(&removal, error),
             }
+        }
+        // A further round reloads again, which would load a late write unseen.
+        if !left.is_empty() {
+            let observed = self.shared.observed();
+            left.extend(gone.extract_if(.., |removal| observed.doubts.contradicts(&removal.id, None)));
         }
         for removal in gone {
             self.log_change("removed", removal.entry, &removal.id, &removal.owner.route);

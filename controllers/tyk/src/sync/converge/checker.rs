@@ -77,6 +77,19 @@ pub(super) async fn probe(seams: &Seams, connection: &Connection) -> Result<Arc<
     Ok(api)
 }
 
+/// Lists a member apart from its loop. The probe names a Pod that hangs before the limit of a reload ends.
+pub(in crate::sync) async fn list_member(
+    member: &Member,
+    connection: &Connection,
+    installation: &(String, String),
+) -> Result<BTreeMap<String, Owner>, TykError> {
+    if let Some(Err(error)) = member.health() {
+        return Err(error);
+    }
+    let client = probe(&member.shared.seams, connection).await?;
+    sweep::list_own(&member.shared, &*client, installation).await
+}
+
 impl Checker {
     pub(super) fn new(fleet: &Arc<Fleet>, member: &Arc<Member>) -> Self {
         Self {

@@ -67,7 +67,7 @@ pub(super) fn plan(
     let observed = member.shared.observed();
     let is_unready = progress.standing == Standing::Unready;
     let has_guard = observed.serves(GUARD_ID);
-    plan.readiness.needs_guard = is_unready && has_guard;
+    plan.readiness.needs_guard = has_guard;
     plan.readiness.losses = observed.losses;
     plan.wake_at = progress
         .marking

@@ -30,8 +30,8 @@ mod pacing;
 mod sweep;
 
 use checker::Checker;
+pub(super) use checker::list_member;
 use marking::MarkingPlan;
-pub(super) use sweep::list_member;
 
 struct FinishedBatch {
     connection: Arc<Connection>,

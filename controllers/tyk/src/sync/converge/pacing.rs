@@ -15,7 +15,7 @@ use crate::sync::{
 
 /// The routes of the next batch.
 #[derive(Default)]
-pub(super) struct Choice {
+pub(super) struct NextBatch {
     pub(super) entries: Vec<Arc<Entry>>,
     pub(super) link: Option<WorkingLink>,
     /// When routes that wait now can start.
@@ -41,7 +41,7 @@ impl Pacing {
         progress: &mut Progress,
         desired: &Desired,
         now: Instant,
-    ) -> Choice {
+    ) -> NextBatch {
         let settings = member.shared.settings();
         progress
             .agenda
@@ -52,7 +52,7 @@ impl Pacing {
             && !member.shared.observed().serves(MARKER_ID);
         // The marker can share the reload of the routes only after the sweep.
         if member.is_unguarded(progress) || (gets_no_traffic && progress.sweep.is_running) {
-            return Choice::default();
+            return NextBatch::default();
         }
         let candidates = progress.agenda.due.iter().filter_map(|(route, since)| {
             let entry = desired.get(route)?;
@@ -66,7 +66,7 @@ impl Pacing {
         let mut candidates: Vec<Candidate<'_>> = candidates.collect();
         candidates.sort_by_key(|candidate| candidate.since);
         let (Some(first), Some(last)) = (candidates.first(), candidates.last()) else {
-            return Choice::default();
+            return NextBatch::default();
         };
         let gathered_at =
             (last.since + settings.gather).min(first.since + settings.crowd.max(settings.gather));
@@ -82,7 +82,7 @@ impl Pacing {
             link.as_ref()
                 .is_some_and(|link| link.connection == one.link.connection)
         });
-        Choice {
+        NextBatch {
             entries: on_link.map(|candidate| Arc::clone(candidate.entry)).collect(),
             link,
             wake_at,

@@ -4,13 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
-use super::checker::probe;
 use crate::{
     client::{Signed, TykClient, TykError},
     objects::Key,
     sync::{desired::Want, fleet::Fleet, member::Member, observed::DocumentState, shared::Shared},
     translate::{ID, Owner},
-    verdict::Connection,
 };
 
 /// Returns the documents of an installation (cluster and controllerName) with their owners. If the list shows no owners, reads
@@ -28,13 +26,12 @@ pub(super) async fn list_own(
         api.reload().await?;
     }
     let mut found = BTreeMap::new();
+    let mut all = api.list().await?;
+    if shared.seams.routes().is_none_or(|routes| routes.has_policies()) {
+        all.extend(api.list_policies().await?);
+    }
     // Our ids have this prefix. A document without it is foreign, even if it names us as its owner.
-    for listed in api
-        .list()
-        .await?
-        .into_iter()
-        .filter(|listed| listed.id.starts_with(ID))
-    {
+    for listed in all.into_iter().filter(|listed| listed.id.starts_with(ID)) {
         let is_known = shared.observed().documents.get(&listed.id).is_some();
         let owner = match listed.signed {
             Signed::By(owner) => Some(owner),
@@ -50,19 +47,6 @@ pub(super) async fn list_own(
         found.extend(own.map(|owner| (listed.id, owner)));
     }
     Ok(found)
-}
-
-/// Lists a member apart from its loop. The probe names a Pod that hangs before the limit of a reload ends.
-pub(in crate::sync) async fn list_member(
-    member: &Member,
-    connection: &Connection,
-    installation: &(String, String),
-) -> Result<BTreeMap<String, Owner>, TykError> {
-    if let Some(Err(error)) = member.health() {
-        return Err(error);
-    }
-    let client = probe(&member.shared.seams, connection).await?;
-    list_own(&member.shared, &*client, installation).await
 }
 
 /// Records the result of a sweep. Returns the routes that must decide about a document.

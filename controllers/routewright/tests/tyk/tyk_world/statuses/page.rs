@@ -75,6 +75,8 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
         .flatten()
         .flat_map(|row| row.says.iter().map(|said| reason(row.at.table(), said)))
         .chain(probed.map(|said| reason("gatewayclass", said)))
+        // Shown in `tyk_extensions::access`.
+        .chain([reason("httproute", "ResolvedRefs False/PolicyNotFound")])
         .collect()
 }
 

@@ -1,0 +1,79 @@
+//! Decides what SecurityPolicies and TykSessions ask of Tyk. Pure; `controllers::access` carries it out.
+//!
+//! A policy names routes. `policy` turns them into the ids of their APIs, and builds a document that sync gives every Pod like
+//! an API. A key lives in Redis, so `session` only describes it. `authentication` tells key routes from JWT routes, and `record`
+//! is the annotation in which both kinds remember what they have written.
+
+pub mod authentication;
+pub mod jwt;
+pub mod policy;
+pub mod record;
+pub mod session;
+
+use std::collections::BTreeMap;
+
+use reconcile_kit::Condition;
+use routewright_crds::Open;
+
+use crate::objects::Quoted;
+
+/// The type of the one condition of both kinds.
+pub const READY: &str = "Ready";
+
+/// The most faults that a condition names.
+const SHOWN: usize = 8;
+
+/// A cause of `Ready=False`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AccessFault {
+    /// The reason of the condition.
+    pub reason: &'static str,
+    /// The field, the cause and the remedy.
+    pub message: String,
+}
+
+impl AccessFault {
+    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { reason, message }
+    }
+
+    fn invalid(message: impl Into<String>) -> Self {
+        Self::new("InvalidSpec", message)
+    }
+}
+
+/// Returns `Ready`: False with the reason of the first fault, or else True with `success`.
+pub fn build_ready(faults: &[AccessFault], success: &str) -> Condition {
+    let shown: Vec<&str> = faults
+        .iter()
+        .take(SHOWN)
+        .map(|fault| fault.message.as_str())
+        .collect();
+    let messages = match faults.len() - shown.len() {
+        0 => shown.join("; "),
+        more => format!("{}; and {more} more", shown.join("; ")),
+    };
+    match faults.first() {
+        Some(first) => Condition::new(READY, false, first.reason, messages),
+        None => Condition::new(READY, true, READY, success),
+    }
+}
+
+fn refuse_unknown(path: &str, other: &BTreeMap<String, Open>) -> Vec<AccessFault> {
+    let refuse = |name: &String| {
+        AccessFault::invalid(format!(
+            "{path}.{}: is not supported; remove the field",
+            Quoted(name)
+        ))
+    };
+    other.keys().map(refuse).collect()
+}
+
+/// Refuses the field `namespace` of a reference that leaves the namespace `own`.
+fn refuse_foreign(path: &str, namespace: Option<&str>, own: &str) -> Option<AccessFault> {
+    let message = format!("{path}.namespace: only the object's own namespace is allowed; remove the field");
+    namespace
+        .filter(|namespace| !namespace.is_empty() && *namespace != own)
+        .map(|_| AccessFault::new("RefNotPermitted", message))
+}

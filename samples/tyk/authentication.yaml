@@ -20,6 +20,7 @@ data:
       server:
         authentication:
           enabled: true
+          stripAuthorizationData: true
           securitySchemes:
             apiKey: {enabled: true}
       upstream:

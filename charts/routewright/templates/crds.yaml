@@ -4,7 +4,7 @@ CRDs by group: the first word of a file's name is the group's key under `crds`. 
 release's is left out, so that Helm neither changes nor deletes it.
 */}}
 {{- /* These two come only with their toggles, so that Tyk Operator can still install its own. */}}
-{{- $unused := list (ternary "" "SecurityPolicy" .Values.tyk.policies.enabled) (ternary "" "TykSession" .Values.tyk.sessions.enabled) }}
+{{- $unused := list (ternary "" "securitypolicies.tyk.tyk.io" .Values.tyk.policies.enabled) (ternary "" "tyksessions.tyk.tyk.io" .Values.tyk.sessions.enabled) }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $group := regexFind "^[a-z0-9]+" (base $path) }}
 {{- $crd := $.Files.Get $path | fromYaml }}
@@ -16,7 +16,7 @@ release's is left out, so that Helm neither changes nor deletes it.
 {{- fail (printf "crds.%s.enabled=false would delete %s and every object of it: upgrade once with crds.keep=true before" $group $crd.metadata.name) }}
 {{- end }}
 {{- end }}
-{{- else if or (eq $whose "ours") (and (eq $whose "absent") (not (has $crd.spec.names.kind $unused))) }}
+{{- else if or (eq $whose "ours") (and (eq $whose "absent") (not (has $crd.metadata.name $unused))) }}
 {{- $annotations := include "routewright.overlay" (list $.Values.commonAnnotations $crd.metadata.annotations) | fromYaml }}
 {{- if $.Values.crds.keep }}
 {{- /* Argo CD and Flux prune what a rendering no longer has, and each needs its own annotation. */}}

@@ -87,7 +87,6 @@ pub(super) static PARTS: [SuitePart; 15] = [
     SuitePart { name: "smoke", about: "the chart, a website, a managed Gateway and the upgrade records on kind", members: Members::Rows(&[
         scenarios("upgrade::").with(PREBUILT_GARAGE),
         scenarios("tyk_managed::"),
-        scenarios("tyk_access::"),
         scenarios("website:: operator:: cluster::admission cluster::the_audit").with(PREBUILT_GARAGE),
     ]) },
     SuitePart { name: "sim", about: "hundreds of simulated histories", members: Members::Simulator },
@@ -135,6 +134,7 @@ pub(super) static PARTS: [SuitePart; 15] = [
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
+        scenarios("tyk_access::"),
         tests("tyk", ""),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),

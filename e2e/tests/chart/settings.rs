@@ -140,7 +140,9 @@ fn common_settings_and_the_namespace_reach_every_object() {
     // Some objects exist only with watched namespaces, or in place of others.
     let mut narrow = wide.clone();
     narrow["watchNamespaces"] = json!(["team"]);
-    narrow["tyk"]["managed"]["enabled"] = json!(false);
+    for implying in ["managed", "policies", "sessions"] {
+        narrow["tyk"][implying]["enabled"] = json!(false);
+    }
     narrow["prometheusRule"]["selector"] = json!("job=\"a\"");
     for (section, enabled) in [("tyk", false), ("serviceMonitor", false), ("podMonitor", true)] {
         narrow[section]["enabled"] = json!(enabled);

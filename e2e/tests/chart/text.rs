@@ -680,9 +680,12 @@ fn each_clean_up_has_its_moment_and_its_rights() {
         .filter(|o| o["kind"] == "ClusterRole" && o["metadata"]["name"] == "routewright.ns1-tyk-cleanup")
         .flat_map(|role| crate::chart::release::rights(role, "/"))
         .collect();
-    let expected = ["gatewayclasses", "httproutes", "grpcroutes"]
-        .iter()
-        .flat_map(|kind| ["list", "patch"].map(|verb| format!("{verb} gateway.networking.k8s.io/{kind}")));
+    let standard = ["gatewayclasses", "httproutes", "grpcroutes"]
+        .map(|kind| format!("gateway.networking.k8s.io/{kind}"));
+    let kinds = standard
+        .into_iter()
+        .chain(["securitypolicies", "tyksessions"].map(|kind| format!("tyk.tyk.io/{kind}")));
+    let expected = kinds.flat_map(|kind| ["list", "patch"].map(|verb| format!("{verb} {kind}")));
     assert_eq!(rights, expected.collect());
     // With network policies there is one for its Pods, which lets them out to Tyk
     let objects = render(&[

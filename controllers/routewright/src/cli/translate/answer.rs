@@ -245,7 +245,7 @@ impl Answer {
         {
             let Some(status) = status.filter(|_| settings.has_policies) else {
                 self.notes
-                    .push(format!("{} {key} is left to Tyk Operator", kind.name));
+                    .push(format!("{} {key} is left alone: it leads to no route of Routewright, or tyk.policies.enabled is off", kind.name));
                 continue;
             };
             self.rejected |= is_refused;

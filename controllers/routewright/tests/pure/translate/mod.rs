@@ -453,3 +453,49 @@ spec: {parentRef: {name: public}, listeners: [{name: web, protocol: HTTP, port: 
             .any(|note| note.ends_with("enable the extension listener-sets"))
     );
 }
+
+#[test]
+fn policies_and_keys_get_the_conditions_of_the_cluster() {
+    let read = |name: &str| {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../../samples/tyk")
+            .join(name);
+        Source {
+            name: name.to_owned(),
+            text: fs::read_to_string(file).unwrap(),
+        }
+    };
+    let settings = Settings {
+        has_policies: true,
+        ..Settings::default()
+    };
+    let judge = |names: &[&str]| {
+        let mut sources: Vec<_> = ["connection.yaml", "platform.yaml", "keys.yaml"]
+            .iter()
+            .chain(names)
+            .map(|name| read(name))
+            .collect();
+        let text = "{apiVersion: v1, kind: Service, metadata: {name: gateway-svc-tyk-tyk-gateway, namespace: tyk}, spec: {ports: [{port: 8080}]}}";
+        sources.push(Source {
+            name: "service.yaml".to_owned(),
+            text: text.to_owned(),
+        });
+        let answer = check_and_answer(&sources, &settings).unwrap();
+        let reason = |kind: &str| {
+            let found = answer.statuses.iter().find(|one| one["kind"] == kind).unwrap();
+            found["status"]["conditions"][0]["reason"]
+                .as_str()
+                .unwrap()
+                .to_owned()
+        };
+        format!(
+            "{} {} {}",
+            reason("SecurityPolicy"),
+            reason("TykSession"),
+            answer.rejected
+        )
+    };
+    assert_eq!(judge(&[]), "RouteNotFound PolicyNotReady true");
+    assert_eq!(judge(&["shop.yaml"]), "RouteNotProtected PolicyNotReady true");
+    assert_eq!(judge(&["shop.yaml", "authentication.yaml"]), "Ready Ready false");
+}

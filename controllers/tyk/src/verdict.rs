@@ -126,6 +126,8 @@ pub(crate) enum ContextState {
     /// None of our classes names the context.
     #[default]
     Foreign,
+    /// The context describes managed data planes, and holds no connection.
+    Managed,
     /// The context gives no connection, for this reason.
     Unusable(String),
     /// The class waits for a read, usually of the Secret.

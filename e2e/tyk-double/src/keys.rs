@@ -113,7 +113,14 @@ pub(crate) fn write(shared: &Shared, chosen: Option<&str>, body: &[u8]) -> Reply
 
 pub(crate) fn read(shared: &Shared, request: &Request, name: &str) -> Reply {
     match load(shared, &find_hash(request, name)) {
-        Some(session) => Reply::json(200, session),
+        Some(mut session) => {
+            // Tyk leaves out an end of 0.
+            session
+                .as_object_mut()
+                .into_iter()
+                .for_each(|fields| fields.retain(|name, value| name != "expires" || *value != 0));
+            Reply::json(200, session)
+        }
         None => Reply::error(404, "Key not found"),
     }
 }

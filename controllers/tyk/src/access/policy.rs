@@ -60,7 +60,8 @@ fn find_route(entry: &AccessRight, own: &str) -> Option<Key> {
     let kind = entry
         .kind
         .as_deref()
-        .filter(|kind| ["HTTPRoute", "GRPCRoute"].contains(kind))?;
+        // A misspelt kind must lead to a fault, and not hand the policy to Tyk Operator.
+        .filter(|kind| kind.to_ascii_lowercase().contains("route"))?;
     Some(Key::of_route(
         kind == "GRPCRoute",
         namespace.unwrap_or(own),
@@ -110,7 +111,7 @@ fn check_entry(index: usize, entry: &AccessRight, own: &str) -> Vec<AccessFault>
     let mut faults = refuse_unknown(&path, &entry.other);
     faults.extend(refuse_foreign(&path, entry.namespace.as_deref(), own));
     let mut refuse = |text: &str| faults.push(AccessFault::invalid(format!("{path}.{text}")));
-    if find_route(entry, own).is_none() {
+    if !matches!(entry.kind.as_deref(), Some("HTTPRoute" | "GRPCRoute")) {
         refuse("kind: must be HTTPRoute or GRPCRoute; move other entries to a policy of their own");
     }
     if !is_object_name(&entry.name) {
@@ -138,6 +139,14 @@ pub fn check_policy(policy: &SecurityPolicy) -> Vec<AccessFault> {
     if list_entries(policy).len() > MAX_ROUTES {
         refuse(format!(
             "access_rights_array: must have at most {MAX_ROUTES} entries; split the policy"
+        ));
+    }
+    for (field, _) in [("rate", spec.rate), ("quota_max", spec.quota_max)]
+        .into_iter()
+        .filter(|(_, limit)| limit.is_some_and(|limit| limit < -1))
+    {
+        refuse(format!(
+            "{field}: must not be below -1; remove the field for no limit"
         ));
     }
     if spec.rate > Some(0) && spec.per <= Some(0) {

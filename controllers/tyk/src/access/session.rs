@@ -65,7 +65,7 @@ impl KeyValue {
             // The second start is that of a key which Tyk has encoded.
             _ => self.0.starts_with(org) || self.0.starts_with("eyJ"),
         };
-        is_lost.then_some("is one that this Tyk would not recognise; use a value of hexadecimal digits, as `openssl rand -hex 24` gives")
+        is_lost.then_some("this Tyk would not recognise; use a value of hexadecimal digits, as `openssl rand -hex 24` gives")
     }
 
     /// Returns a short digest that tells the values of one TykSession apart.
@@ -260,11 +260,15 @@ impl WantedKey {
 
     /// Whether Tyk shows this key with the wanted settings.
     pub fn is_served_by(&self, shown: &Value) -> bool {
-        let wanted = self.build("");
-        ["apply_policies", "alias", "expires"]
-            .iter()
-            .all(|field| shown.get(field) == wanted.get(field))
+        shown.get("apply_policies") == Some(&json!(self.policies))
+            && shown.get("alias").and_then(Value::as_str).unwrap_or_default() == self.alias
+            && read_end(shown) == self.expires
     }
+}
+
+/// Returns the end of a session. Tyk leaves the field out for a key without one.
+pub fn read_end(shown: &Value) -> i64 {
+    shown.get("expires").and_then(Value::as_i64).unwrap_or_default()
 }
 
 /// Names the owner of a key. The uid does not count, so a restored TykSession keeps its key.

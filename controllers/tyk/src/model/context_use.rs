@@ -35,8 +35,7 @@ impl Model {
                 let state = match facts {
                     None => ContextState::Foreign,
                     Some(_) if is_pending(name) => ContextState::Unread,
-                    // The context holds no connection to probe.
-                    Some(facts) if facts.managed.is_some() => ContextState::Foreign,
+                    Some(facts) if facts.managed.is_some() => ContextState::Managed,
                     Some(facts) => find_state(facts, &name.name, &key, position == 0),
                 };
                 let verdict = verdicts.entry(key).or_default();

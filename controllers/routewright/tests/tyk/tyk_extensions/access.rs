@@ -11,7 +11,7 @@ use rcgen::{KeyPair, PKCS_RSA_SHA256};
 use serde_json::{Value, json};
 
 use super::{
-    operated::{Operated, Tyk, await_text, on_each_tyk},
+    operated::{Operated, SECRET, await_text, on_each_tyk},
     pages_beyond_routes::sign_token,
     site::yaml,
     wire,
@@ -187,6 +187,24 @@ fn a_generated_key_follows_its_route_and_policy_and_goes_with_its_object() {
             assert!(matches!(statuses, [200, 200 | 404]), "{statuses:?}");
             statuses[1].to_string()
         });
+        let events = site.server.list("Event", "shop");
+        assert!(
+            events
+                .iter()
+                .all(|event| event["type"] != "Warning" || !event.to_string().contains("TykSession")),
+            "{events:?}"
+        );
+        // A misspelt kind revokes nothing.
+        for (kind, reason) in [
+            ("HttpRoute", "InvalidSpec: spec.access_rights_array[0].kind"),
+            ("HTTPRoute", "Ready:"),
+        ] {
+            let spec = json!({"access_rights_array": [{"kind": kind, "name": "keys"}]});
+            site.server
+                .edit("SecurityPolicy", "shop", "gold", json!({"spec": spec}));
+            site.await_ready("SecurityPolicy", "shop/gold", reason);
+            assert_eq!(ask(port, "keys.test/a", &key), 200);
+        }
         for (active, reason, status) in [(false, "PolicyInactive", 403), (true, "Ready:", 200)] {
             site.server.edit(
                 "SecurityPolicy",
@@ -258,35 +276,39 @@ fn keys_return_after_redis_has_lost_them() {
 
 #[test]
 fn a_restart_and_an_idle_time_write_nothing_and_read_one_key_at_a_time() {
-    let site = &mut Operated::begin(None, &json!({}));
-    site.open_shop();
-    (0..20).for_each(|number| drop(site.add_generated(&format!("key-{number}"))));
-    site.stop();
-    let Tyk::StandIn(running) = &site.tyk else {
-        panic!()
-    };
-    let tyk = running.handle();
-    tyk.forget_requests();
-    let mark = site.server.mark();
-    site.start();
-    let count_reads = || {
-        tyk.requests()
-            .iter()
-            .filter(|one| one.path.starts_with("/tyk/keys"))
-            .count()
-    };
-    await_text("true", || (count_reads() >= 21).to_string());
-    std::thread::sleep(Duration::from_secs(6));
-    let writes: Vec<_> = tyk
-        .requests()
-        .into_iter()
-        .filter(|one| one.method != "GET")
-        .collect();
-    assert_eq!(
-        (writes, support::lines(&site.server.writes_since(mark))),
-        (vec![], vec![])
-    );
-    assert!(count_reads() <= 2 * 21 + 4, "{}", count_reads());
+    on_each_tyk(&json!({}), |site| {
+        // A front records the requests.
+        let front = routewright_tyk_double::Double::gateway()
+            .secret(SECRET)
+            .before(site.address());
+        let front = site.runtime.block_on(front.start()).unwrap();
+        site.edit_context(json!({"env": {"url": front.url()}}));
+        site.open_shop();
+        (0..20).for_each(|number| drop(site.add_generated(&format!("key-{number}"))));
+        site.stop();
+        let tyk = front.handle();
+        tyk.forget_requests();
+        let mark = site.server.mark();
+        site.start();
+        let count_reads = || {
+            tyk.requests()
+                .iter()
+                .filter(|one| one.path.starts_with("/tyk/keys"))
+                .count()
+        };
+        await_text("true", || (count_reads() >= 21).to_string());
+        std::thread::sleep(Duration::from_secs(6));
+        let writes: Vec<_> = tyk
+            .requests()
+            .into_iter()
+            .filter(|one| one.method != "GET")
+            .collect();
+        assert_eq!(
+            (writes, support::lines(&site.server.writes_since(mark))),
+            (vec![], vec![])
+        );
+        assert!(count_reads() <= 2 * 21 + 4, "{}", count_reads());
+    });
 }
 
 #[test]
@@ -369,6 +391,24 @@ fn a_token_needs_its_policy_which_opens_no_route_with_keys() {
         };
         assert!(!site.list_documents().iter().any(names_keys), "{opened:?}");
     });
+}
+
+#[test]
+fn a_managed_context_loses_the_fault_that_a_process_without_managed_planes_reported() {
+    let mut site = Operated::begin(None, &json!({}));
+    site.edit_context(json!({"managed": {}, "env": null, "secretRef": null, "dataPlane": null, "dataPlanes": null, "gateway": null}));
+    let is_refused = |site: &Operated| {
+        let context = site.server.get("OperatorContext", "tyk", "main").unwrap();
+        context["status"]
+            .to_string()
+            .contains("InvalidConnection")
+            .to_string()
+    };
+    await_text("true", || is_refused(&site));
+    site.stop();
+    site.manages_data_planes = true;
+    site.start();
+    await_text("false", || is_refused(&site));
 }
 
 #[test]

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The credential of [`tyk_objects::secret`].
-const SECRET: &str = "s3cret-credential";
+pub(crate) const SECRET: &str = "s3cret-credential";
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// Waits until `look` returns `wanted`.
@@ -97,6 +97,8 @@ pub(crate) struct Operated {
     /// The ports of Tyk behind the listener ports 80 and 443.
     pub(crate) http: u16,
     pub(crate) https: u16,
+    /// The setting of the next start.
+    pub(crate) manages_data_planes: bool,
     app: Option<App>,
     pub(crate) runtime: Runtime,
 }
@@ -138,6 +140,7 @@ impl Operated {
             tyk,
             http: allowed_port(),
             https: allowed_port(),
+            manages_data_planes: false,
             app: None,
             runtime,
         };
@@ -173,6 +176,7 @@ impl Operated {
                 settings: Settings {
                     extensions: "all".parse().unwrap(),
                     has_policies: true,
+                    manages_data_planes: self.manages_data_planes,
                     ..Settings::default()
                 },
                 ..Default::default()

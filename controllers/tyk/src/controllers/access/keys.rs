@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    access::session::{KeyValue, WantedKey, is_owned_by},
+    access::session::{KeyValue, WantedKey, is_owned_by, read_end},
     client::{KeyApi, TykError, TykErrorClass},
 };
 
@@ -91,7 +91,7 @@ impl KeyWork<'_> {
     pub(super) async fn verify(&self, hash: &str) -> Result<(), TykError> {
         let why = match self.api.find(self.value, self.org).await? {
             Some(shown) if self.wanted.is_served_by(&shown) => return Ok(()),
-            Some(shown) if shown.get("expires").is_some_and(|end| *end == 0) && self.wanted.expires > 0 => {
+            Some(shown) if read_end(&shown) == 0 && self.wanted.expires > 0 => {
                 self.api.delete(hash).await?;
                 "spec.expires has passed by Tyk's clock; correct the clocks or the field"
             }

@@ -16,6 +16,7 @@ use crate::{
     annotation::TykPlace,
     client::{TykError, TykErrorClass},
     contexts::{Record, follow_context},
+    controllers::report::report_failure,
     index::Index,
     sync::{Contexts, Syncing},
     verdict::Connection,
@@ -119,6 +120,14 @@ impl<'a> Recorder<'a> {
         self.owner.write(&write).await?;
         self.record = record;
         Ok(())
+    }
+}
+
+/// Reports a failed reconcile. One that came before its inputs is no news.
+pub(super) fn report_error(error: &ReconcileError) -> Report {
+    match error.class {
+        ErrorClass::NotReady => Report::untouched(Outcome::Done),
+        _ => report_failure(error),
     }
 }
 

@@ -7,13 +7,12 @@ use reconcile_kit::{
 use routewright_crds::SecurityPolicy;
 use serde_json::{Value, json};
 
-use super::places::{TRANSACTION, report_ready};
+use super::places::{TRANSACTION, report_error, report_ready};
 use crate::{
     access::{
         AccessFault, READY, build_ready,
         policy::{Granted, NamedRoute, check_policy, is_claimed, is_inactive, list_routes},
     },
-    controllers::report::report_failure,
     index::{Answer, Index},
     objects::Key,
 };
@@ -105,7 +104,7 @@ impl Controller for SecurityPolicyController {
     fn report(&self, policy: &SecurityPolicy, end: End<'_, Self>) -> Report {
         let (granted, faults, outcome) = match end {
             End::Held(_) => return Report::untouched(Outcome::Done),
-            End::Failed(error) => return report_failure(error),
+            End::Failed(error) => return report_error(error),
             End::Settled { done, .. } => match done {
                 PolicyDone::Silent(outcome) => return Report::untouched(outcome.clone()),
                 PolicyDone::Withdrawn => {

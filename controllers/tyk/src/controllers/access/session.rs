@@ -9,7 +9,7 @@ use routewright_crds::TykSession;
 
 use super::{
     board::{PolicyBoard, PolicyResult},
-    places::{TRANSACTION, report_ready},
+    places::{TRANSACTION, report_error, report_ready},
 };
 use crate::{
     access::{
@@ -17,7 +17,6 @@ use crate::{
         session::{KeySource, check_session, is_session_claimed, judge_policies, list_policies},
     },
     annotation::TykPlace,
-    controllers::report::report_failure,
     objects::Key,
 };
 
@@ -148,7 +147,7 @@ impl Controller for SessionController {
         let (plan, done) = match end {
             End::Settled { plan, done, .. } => (plan, done),
             End::Held(_) => return Report::untouched(Outcome::Done),
-            End::Failed(error) => return report_failure(error),
+            End::Failed(error) => return report_error(error),
         };
         let mut faults = [done.faults.as_slice(), &plan.faults].concat();
         let outcome = done.outcome.clone();

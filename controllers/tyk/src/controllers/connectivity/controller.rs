@@ -60,6 +60,13 @@ impl Controller for ContextController {
             .iter()
             .any(|c| is_own_condition(&c.type_, &c.message));
         match end {
+            // A process without managed data planes has called the context unusable.
+            End::Settled {
+                plan: Answer::Known(verdict),
+                ..
+            } if has_condition && verdict.state == ContextState::Managed && !verdict.is_shared => {
+                Report::new(Outcome::Done)
+            }
             End::Settled {
                 plan: Answer::Known(verdict),
                 done,
@@ -154,7 +161,7 @@ impl Effects<ContextController> for ContextEffects {
                 self.health.forget(&key);
                 done.diagnosis = Some(Diagnosis::of_unusable(&key, why));
             }
-            Some(ContextState::Foreign) | None => self.health.forget(&key),
+            Some(ContextState::Foreign | ContextState::Managed) | None => self.health.forget(&key),
             Some(ContextState::Unread) => return Ok(done),
         }
         (self.enqueue_classes)();

@@ -26,6 +26,7 @@ enum Switch {
     GrpcRoutes,
     BackendTls,
     Managed,
+    Access,
 }
 
 impl Switch {
@@ -52,6 +53,7 @@ impl Switch {
             "tyk.extensions={grpc-routes}" => Self::GrpcRoutes,
             "tyk.extensions={backend-tls}" => Self::BackendTls,
             "tyk.managed.enabled" => Self::Managed,
+            "tyk.policies.enabled" | "tyk.sessions.enabled" => Self::Access,
             other => panic!("the page of rights names an unknown switch {other}"),
         }
     }
@@ -66,7 +68,7 @@ impl Switch {
             Self::Election => true,
             Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
             Self::GrpcRoutes => flags.grpc_routes,
-            Self::BackendTls | Self::Managed => false,
+            Self::BackendTls | Self::Managed | Self::Access => false,
         }
     }
 }

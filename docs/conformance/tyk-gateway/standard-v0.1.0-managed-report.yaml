@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-30T04:06:28Z"
+date: "2026-12-30T07:40:29Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

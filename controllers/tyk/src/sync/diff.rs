@@ -37,6 +37,8 @@ pub(super) struct Write {
     pub(super) exists: bool,
     /// The write turns a public API into an internal one.
     pub(super) hides: bool,
+    /// The gateway has loaded this version, so the write only replaces a file and needs no reload.
+    pub(super) repeats: bool,
 }
 
 #[derive(Debug)]
@@ -46,6 +48,8 @@ pub(super) struct Removal {
     pub(super) owner: Arc<Owner>,
     /// The gateway may have the file without having loaded it.
     pub(super) unloadable: bool,
+    /// The gateway serves nothing under the id, so a placeholder only replaces a file. It stays until the doubt ends.
+    pub(super) repeats: bool,
 }
 
 /// The id of a certificate to upload, and its source.
@@ -164,6 +168,7 @@ impl Comparison<'_> {
             lacking: false,
             exists: false,
             hides: false,
+            repeats: false,
         };
         let hash = write.wanted.hash;
         match old.map(|old| (&old.state, old.hash == hash)) {
@@ -171,7 +176,10 @@ impl Comparison<'_> {
                 match old.and_then(|old| old.dropped.as_deref()) {
                     Some((field, again)) if self.now < *again => return Err(dropped::explain(field)),
                     Some(_) => {}
-                    None if self.must_repeat(&api.id, Some(hash)) => write.known = self.has_hidden_files(),
+                    None if self.must_repeat(&api.id, Some(hash)) => {
+                        write.repeats = self.has_hidden_files();
+                        write.known = write.repeats;
+                    }
                     None => return Ok(None),
                 }
             }
@@ -204,10 +212,11 @@ impl Comparison<'_> {
             let owner = document::owner_name(&other.owner);
             return Err(Trouble::Foreign { owner });
         }
-        let unloadable = match record.map(|record| &record.state) {
+        let state = record.map(|record| &record.state);
+        let repeats = match state {
             Some(DocumentState::Gone) if self.must_repeat(id, None) => self.has_hidden_files(),
             Some(DocumentState::Gone) => return Ok(None),
-            state => state == Some(&DocumentState::NotLoaded),
+            _ => false,
         };
         if let Some(error) = documents.backoff_error(id, None, self.now) {
             return Err(Trouble::Failed(error));
@@ -216,7 +225,8 @@ impl Comparison<'_> {
             id: Arc::clone(id),
             entry: self.index(),
             owner: Arc::clone(&self.entry.owner),
-            unloadable,
+            unloadable: repeats || state == Some(&DocumentState::NotLoaded),
+            repeats,
         }))
     }
 }

@@ -111,6 +111,25 @@ async fn a_late_deletion_does_not_remove_a_new_api() {
     }
 }
 
+/// A request that arrives in the second before a reload is served, so the repetitions must cause none.
+#[tokio::test(start_paused = true)]
+async fn repetitions_cause_no_reload_while_a_request_can_still_arrive() {
+    for (last, files) in [(route(1), vec![id(1), id(2)]), (removal("r1", &[1]), vec![id(2)])] {
+        let running = start_pods(2);
+        let pods = [0, 1].map(|n| running[n].handle());
+        let process = Process::start(&running, &READY, &[1, 2], false);
+        let late = lose_write(&process, &pods, 1).await;
+        assert!(process.submit(last).await.is_clean());
+        let reloads = pods[1].counts().reloads;
+        arrive(&pods[1], reqwest::Method::POST, "/tyk/apis/oas", &late).await;
+        sleep(seconds(890)).await;
+        assert_eq!(pods[1].counts().reloads, reloads);
+        assert_ne!(pods[1].files()[&id(1)], late);
+        sleep(seconds(60)).await;
+        assert_eq!(Vec::from_iter(pods[1].files().into_keys()), files);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_lost_write_of_the_wanted_version_is_not_repeated() {
     let running = start_pods(2);
@@ -138,6 +157,17 @@ async fn the_late_write_of_an_earlier_leader_goes_with_the_last_sweep() {
     sleep(seconds(520)).await;
     running[1].handle().load();
     assert_eq!(list_routes(&running[1]), [id(2)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_sweep_notices_the_late_deletion_that_its_reload_has_loaded() {
+    let running = start_pods(2);
+    let _process = Process::start(&running, &READY, &[1, 2], false);
+    sleep(seconds(400)).await;
+    let path = format!("/tyk/apis/oas/{}", id(1));
+    arrive(&running[1].handle(), reqwest::Method::DELETE, &path, &Value::Null).await;
+    sleep(seconds(508)).await;
+    assert!(find_served(&running[1].handle()).is_some());
 }
 
 #[tokio::test(start_paused = true)]

@@ -56,6 +56,7 @@ impl Batch<'_> {
             wanted: WantedVersion::of(&api, &write.owner, &self.shared.here, shown.nonce),
             api: Arc::new(api),
             exists: true,
+            repeats: false,
             ..write
         };
         if shown.mark != Some(write.wanted.hash) {

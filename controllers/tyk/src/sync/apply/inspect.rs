@@ -1,16 +1,17 @@
 //! Reads every id before the batch changes it, and drops the work that is needless or would touch another owner's document.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     Batch,
     order::Going,
     read::{Occupant, SummaryResult},
+    remove::is_placeholder,
 };
 use crate::{
     sync::{
         Trouble,
-        desired::OrphanOrigin,
+        desired::{Entry, OrphanOrigin},
         diff::{Removal, Write},
         document::{Summary, WantedVersion},
         observed::DocumentState,
@@ -27,6 +28,7 @@ impl Batch<'_> {
                 Err(error) => self.fail_write(&write, error),
                 Ok(Occupant::Nothing) => left.push(Write {
                     exists: false,
+                    repeats: false,
                     ..write
                 }),
                 Ok(Occupant::Foreign(owner)) => {
@@ -34,6 +36,7 @@ impl Batch<'_> {
                 }
                 Ok(Occupant::Own(document)) => {
                     self.shared.observed().record_alias(&document);
+                    write.repeats &= document.mark == Some(write.wanted.hash);
                     write.hides = write.api.is_internal && !document.is_internal;
                     if let Some(api) = self.find_stand_in(&write, &document) {
                         left.extend(self.write_stand_in(write, api, &document));
@@ -55,7 +58,7 @@ impl Batch<'_> {
         let mut going = Vec::new();
         let answers = self.read_ids(removals, |removal| &removal.id).await;
         let answers = self.reread_missing(answers).await;
-        for (removal, answer) in self.confirm_missing(answers).await {
+        for (mut removal, answer) in self.confirm_missing(answers).await {
             match Occupant::of(answer, &removal.owner) {
                 Err(error) => self.fail_removal(&removal, error),
                 Ok(Occupant::Foreign(owner)) => self.report_remaining(&removal, Trouble::Foreign { owner }),
@@ -74,6 +77,7 @@ impl Batch<'_> {
                         .record_unread(&removal.id, &removal.owner, touched);
                     if let Occupant::Own(document) = found {
                         observed.record_alias(&document);
+                        removal.repeats &= is_placeholder(&removal.id, &document);
                         going.push((removal, Some(document)));
                     } else {
                         going.push((removal, None));
@@ -88,8 +92,8 @@ impl Batch<'_> {
     /// reason enough to delete the id, and an id that Tyk does not show is read again after a reload.
     pub(super) fn depends_on_version(&self, removal: &Removal) -> bool {
         let entry = self.entries.get(removal.entry);
-        removal.unloadable
-            || entry.is_some_and(|entry| entry.orphan.is_some() || !entry.wanted_elsewhere.is_empty())
+        let may_be_spared = |entry: &Arc<Entry>| entry.orphan.is_some() || !entry.wanted_elsewhere.is_empty();
+        !removal.repeats && (removal.unloadable || entry.is_some_and(may_be_spared))
     }
 
     /// Whether a document that is to go from this Tyk was written by another name of it, and is wanted by that name.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{Batch, read::Occupant};
 use crate::{
     access::policy::POLICY_ID,
-    sync::{Trouble, diff::Removal},
+    sync::{Trouble, diff::Removal, document::Summary},
     translate::EXTENSION,
     verdict::Mode,
 };
@@ -18,6 +18,14 @@ const PLACEHOLDER_MARK: u128 = 0;
 
 /// A removal that Tyk accepted, and whether Tyk's answer proves that the document is gone.
 pub(super) type SentRemoval = (Removal, bool);
+
+fn placeholder_path(id: &str) -> String {
+    format!("/{id}-removed/")
+}
+
+pub(super) fn is_placeholder(id: &str, document: &Summary) -> bool {
+    document.is_internal && document.path == placeholder_path(id)
+}
 
 impl Batch<'_> {
     /// Returns the accepted removals, and the ids that give up their host and path with the next reload.
@@ -47,6 +55,7 @@ impl Batch<'_> {
             .await;
         for (mut removal, answer) in answers {
             match answer {
+                Ok(_) if removal.repeats => deleted.push((removal, false)),
                 Ok(sure) => {
                     self.changes += 1;
                     self.wrote |= !sure;
@@ -79,7 +88,7 @@ impl Batch<'_> {
             EXTENSION: {
                 "info": {"id": id, "orgId": self.session.connection.org, "name": id,
                     "state": {"active": false, "internal": true}},
-                "server": {"listenPath": {"value": format!("/{id}-removed/"), "strip": true}},
+                "server": {"listenPath": {"value": placeholder_path(id), "strip": true}},
                 "upstream": {"url": "http://removed.invalid"}}});
         let api = crate::translate::OasApi {
             id: id.to_owned(),
@@ -97,7 +106,14 @@ impl Batch<'_> {
         for (removal, answer) in self.read_ids(asked, |removal| &removal.id).await {
             match Occupant::of(answer, &removal.owner) {
                 Ok(Occupant::Nothing) => gone.push(removal),
-                Ok(Occupant::Own(_)) => left.push(removal),
+                Ok(Occupant::Own(document)) if removal.repeats && is_placeholder(&removal.id, &document) => {
+                    gone.push(removal)
+                }
+                Ok(Occupant::Own(_)) => left.push(Removal {
+                    unloadable: false,
+                    repeats: false,
+                    ..removal
+                }),
                 Ok(Occupant::Foreign(owner)) => self.report_remaining(&removal, Trouble::Foreign { owner }),
                 Err(error) => self.fail_removal(&removal, error),
             }
@@ -105,10 +121,18 @@ impl Batch<'_> {
         // A further round reloads again, which would load a late write unseen.
         if !left.is_empty() {
             let observed = self.shared.observed();
-            left.extend(gone.extract_if(.., |removal| observed.doubts.contradicts(&removal.id, None)));
+            let doubted = gone.extract_if(.., |removal| observed.doubts.contradicts(&removal.id, None));
+            let repeats = self.mode == Mode::OpenSource;
+            left.extend(doubted.map(|removal| Removal {
+                unloadable: repeats,
+                repeats,
+                ..removal
+            }));
         }
         for removal in gone {
-            self.log_change("removed", removal.entry, &removal.id, &removal.owner.route);
+            if !removal.repeats {
+                self.log_change("removed", removal.entry, &removal.id, &removal.owner.route);
+            }
             self.shared.observed().record_gone(&removal.id, &removal.owner);
         }
         left

@@ -192,8 +192,7 @@ impl Batch<'_> {
             if round > 0 {
                 (deleted, _) = self.delete_documents(removals).await;
             }
-            let needs_reload =
-                self.wrote || (round == 0 && accepted.has_uploaded) || deleted.iter().any(|(_, sure)| !sure);
+            let needs_reload = self.wrote || (round == 0 && accepted.has_uploaded);
             if needs_reload && let Err(error) = self.reload().await {
                 let removals: Vec<Removal> = deleted.into_iter().map(|(removal, _)| removal).collect();
                 return self.fail_work(&writes, &removals, Vec::new(), &error);

@@ -75,6 +75,7 @@ impl Batch<'_> {
         let mut written = Vec::new();
         for (write, answer) in answers {
             match answer {
+                Ok(()) if write.repeats => written.push(write),
                 Ok(()) => {
                     self.changes += 1;
                     self.wrote = true;
@@ -196,6 +197,7 @@ impl Batch<'_> {
                     {
                         altered.push(Write {
                             exists: true,
+                            repeats: false,
                             ..write
                         });
                         return None;

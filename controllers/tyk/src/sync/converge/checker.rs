@@ -117,11 +117,10 @@ impl Checker {
         let probes = progress.links.take_due_probes(now);
         let probe_at = progress.links.next_probe_at();
         let link = progress.links.choose(None).and_then(Link::working);
-        // No reload may come before the guard.
-        let sweep_at = progress
-            .sweep
-            .due_at()
-            .filter(|_| !self.member.is_unguarded(&progress));
+        // No reload may come before the guard. That of a later sweep can wait until it would load no late request.
+        let has_doubts = progress.sweep.is_done && self.member.shared.observed().doubts.next_at().is_some();
+        let may_reload = !has_doubts && !self.member.is_unguarded(&progress);
+        let sweep_at = progress.sweep.due_at().filter(|_| may_reload);
         drop(progress);
         for connection in probes {
             let member = Arc::clone(&self.member);

@@ -111,7 +111,11 @@ impl Convergence {
         let state = self.fleet.state();
         let mut progress = self.member.progress();
         let mut observed = self.member.shared.observed();
-        observed.renew_doubts(now, self.member.shared.settings());
+        // A batch hides the state of its documents.
+        let is_idle = self.batch.is_none();
+        if is_idle {
+            observed.renew_doubts(now, self.member.shared.settings());
+        }
         // A member that has lost its marker may have lost anything.
         if self.losses == observed.losses && !observed.stale.iter().all(is_route) {
             observed.distrust_folder();
@@ -128,7 +132,8 @@ impl Convergence {
         if progress.agenda.pending().next().is_none() && !progress.marking.is_under_way {
             progress.links.record_success();
         }
-        retry_at.into_iter().chain(observed.doubts.next_at()).min()
+        let look_at = observed.doubts.next_at().filter(|_| is_idle);
+        retry_at.into_iter().chain(look_at).min()
     }
 
     /// Starts a batch if one is due, and otherwise returns when one may be.

@@ -7,8 +7,15 @@ use tokio::time::Instant;
 use crate::{
     client::{Signed, TykClient, TykError},
     objects::Key,
-    sync::{desired::Want, fleet::Fleet, member::Member, observed::DocumentState, shared::Shared},
+    sync::{
+        desired::Want,
+        fleet::Fleet,
+        member::Member,
+        observed::{Check, DocumentState},
+        shared::Shared,
+    },
     translate::{ID, Owner},
+    verdict::Mode,
 };
 
 /// Returns the documents of an installation (cluster and controllerName) with their owners. If the list shows no owners, reads
@@ -55,6 +62,15 @@ pub(super) fn record_found(fleet: &Fleet, member: &Member, found: BTreeMap<Strin
     let mut state = fleet.state();
     let mut progress = member.progress();
     let mut observed = member.shared.observed();
+    // The sweep's reload may have loaded a late deletion of an earlier leader. A Dashboard's list does not show all owners.
+    let is_missing = |id: &&Arc<str>| id.starts_with(ID) && !found.contains_key(&***id);
+    let served = observed
+        .documents
+        .served_ids()
+        .filter(|_| observed.mode == Mode::OpenSource);
+    for id in Vec::from_iter(served.filter(is_missing).cloned()) {
+        observed.schedule_check(Check::Api(id), now);
+    }
     let mut finds = Vec::new();
     for (id, owner) in found {
         let record = observed.documents.get(&id);

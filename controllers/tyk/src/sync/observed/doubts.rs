@@ -48,10 +48,16 @@ impl Doubts {
         self.0.values().map(|doubt| doubt.look_at).min()
     }
 
+    /// Ends the doubts whose last look is over. Returns the ids under which a lost write may have left a file.
+    pub(super) fn take_ended(&mut self, now: Instant) -> Vec<Arc<str>> {
+        let has_ended = |doubt: &Doubt| doubt.look_at <= now && doubt.lost_at + LATE_WRITE < doubt.look_at;
+        let ended = self.0.extract_if(.., |_, doubt| has_ended(doubt));
+        let written = ended.filter(|(_, doubt)| doubt.requests.iter().any(Option::is_some));
+        written.map(|(id, _)| id).collect()
+    }
+
     /// Returns the ids to look after now. The last look comes after [`LATE_WRITE`], and has `rest` for its work.
     pub(super) fn take_due(&mut self, now: Instant, rest: Duration) -> Vec<Arc<str>> {
-        self.0
-            .retain(|_, doubt| now < doubt.look_at || doubt.look_at <= doubt.lost_at + LATE_WRITE);
         let mut due = Vec::new();
         for (id, doubt) in self.0.iter_mut().filter(|(_, doubt)| doubt.look_at <= now) {
             let end = doubt.lost_at + LATE_WRITE;

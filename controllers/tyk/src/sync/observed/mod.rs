@@ -125,6 +125,17 @@ impl Observed {
 
     /// Has such routes repeated from time to time without a batch: a restart or another client may load the folder too.
     pub(super) fn renew_doubts(&mut self, now: Instant, settings: &SyncSettings) {
+        for id in self.doubts.take_ended(now) {
+            let gone = self
+                .documents
+                .get(&id)
+                .filter(|record| record.state == DocumentState::Gone);
+            // The placeholder can go now.
+            if let Some(record) = gone.filter(|_| self.mode == Mode::OpenSource) {
+                self.stale.insert(record.owner.route.clone());
+                self.documents.set_state(&id, DocumentState::NotLoaded);
+            }
+        }
         for id in self.doubts.take_due(now, settings.canary) {
             let route = self.find_doubted_route(&id);
             self.stale.extend(route);

@@ -142,6 +142,8 @@ pub struct Leaf {
     pub timeout: Option<u32>,
     /// How the targets are reached.
     pub transport: Transport,
+    /// A Service behind the leaf says that it speaks WebSocket.
+    pub has_websockets: bool,
     /// The requests are gRPC calls, and reach the targets with this content type.
     pub grpc: Option<CallType>,
     /// The targets take turns.

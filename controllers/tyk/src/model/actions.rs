@@ -42,6 +42,8 @@ pub(super) struct Action {
     /// The hops send the copies.
     pub(super) mirrors: Vec<LiveMirror>,
     pub(super) leaf: Leaf,
+    /// Apart from `leaf`, because actions that differ in this can share one.
+    pub(super) has_websockets: bool,
     /// The labels that the rule's actions gain when every backend has a weight.
     pub(super) spare_labels: Vec<String>,
 }
@@ -151,6 +153,9 @@ impl ActionPlanner<'_> {
             action.operation.full_path = Some(path.clone());
         }
         action.leaf.timeout = rule.timeout;
+        let speaks_websocket =
+            |one: &BackendRef| backend::speaks_websocket(self.view, &self.route.meta.key, one);
+        action.has_websockets = rule.backends.iter().any(speaks_websocket);
         action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
         action.leaf.grpc =
             self.route
@@ -367,6 +372,7 @@ impl ActionPlanner<'_> {
                 targets: weights::targets_of([(one.reference, one.found)]),
                 hops: Vec::new(),
                 mirrors: Vec::new(),
+                has_websockets: action.has_websockets,
                 leaf: Leaf {
                     transport: one.transport.unwrap_or(plain),
                     ..action.leaf.clone()

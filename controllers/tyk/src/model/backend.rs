@@ -242,6 +242,17 @@ pub(super) fn find_transport(view: &View<'_>, route: &Key, backend: &BackendRef)
     Some(choose_transport(view, route, &service.key, port).ok()?.0)
 }
 
+/// Whether the appProtocol of a backend is WebSocket, with or without TLS.
+pub(super) fn speaks_websocket(view: &View<'_>, route: &Key, backend: &BackendRef) -> bool {
+    let port = find_service(view, route, backend).map(|(_, port)| port);
+    let protocol = port.ok().and_then(|port| port.app_protocol.as_deref());
+    protocol.is_some_and(|name| {
+        [WEBSOCKET, SECURE_WEBSOCKET]
+            .iter()
+            .any(|one| name.eq_ignore_ascii_case(one))
+    })
+}
+
 /// Returns the ready addresses of a Service. Without any, it returns those that still serve while they terminate, as kube-proxy does.
 fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Option<String>> {
     let mut found = list_addresses(view, service, port, |slice| &slice.ready);

@@ -124,6 +124,9 @@ impl LeafPlanner<'_> {
                 .choice
                 .port
                 .map(|port| if port.is_secure { "https" } else { "http" });
+            // Go's client for HTTP/2 refuses a request with an upgrade.
+            leaf.has_websockets =
+                leaf.transport != Transport::H2c && group.members.iter().any(|one| one.action.has_websockets);
             leaf.has_verified_clients = main.choice.port.is_some_and(|port| port.verifies_clients);
         }
         if leaf

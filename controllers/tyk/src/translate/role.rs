@@ -147,15 +147,14 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf, entrance: &Entran
         mirror::apply_step(root, step)?;
     }
     let (add, remove) = base::global(root, REQUEST_HEADERS);
-    let mut edited = add.iter().chain(&remove).filter_map(base::header);
-    let is_edited = edited.any(|name| name.eq_ignore_ascii_case(FORWARDED_PROTO));
     let extension = object(root, EXTENSION)?;
-    if let Some(protocol) = leaf.protocol.filter(|_| !is_edited) {
-        set_header(
-            find_global(extension, REQUEST_HEADERS)?,
-            FORWARDED_PROTO,
-            protocol,
-        );
+    // Tyk drops an upgrade if `Connection` is a list, as Firefox sends it.
+    let connection = leaf.has_websockets.then_some("Upgrade");
+    for (name, value) in [(FORWARDED_PROTO, leaf.protocol), ("Connection", connection)] {
+        let mut edited = add.iter().chain(&remove).filter_map(base::header);
+        if let Some(value) = value.filter(|_| !edited.any(|other| other.eq_ignore_ascii_case(name))) {
+            set_header(find_global(extension, REQUEST_HEADERS)?, name, value);
+        }
     }
     if leaf.has_verified_clients {
         remove_header(find_global(extension, REQUEST_HEADERS)?, FORWARDED_CERTIFICATE);

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{
     filters::with_rules,
     pages::{apply_manifests, find_block, furnish, list_rows, read_section},
-    site::{on_a_real_gateway, on_each_gateway, service, yaml},
+    site::{Site, on_a_real_gateway, on_each_gateway, service, yaml},
 };
 
 /// Starts a server on loopback, and returns its authority. `answer` gets the request's head in lower case.
@@ -140,10 +140,9 @@ fn the_page_about_rate_limits_counts_each_api_by_itself() {
     });
 }
 
-#[test]
-fn the_page_about_websockets_upgrades_a_connection() {
-    let page = read_section("routes", "Serve WebSockets");
-    let chat = start_server(|head, stream| {
+/// Starts a backend that echoes one line of a WebSocket, and refuses every other upgrade.
+fn start_chat() -> String {
+    start_server(|head, stream| {
         let mut out = stream.get_ref().try_clone().unwrap();
         if head.iter().any(|line| line == "upgrade: websocket") {
             let _ = out.write_all(
@@ -157,31 +156,78 @@ fn the_page_about_websockets_upgrades_a_connection() {
         } else {
             let _ = out.write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n");
         }
+    })
+}
+
+/// Returns the status of a handshake. After 101, data must flow.
+fn shake_hands(site: &Site, host: &str, path: &str, headers: &str) -> String {
+    let mut stream = TcpStream::connect(site.gateway.address()).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    write!(
+        stream,
+        "GET /{path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n"
+    )
+    .unwrap();
+    let mut reader = BufReader::new(stream);
+    let status = read_head(&mut reader)[0].split(' ').nth(1).unwrap().to_owned();
+    if status == "101" {
+        reader.get_mut().write_all(b"ping\n").unwrap();
+        assert_eq!(reader.lines().next().unwrap().unwrap(), "ping");
+    }
+    status
+}
+
+#[test]
+fn a_service_that_speaks_websocket_gets_the_handshake_of_firefox() {
+    const FIREFOX: &str = "Connection: keep-alive, Upgrade\r\nUpgrade: websocket";
+    let chat = start_chat();
+    on_each_gateway("all", |site| {
+        let [mut declared, slice] = service("red/ws", &chat);
+        declared["spec"]["ports"][0]["appProtocol"] = json!("kubernetes.io/ws");
+        site.cluster.set([declared, slice]);
+        site.cluster.set(service("red/plain", &chat));
+        site.apply([with_rules(
+            "
+            - {matches: [{path: {value: /ws}}], backendRefs: [{name: ws, port: 80}]}
+            - {matches: [{path: {value: /plain}}], backendRefs: [{name: plain, port: 80}]}
+            - {matches: [{path: {value: /both}}], backendRefs: [{name: plain, port: 80}]}
+            - {matches: [{path: {value: /both}, queryParams: [{name: a, value: b}]}], backendRefs: [{name: ws, port: 80}]}
+            - matches: [{path: {value: /prefix}}]
+              filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]
+              backendRefs: [{name: ws, port: 80}]
+            - matches: [{path: {value: /host}}]
+              filters: [{type: URLRewrite, urlRewrite: {hostname: other.test}}]
+              backendRefs: [{name: ws, port: 80}]
+            ",
+        )]);
+        for path in ["ws", "both?a=b", "prefix/x", "host"] {
+            assert_eq!(shake_hands(site, "h", path, FIREFOX), "101", "{path}");
+            assert_eq!(
+                shake_hands(site, "h", path, "Connection: keep-alive"),
+                "200",
+                "{path}"
+            );
+        }
+        let offer = "Connection: keep-alive, Upgrade\r\nUpgrade: TLS/1.2";
+        assert_eq!(shake_hands(site, "h", "plain", offer), "200");
     });
+}
+
+#[test]
+fn the_page_about_websockets_upgrades_a_connection() {
+    let page = read_section("routes", "Serve WebSockets");
+    let chat = start_chat();
     on_each_gateway("header-match", |site| {
         furnish(site, false);
         site.cluster.set(service("shop/chat", &chat));
         apply_manifests(site, &page);
         for (row, cells) in list_rows(&page) {
             let (host, path) = cells[0][0].trim_start_matches("GET ").split_once('/').unwrap();
-            let mut stream = TcpStream::connect(site.gateway.address()).unwrap();
-            stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
-            let headers = cells[1].join("\r\n");
-            write!(
-                stream,
-                "GET /{path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n"
-            )
-            .unwrap();
-            let mut reader = BufReader::new(stream);
             assert_eq!(
-                read_head(&mut reader)[0].split(' ').nth(1),
-                Some(cells[2][0]),
+                shake_hands(site, host, path, &cells[1].join("\r\n")),
+                cells[2][0],
                 "{row}"
             );
-            if cells[2][0] == "101" {
-                reader.get_mut().write_all(b"ping\n").unwrap();
-                assert_eq!(reader.lines().next().unwrap().unwrap(), "ping");
-            }
         }
     });
 }

@@ -378,15 +378,11 @@ impl Shop {
                 .cluster
                 .kubectl(["-n", &self.site.release.ns, "logs", "deploy/routewright"])
                 .map_err(|e| e.to_string())?;
-            let count = list_times(&log, "Tyk key written")
-                .filter(|at| *at > lost_at)
-                .count();
+            let count = list_returns(&log, lost_at).len();
             (count >= KEYS).then_some(log).ok_or(count.to_string())
         })
         .await?;
-        let written: Vec<_> = list_times(&log, "Tyk key written")
-            .filter(|at| *at > lost_at)
-            .collect();
+        let written = list_returns(&log, lost_at);
         say(format!(
             "noticed after {:#}; first write after {:#}; all writes in {:#}, and without the operator in {raw:.1?}",
             list_times(&log, "Tyk lacks a key")
@@ -439,6 +435,25 @@ impl Shop {
         stream::iter(0..KEYS).for_each_concurrent(16, write).await;
         Ok(start.elapsed())
     }
+}
+
+/// Lists when each key came back. Tyk can store a key and still report a failure, after which the key is only found.
+fn list_returns(log: &str, lost_at: Timestamp) -> Vec<Timestamp> {
+    let mut returns = BTreeMap::new();
+    for line in log
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+    {
+        let message = line["message"].as_str().unwrap_or_default();
+        let at: Timestamp = line["timestamp"].as_str().unwrap().parse().unwrap();
+        if at > lost_at && (message == "Tyk key written" || message.starts_with("Tyk accepts the key")) {
+            let name = line["spans"][0]["object.name"].as_str().unwrap();
+            returns.entry(name.to_owned()).or_insert(at);
+        }
+    }
+    let mut times = Vec::from_iter(returns.into_values());
+    times.sort();
+    times
 }
 
 /// Lists the times of the log's lines with this text.

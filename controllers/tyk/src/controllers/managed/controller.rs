@@ -105,8 +105,8 @@ fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children) -> Rep
     let tyk = children.find(&DEPLOYMENTS, &names.tyk.name);
     if plane.has_lost_data && tyk.is_some_and(|tyk| tyk.state == ChildState::Updated) {
         let message = format!(
-            "Deployment {} started empty, so the API keys, quotas and rate counters of this Gateway are lost; create the keys \
-             again. spec.managed.redis.persistent of the OperatorContext keeps them on a volume",
+            "Deployment {} started empty, so the API keys, quotas and rate counters of this Gateway are lost; the keys of \
+             TykSessions return by themselves, others must be created again. spec.managed.redis.persistent of the OperatorContext keeps them on a volume",
             names.redis
         );
         // A new process publishes its first notes only from a report without status, and a drain may restart both Pods.

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{
     change::{LiveStatus, StatusChange, compute_change, find_outside_contract, is_current, is_stale},
     contract::{StatusContract, StatusMode},
-    leftovers::{find_leftovers, find_obsolete_entries},
+    leftovers::{find_leftovers, is_obsolete},
     memory::StatusMemory,
     notes::{Publisher, log_transition, transition_notes},
     overwrites::{PendingReport, WrittenStatus, hash_conditions, hash_parts, keep_own, strip_times},
@@ -289,7 +289,7 @@ impl StatusWrite<'_> {
                 }
                 Err(StatusError::Gone) => return Ok(Reported::default()),
                 Err(StatusError::Failed(error)) if error.class == ErrorClass::Invalid && !has_removed => {
-                    self.remove_obsolete_entries(report, error).await?;
+                    self.remove_obsolete(report, &change, error).await?;
                     has_removed = true;
                 }
                 Err(StatusError::NoSubresource) => return Err(self.fail_without_subresource(object).await),
@@ -390,16 +390,36 @@ impl StatusWrite<'_> {
         true
     }
 
-    /// An entry that we omit keeps the fields of other managers, and then violates the schema. Returns the `error` of the
-    /// apply if no such entry exists.
-    async fn remove_obsolete_entries(
+    /// A condition, field or entry that we omit keeps the parts of other managers, and can then violate the schema. Returns the
+    /// `error` of the apply if nothing is omitted.
+    async fn remove_obsolete(
         &mut self,
         report: &Report,
+        change: &StatusChange,
         error: ReconcileError,
     ) -> Result<(), ReconcileError> {
         let Reporter { contract, memory, .. } = self.reporter;
-        let paths = find_obsolete_entries(report, |name| self.live.fields.get(name), contract.conditions);
-        if contract.mode == StatusMode::Patch || paths.is_empty() {
+        let drops_condition = self
+            .live
+            .conditions
+            .iter()
+            .any(|one| is_obsolete(contract, change, one));
+        let stored = if drops_condition && contract.mode != StatusMode::Patch {
+            // Only an answer shows the positions among the conditions of all controllers.
+            self.remove_paths(&self.version, &[]).await?
+        } else {
+            let fields = self
+                .live
+                .fields
+                .iter()
+                .map(|(name, value)| ((*name).to_owned(), value.clone()));
+            StatusAnswer {
+                fields: fields.collect(),
+                ..StatusAnswer::default()
+            }
+        };
+        let paths = find_leftovers(contract, report, change, &stored);
+        if paths.is_empty() {
             return Err(error);
         }
         let answer = self.remove_paths(&self.version, &paths).await?;

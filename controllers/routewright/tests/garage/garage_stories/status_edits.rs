@@ -85,6 +85,15 @@ async fn a_status_that_another_field_manager_restored_keeps_moving() {
         let condition = conditions.iter().find(|one| one["type"] == type_).unwrap();
         assert_eq!(condition["observedGeneration"], 2, "{condition}");
     }
+    // The other manager's share of the condition and the block is too small to stand alone.
+    story.edit(json!({"spec": {"websiteExposure": null}}));
+    story.settle().await;
+    let status = story.bucket()["status"].take();
+    assert!(
+        status["websiteExposure"].is_null() && !status.to_string().contains("WebsiteExposed"),
+        "{status}"
+    );
+    assert!(ready(&story).starts_with("True/"), "{}", ready(&story));
     world.shut(true);
     after(&mut story, 400).await;
     assert!(ready(&story).starts_with("False/"), "{}", ready(&story));

@@ -11,6 +11,7 @@ mod lifecycle;
 mod moving;
 mod orphans;
 mod pace;
+mod pods;
 mod real;
 mod second_tyk;
 mod secrecy;

@@ -5,6 +5,9 @@ use std::{fmt, time::Duration};
 use crate::error::ErrorClass;
 use crate::kind::ApiKind;
 
+/// The share by which the runner lengthens or shortens each wait.
+pub(crate) const JITTER: f64 = 0.1;
+
 /// The end of a reconcile that did not fail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -68,6 +71,14 @@ impl Outcome {
             },
             Self::Skipped(why) => Self::Skipped(why),
         }
+    }
+
+    /// Like [`Self::no_later_than`], for a deadline that the runner's jitter must not delay by more than a second.
+    ///
+    /// The next reconcile may come early, and then asks again with the time that is left.
+    pub fn with_deadline(self, left: Option<Duration>) -> Self {
+        let undelayed = |left: Duration| left.saturating_add(Duration::from_secs(1)).div_f64(1.0 + JITTER);
+        self.no_later_than(left.map(|left| left.min(undelayed(left))))
     }
 }
 

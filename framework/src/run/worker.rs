@@ -17,7 +17,7 @@ use crate::backoff::{Jitter, doubled};
 use crate::cache::{Cached, Handle, Lookup};
 use crate::error::{ErrorClass, ReconcileError};
 use crate::metrics::Queue;
-use crate::outcome::Outcome;
+use crate::outcome::{JITTER, Outcome};
 use crate::per_object::PerObject;
 use crate::request::{BoxReconcile, Request};
 use crate::slot::Slot;
@@ -253,7 +253,7 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
             Ok(Outcome::RequeueAfter(_) | Outcome::Skipped(_)) => Ran::PutOff,
             Ok(Outcome::Done | Outcome::Waiting { .. } | Outcome::Failed { .. }) | Err(_) => Ran::Worked,
         };
-        let wait = wait.map(|wait| self.jitter.around(wait, 0.1));
+        let wait = wait.map(|wait| self.jitter.around(wait, JITTER));
         self.ready
             .finish_run(&object_ref(meta.namespace.as_deref(), name), ran, wait);
     }

@@ -150,7 +150,7 @@ pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children)
         let reference = json!({"name": secret.name, "namespace": secret.namespace});
         report = report.field("secretRef", StatusField::Set(reference));
     }
-    report.outcome = report.outcome.no_later_than(served.due_in);
+    report.outcome = report.outcome.with_deadline(served.due_in);
     let requests = (!served.requests.is_empty()).then(|| StatusField::Set(json!(served.requests)));
     report = report.field(REQUESTS, requests.unwrap_or(StatusField::Clear));
     let expires_at = served.expires_at.map(|time| StatusField::Set(json!(Time(time))));

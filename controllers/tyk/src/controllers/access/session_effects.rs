@@ -363,7 +363,7 @@ impl Effects<SessionController> for SessionEffects {
             is_held: !record.0.is_empty(),
             outcome: outcome
                 .no_later_than(is_revoking.then_some(REVOCATION_STEP))
-                .no_later_than(left.map(|left| Duration::from_secs(left.min(3600)))),
+                .with_deadline(left.map(|left| Duration::from_secs(left.min(3600)))),
             faults: run.faults,
         })
     }

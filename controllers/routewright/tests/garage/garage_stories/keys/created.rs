@@ -51,6 +51,19 @@ async fn a_rotation_keeps_the_buckets_that_the_old_key_created_before_and_during
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_jitter_of_requeues_does_not_lengthen_an_overlap() {
+    let mut keys = Keys::with([key(creator())]).await;
+    for round in 1..=12 {
+        let old = keys.published("web");
+        keys.edit("web", rotation_request(&round.to_string())).await;
+        after(&mut keys.story, 590).await;
+        assert!(keys.info(&old).is_some(), "round {round}");
+        after(&mut keys.story, 13).await;
+        assert!(keys.info(&old).is_none(), "round {round}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_old_key_stays_until_the_new_one_has_the_name_of_its_bucket() {
     let mut keys = Keys::with([key(creator())]).await;
     let first = keys.published("web");

@@ -29,8 +29,12 @@ impl Record for WithGenerated {
         Ok(places)
     }
 
-    async fn list_deleted(&self) -> Vec<String> {
-        self.0.list_deleted().await
+    async fn set_lost(&self, lines: &BTreeSet<String>) -> Result<(), String> {
+        self.0.set_lost(lines).await
+    }
+
+    async fn read_handover(&self) -> super::Handover {
+        self.0.read_handover().await
     }
 
     async fn add_deleted(&self, uid: &str) {

@@ -11,5 +11,5 @@ pub use endpoints::KubeDiscovery;
 pub use generated::with_managed_planes;
 pub use reader::KubeContexts;
 pub use record::{
-    FollowError, InMemory, KubeRecord, Record, follow_context, hash_tyk, open_record, record_name,
+    FollowError, Handover, InMemory, KubeRecord, Record, follow_context, hash_tyk, open_record, record_name,
 };

@@ -24,7 +24,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     digest::hash_fields,
     objects::Key,
-    sync::{Contexts, Secrets},
+    sync::{Contexts, LostRequest, Secrets},
     verdict::{Connection, Mode},
 };
 
@@ -35,6 +35,9 @@ const KEY: &str = "places";
 /// The key with the uids of the last routes that were deleted while a Pod lagged.
 const DELETED: &str = "deleted";
 const MAX_DELETED: usize = 1024;
+/// The key with the requests that may still reach a Tyk.
+const LOST: &str = "lost";
+const MAX_LOST: usize = 512;
 const MAX_PLACES: usize = 256;
 /// Applies to a context that the record lacks, and after a failed read or write.
 const REREAD_AFTER: Duration = Duration::from_secs(60);
@@ -65,14 +68,28 @@ pub trait Record: Send + Sync + 'static {
     /// is not followed once no class names it.
     async fn add(&self, connection: &Connection);
 
-    /// Returns the uids of [`Self::add_deleted`]; none if the record cannot be read.
-    async fn list_deleted(&self) -> Vec<String> {
-        Vec::new()
+    /// Returns what earlier leaders have left for this one; nothing if the record cannot be read.
+    async fn read_handover(&self) -> Handover {
+        Handover::default()
     }
 
     /// Records a deleted route that some Pod may still serve, so that the next leader does not wait for its restore. A failure is
     /// only logged.
     async fn add_deleted(&self, _uid: &str) {}
+
+    /// Replaces the lines of [`Handover::lost`].
+    async fn set_lost(&self, _lines: &BTreeSet<String>) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// What the next leader cannot learn from the routes or from Tyk.
+#[derive(Debug, Default)]
+pub struct Handover {
+    /// The uids of [`Record::add_deleted`].
+    pub deleted: Vec<String>,
+    /// The requests that may still reach a Tyk.
+    pub lost: Vec<LostRequest>,
 }
 
 /// Digest of a Tyk's URL, organisation and kind: all of SHA-256, so that no second address with it can be made up.
@@ -238,17 +255,23 @@ impl KubeRecord {
         Ok(())
     }
 
-    /// Returns the version of the ConfigMap, and its deleted routes.
-    async fn read_deleted(&self) -> Result<(Option<String>, Vec<String>), kube::Error> {
-        let map = self.api().get_opt(&self.key.name).await?.unwrap_or_default();
-        let text = map
-            .data
-            .and_then(|mut data| data.remove(DELETED))
-            .unwrap_or_default();
-        Ok((
-            map.metadata.resource_version,
-            text.lines().map(str::to_owned).collect(),
-        ))
+    /// Changes the lines of a key that is not cached.
+    async fn edit_lines(&self, key: &str, edit: impl FnOnce(&mut Vec<String>)) -> Result<(), String> {
+        let mut cached = self.cached.lock().await;
+        cached.read = None;
+        let explain = |error: kube::Error| classify(&error).1;
+        let map = self.api().get_opt(&self.key.name).await.map_err(explain)?;
+        let map = map.unwrap_or_default();
+        let before: Vec<String> = list_lines(&map, key).map(str::to_owned).collect();
+        let mut lines = before.clone();
+        edit(&mut lines);
+        if lines != before {
+            let version = map.metadata.resource_version.as_deref();
+            self.write(version, key, lines.join("\n"))
+                .await
+                .map_err(explain)?;
+        }
+        Ok(())
     }
 
     /// Writes one key, and returns the new version. Without `version`, creates the ConfigMap.
@@ -292,23 +315,28 @@ impl KubeRecord {
 
 #[async_trait]
 impl Record for KubeRecord {
-    async fn list_deleted(&self) -> Vec<String> {
-        self.read_deleted().await.unwrap_or_default().1
+    async fn read_handover(&self) -> Handover {
+        let map = self.api().get(&self.key.name).await.unwrap_or_default();
+        Handover {
+            deleted: list_lines(&map, DELETED).map(str::to_owned).collect(),
+            lost: list_lines(&map, LOST).filter_map(LostRequest::parse).collect(),
+        }
     }
 
     async fn add_deleted(&self, uid: &str) {
-        let mut cached = self.cached.lock().await;
-        cached.read = None;
-        let add = async {
-            let (version, mut uids) = self.read_deleted().await?;
+        let add = |uids: &mut Vec<String>| {
             uids.retain(|other| other != uid);
             uids.insert(0, uid.to_owned());
             uids.truncate(MAX_DELETED);
-            self.write(version.as_deref(), DELETED, uids.join("\n")).await
         };
-        if let Err(error) = add.await {
-            warn!(record = %self.key, why = classify(&error).1, "a deleted route cannot be recorded, so a restart may keep its APIs for a restore");
+        if let Err(why) = self.edit_lines(DELETED, add).await {
+            warn!(record = %self.key, why, "a deleted route cannot be recorded, so a restart may keep its APIs for a restore");
         }
+    }
+
+    async fn set_lost(&self, lines: &BTreeSet<String>) -> Result<(), String> {
+        let replace = |old: &mut Vec<String>| *old = lines.iter().take(MAX_LOST).cloned().collect();
+        self.edit_lines(LOST, replace).await
     }
 
     async fn places(&self, context: &Key) -> Result<BTreeSet<String>, String> {
@@ -367,6 +395,11 @@ impl Record for KubeRecord {
             }
         }
     }
+}
+
+fn list_lines<'a>(map: &'a ConfigMap, key: &str) -> std::str::Lines<'a> {
+    let text = map.data.as_ref().and_then(|data| data.get(key));
+    text.map_or("", String::as_str).lines()
 }
 
 /// Reads the lines of a record and skips all others.

@@ -6,6 +6,7 @@ pub mod connectivity;
 pub mod definition;
 pub mod gateway;
 pub mod gatewayclass;
+mod handover;
 mod handshakes;
 pub mod httproute;
 mod listenerset;

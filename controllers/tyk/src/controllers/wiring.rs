@@ -18,6 +18,7 @@ use super::{
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
     gatewayclass::{self, ClassController, InUseFinalizer},
+    handover::record_lost,
     handshakes::Handshakes,
     httproute::{self, RouteController, RouteEffects, RouteKind},
     listenerset::{self, ListenerSetController},
@@ -354,6 +355,7 @@ impl Wiring<'_> {
     ) -> Operator {
         let queues = self.routes.clone();
         let caches = self.caches.clone();
+        let operator = operator.task(record_lost(Arc::clone(&places.sync), Arc::clone(&places.record)));
         let builder = self.describe_routes(operator, &self.caches.routes);
         self.watch_contexts(builder, &effects)
             .waits_for(move || begin_term(places.clone(), queues.clone(), caches.clone()))
@@ -492,7 +494,9 @@ async fn begin_term(places: AccessPlaces, queues: RouteQueues, caches: Caches) {
     index.forget_confirmed();
     // Their controllers may have started first, and the new term knows nothing of those jobs.
     queues.enqueue_other_kinds(&caches);
-    sync.recall_deleted(record.list_deleted().await);
+    let handover = record.read_handover().await;
+    sync.recall_deleted(handover.deleted);
+    sync.recall_lost(handover.lost);
     index.catch_up().await;
     for connection in &index.connections() {
         sync.sweep(connection);

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{
-    Connector, Done, Drifted, FleetReport, Job, Listing, Prober, Routes, SyncSettings, Syncing, Untouched,
+    Connector, Done, Drifted, FleetReport, Job, Listing, LostRequest, Prober, Routes, SyncSettings, Syncing,
+    Untouched,
     apply::fenced_error,
     converge::list_member,
     fleet::Fleet,
@@ -73,6 +74,7 @@ impl Fleets {
         let outside = Outside {
             drifted,
             deleted: Mutex::default(),
+            inherited: Mutex::default(),
             routes: OnceLock::new(),
             link_listener: OnceLock::new(),
             report_listener: OnceLock::new(),
@@ -267,6 +269,16 @@ impl Syncing for Fleets {
 
     fn recall_deleted(&self, uids: Vec<String>) {
         *self.seams.outside.deleted.lock() = uids.into_iter().collect();
+    }
+
+    fn list_lost(&self) -> Option<Vec<LostRequest>> {
+        let mut lost = self.seams.outside.inherited.lock().clone();
+        lost.extend(self.list().iter().flat_map(|fleet| fleet.list_lost()));
+        (self.seams.may_write)().then_some(lost)
+    }
+
+    fn recall_lost(&self, lost: Vec<LostRequest>) {
+        *self.seams.outside.inherited.lock() = lost;
     }
 
     fn begin_term(&self) {

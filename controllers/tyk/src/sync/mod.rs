@@ -52,6 +52,7 @@ mod document;
 mod dropped;
 mod fleet;
 mod fleets;
+mod handover;
 mod marker;
 mod member;
 mod observed;
@@ -66,6 +67,7 @@ mod supervisor;
 pub use compare::contains_sent;
 pub use document::PackedApi;
 pub use fleets::Fleets;
+pub use handover::LostRequest;
 pub use marker::{GATE_HOST, MARKER_HOST, MARKER_PATH};
 pub use report::{FleetReport, REPLICAS_IN_SYNC, ReplicaState};
 pub use roster::{Discovery, Replica, Roster, Standing, find_service, list_replicas};
@@ -350,6 +352,14 @@ pub trait Syncing: Send + Sync + 'static {
 
     /// Takes in the uids of deleted routes, whose documents wait for no restore.
     fn recall_deleted(&self, _uids: Vec<String>) {}
+
+    /// Lists the requests that may still reach a Tyk; `None` while this process does not lead.
+    fn list_lost(&self) -> Option<Vec<LostRequest>> {
+        None
+    }
+
+    /// Takes in what [`Syncing::list_lost`] returned to the previous leader.
+    fn recall_lost(&self, _lost: Vec<LostRequest>) {}
 
     /// Returns the client of a member that answers, for a call that any member can serve. Fails if none answers.
     async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {

@@ -10,7 +10,7 @@ use std::{
 use futures::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{Connector, Drifted, LinkListener, Routes, SyncSettings, observed::Observed};
+use super::{Connector, Drifted, LinkListener, LostRequest, Routes, SyncSettings, observed::Observed};
 use crate::{
     client::{TykClient, TykError, TykErrorClass, http::MayWrite},
     verdict::Connection,
@@ -21,6 +21,8 @@ pub(super) struct Outside {
     pub(super) drifted: Drifted,
     /// The uids of the routes whose deletion an earlier leader has recorded.
     pub(super) deleted: Mutex<BTreeSet<String>>,
+    /// The lost requests of the previous leader that no fleet has taken over yet.
+    pub(super) inherited: Mutex<Vec<LostRequest>>,
     pub(super) routes: OnceLock<Arc<dyn Routes>>,
     pub(super) link_listener: OnceLock<LinkListener>,
     pub(super) report_listener: OnceLock<Box<dyn Fn() + Send + Sync>>,

@@ -44,7 +44,7 @@ impl Owner {
         })
     }
 
-    fn value(&self) -> Value {
+    pub(crate) fn value(&self) -> Value {
         let mut route = json!({"namespace": self.route.namespace, "name": self.route.name, "uid": self.uid});
         // The owner of an HTTPRoute's API has no kind.
         if let Some(fields) = route.as_object_mut().filter(|_| self.route.is_grpc) {

@@ -1,6 +1,11 @@
 //! Writes and deletions that reach Tyk after their caller has given up, and after a later request.
 
-use routewright_tyk::{objects::Key, sync::Syncing as _, translate::stamp, verdict::Mode};
+use routewright_tyk::{
+    objects::Key,
+    sync::{LostRequest, Syncing as _},
+    translate::stamp,
+    verdict::Mode,
+};
 use routewright_tyk_double::{Fault, Handle};
 use serde_json::Value;
 use tokio::time::sleep;
@@ -84,6 +89,39 @@ async fn a_late_write_does_not_bring_a_deleted_api_back() {
         let writes = pods[1].counts().writes;
         sleep(seconds(3_600)).await;
         assert_eq!(pods[1].counts().writes, writes);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_write_of_the_previous_leader_does_not_bring_a_deleted_api_back() {
+    for is_deleted_first in [false, true] {
+        let running = start_pods(2);
+        let pods = [0, 1].map(|n| running[n].handle());
+        let previous = Process::start(&running, &READY, &[1, 2], false);
+        let late = lose_write(&previous, &pods, 100).await;
+        if is_deleted_first {
+            assert!(previous.submit(removal("r1", &[1])).await.is_clean());
+        }
+        let lines = Vec::from_iter(
+            previous
+                .fleets
+                .list_lost()
+                .unwrap()
+                .iter()
+                .map(LostRequest::format),
+        );
+        drop(previous);
+        let process = Process::start(&running, &READY, &[2], false);
+        process.fleets.recall_deleted(vec![owner("r1").uid]);
+        process
+            .fleets
+            .recall_lost(lines.iter().filter_map(|line| LostRequest::parse(line)).collect());
+        sleep(seconds(10)).await;
+        arrive(&pods[1], reqwest::Method::POST, "/tyk/apis/oas", &late).await;
+        reload_beside(&process, &pods[1], None).await;
+        sleep(seconds(1_000)).await;
+        assert_eq!(Vec::from_iter(pods[1].files().into_keys()), [id(2)]);
+        assert_eq!(process.fleets.list_lost(), Some(Vec::new()));
     }
 }
 

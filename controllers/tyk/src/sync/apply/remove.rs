@@ -8,13 +8,10 @@ use serde_json::Value;
 use super::{Batch, read::Occupant};
 use crate::{
     access::policy::POLICY_ID,
-    sync::{Trouble, diff::Removal, document::Summary},
+    sync::{Trouble, diff::Removal, document::Summary, observed::PLACEHOLDER_MARK},
     translate::EXTENSION,
     verdict::Mode,
 };
-
-/// Stands for the mark of a placeholder, which no entry wants.
-const PLACEHOLDER_MARK: u128 = 0;
 
 /// A removal that Tyk accepted, and whether Tyk's answer proves that the document is gone.
 pub(super) type SentRemoval = (Removal, bool);

@@ -7,6 +7,9 @@ use tokio::time::Instant;
 /// For this long, a request without an answer may still reach Tyk. TCP gives up after about this time.
 pub(in crate::sync) const LATE_WRITE: Duration = Duration::from_secs(15 * 60);
 
+/// Stands for the mark of a placeholder or of an unknown version. No entry wants it.
+pub(in crate::sync) const PLACEHOLDER_MARK: u128 = 0;
+
 #[derive(Debug)]
 struct Doubt {
     /// The mark of each lost write; `None` for a deletion.
@@ -40,7 +43,7 @@ impl Doubts {
         doubt.is_some_and(|doubt| doubt.requests.iter().any(|request| *request != wanted))
     }
 
-    pub(super) fn ids(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(in crate::sync) fn ids(&self) -> impl Iterator<Item = &Arc<str>> {
         self.0.keys()
     }
 

@@ -25,7 +25,7 @@ mod loading;
 mod schedule;
 
 pub(super) use documents::{DocumentRecord, DocumentState, LastServed, Renaming};
-pub(super) use doubts::LATE_WRITE;
+pub(super) use doubts::{LATE_WRITE, PLACEHOLDER_MARK};
 pub(super) use schedule::Check;
 
 const MAX_ALIASES: usize = 64;

@@ -231,6 +231,7 @@ impl FleetSupervisor {
         let mut state = fleet.state();
         let members = state.members.clone();
         let mut routes = fleet.review(&mut state);
+        routes.extend(fleet.inherit_lost(&mut state, now));
         routes.extend(fleet.list_outdated(&mut state));
         if members.iter().any(|member| member.needs_all_routes()) {
             routes.extend(self.remind_routes(&mut state, now));

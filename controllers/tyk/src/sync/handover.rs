@@ -1,0 +1,80 @@
+//! The lost requests that one leader hands to the next: they may still reach Tyk after their sender has ended.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{
+    fleet::{Fleet, FleetState},
+    marker::is_route,
+    observed::PLACEHOLDER_MARK,
+};
+use crate::{
+    objects::Key,
+    translate::{Owner, stamp::OWNER},
+};
+
+/// A write or deletion that got no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostRequest {
+    /// The name of the Tyk in annotations.
+    tyk: String,
+    id: Arc<str>,
+    owner: Arc<Owner>,
+}
+
+impl LostRequest {
+    /// Reads one line of the record.
+    pub fn parse(line: &str) -> Option<Self> {
+        let value: Value = serde_json::from_str(line).ok()?;
+        Some(Self {
+            tyk: value.get("tyk")?.as_str()?.to_owned(),
+            id: value.get("id")?.as_str()?.into(),
+            owner: Arc::new(Owner::of(&value)?),
+        })
+    }
+
+    /// Returns the line for the record.
+    pub fn format(&self) -> String {
+        json!({"tyk": self.tyk, "id": &*self.id, OWNER: self.owner.value()}).to_string()
+    }
+}
+
+impl Fleet {
+    pub(super) fn list_lost(&self) -> Vec<LostRequest> {
+        let mut lost = Vec::new();
+        for member in self.list_members() {
+            let observed = member.shared.observed();
+            for id in observed.doubts.ids() {
+                let owner = observed.documents.get(id).map(|record| &record.owner);
+                let owner = owner.filter(|owner| is_route(&owner.route));
+                lost.extend(owner.map(|owner| LostRequest {
+                    tyk: self.here.clone(),
+                    id: Arc::clone(id),
+                    owner: Arc::clone(owner),
+                }));
+            }
+        }
+        lost
+    }
+
+    /// Treats the previous leader's lost requests as those of every member. Returns the routes that must decide about a document.
+    pub(super) fn inherit_lost(&self, state: &mut FleetState, now: Instant) -> BTreeSet<Key> {
+        let mut inherited = self.seams.outside.inherited.lock();
+        let here = inherited.extract_if(.., |lost| lost.tyk == self.here);
+        let finds: Vec<_> = here.map(|lost| (lost.id, lost.owner)).collect();
+        drop(inherited);
+        if finds.is_empty() {
+            return BTreeSet::new();
+        }
+        let look_at = now + self.seams.settings.canary;
+        for member in &state.members {
+            let doubts = &mut member.shared.observed().doubts;
+            for (id, _) in &finds {
+                doubts.record(id, Some(PLACEHOLDER_MARK), look_at);
+            }
+        }
+        self.record_finds(state, finds)
+    }
+}

@@ -127,7 +127,7 @@ fn histories_with_grpc_routes_and_client_certificates_break_no_rule() {
 #[test]
 #[ignore = "needs minutes without optimisation"]
 fn histories_that_once_broke_a_rule_pass() {
-    let early = [286_u64, 676, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
+    let early = [286_u64, 650, 676, 912, 3904, 4262, 5012, 5668, 7900, 8739, 10_144];
     let later = [
         2_000_000_057,
         2_000_000_068,
@@ -141,6 +141,7 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_000_064,
         3_000_000_151,
         3_000_000_200,
+        3_000_000_302,
         3_000_000_530,
         3_000_000_632,
         3_000_000_649,
@@ -151,8 +152,10 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_000_923,
         3_000_001_001,
         3_000_001_068,
+        3_000_001_097,
         3_000_001_314,
         3_000_001_321,
+        3_000_001_635,
         3_000_001_674,
         4_000_000_748,
         4_000_001_146,

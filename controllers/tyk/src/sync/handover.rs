@@ -6,13 +6,17 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
+    apply::build_placeholder,
     fleet::{Fleet, FleetState},
     marker::is_route,
     observed::PLACEHOLDER_MARK,
+    shared::Shared,
 };
 use crate::{
+    client::{TykClient, TykError},
     objects::Key,
     translate::{Owner, stamp::OWNER},
+    verdict::Connection,
 };
 
 /// A write or deletion that got no answer.
@@ -62,19 +66,41 @@ impl Fleet {
     /// Treats the previous leader's lost requests as those of every member. Returns the routes that must decide about a document.
     pub(super) fn inherit_lost(&self, state: &mut FleetState, now: Instant) -> BTreeSet<Key> {
         let mut inherited = self.seams.outside.inherited.lock();
-        let here = inherited.extract_if(.., |lost| lost.tyk == self.here);
-        let finds: Vec<_> = here.map(|lost| (lost.id, lost.owner)).collect();
+        let here: Vec<_> = inherited.extract_if(.., |lost| lost.tyk == self.here).collect();
         drop(inherited);
-        if finds.is_empty() {
+        if here.is_empty() {
             return BTreeSet::new();
         }
         let look_at = now + self.seams.settings.canary;
         for member in &state.members {
-            let doubts = &mut member.shared.observed().doubts;
-            for (id, _) in &finds {
-                doubts.record(id, Some(PLACEHOLDER_MARK), look_at);
+            let mut observed = member.shared.observed();
+            observed.uncovered.clone_from(&here);
+            for lost in &here {
+                observed.doubts.record(&lost.id, Some(PLACEHOLDER_MARK), look_at);
             }
         }
-        self.record_finds(state, finds)
+        let finds = here.into_iter().map(|lost| (lost.id, lost.owner));
+        self.record_finds(state, finds.collect())
     }
+}
+
+/// Overwrites the files that the previous leader's lost writes may have left. Runs before the member's first reload.
+pub(super) async fn cover_inherited(
+    shared: &Shared,
+    connection: &Connection,
+    client: &dyn TykClient,
+) -> Result<(), TykError> {
+    let uncovered = shared.observed().uncovered.clone();
+    for lost in uncovered {
+        let is_unknown = shared.observed().documents.get(&lost.id).is_none();
+        if let Some(placeholder) = build_placeholder(connection, &lost.id, &lost.owner)
+            && is_unknown
+            && client.get(&lost.id).await?.is_none()
+        {
+            shared.observed().loading.record_write();
+            client.write_document(&lost.id, &placeholder, true).await?;
+        }
+    }
+    shared.observed().uncovered.clear();
+    Ok(())
 }

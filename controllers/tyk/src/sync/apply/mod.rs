@@ -36,6 +36,7 @@ mod session;
 mod write;
 
 use reload::Witness;
+pub(super) use remove::build_placeholder;
 pub(super) use run::{BatchOutcome, run_batch};
 use session::Session;
 pub(super) use session::{PROBE_TIMEOUT, classify_error, fenced_error, internal_error, is_link_error};

@@ -9,8 +9,8 @@ use super::{Batch, read::Occupant};
 use crate::{
     access::policy::POLICY_ID,
     sync::{Trouble, diff::Removal, document::Summary, observed::PLACEHOLDER_MARK},
-    translate::EXTENSION,
-    verdict::Mode,
+    translate::{EXTENSION, Owner},
+    verdict::{Connection, Mode},
 };
 
 /// A removal that Tyk accepted, and whether Tyk's answer proves that the document is gone.
@@ -22,6 +22,26 @@ fn placeholder_path(id: &str) -> String {
 
 pub(super) fn is_placeholder(id: &str, document: &Summary) -> bool {
     document.is_internal && document.path == placeholder_path(id)
+}
+
+/// Builds a document that loads, serves no requests and can be deleted; `None` if no file can hide under the id.
+pub(in crate::sync) fn build_placeholder(connection: &Connection, id: &str, owner: &Owner) -> Option<Value> {
+    // Tyk deletes the file of a policy whether it is loaded or not.
+    if connection.mode == Mode::Dashboard || id.starts_with(POLICY_ID) {
+        return None;
+    }
+    let document = serde_json::json!({
+        "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
+        EXTENSION: {
+            "info": {"id": id, "orgId": connection.org, "name": id,
+                "state": {"active": false, "internal": true}},
+            "server": {"listenPath": {"value": placeholder_path(id), "strip": true}},
+            "upstream": {"url": "http://removed.invalid"}}});
+    let api = crate::translate::OasApi {
+        id: id.to_owned(),
+        document,
+    };
+    Some(crate::translate::stamp(api, owner).document)
 }
 
 impl Batch<'_> {
@@ -73,25 +93,9 @@ impl Batch<'_> {
         (deleted, going)
     }
 
-    /// Builds a document that loads, serves no requests and can be deleted.
     fn placeholder(&self, removal: &Removal) -> Option<Value> {
-        // Tyk deletes the file of a policy whether it is loaded or not.
-        if !removal.unloadable || self.mode == Mode::Dashboard || removal.id.starts_with(POLICY_ID) {
-            return None;
-        }
-        let id = &*removal.id;
-        let document = serde_json::json!({
-            "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
-            EXTENSION: {
-                "info": {"id": id, "orgId": self.session.connection.org, "name": id,
-                    "state": {"active": false, "internal": true}},
-                "server": {"listenPath": {"value": placeholder_path(id), "strip": true}},
-                "upstream": {"url": "http://removed.invalid"}}});
-        let api = crate::translate::OasApi {
-            id: id.to_owned(),
-            document,
-        };
-        Some(crate::translate::stamp(api, &removal.owner).document)
+        let build = || build_placeholder(self.session.connection, &removal.id, &removal.owner);
+        removal.unloadable.then(build).flatten()
     }
 
     /// Returns the removals whose documents Tyk still shows.

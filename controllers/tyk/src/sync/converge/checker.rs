@@ -15,6 +15,7 @@ use crate::{
     sync::{
         apply::{PROBE_TIMEOUT, classify_error, internal_error, is_link_error},
         fleet::Fleet,
+        handover::cover_inherited,
         member::{Link, Member, WorkingLink},
         observed::Check,
         roster::Standing,
@@ -125,9 +126,9 @@ impl Checker {
         for connection in probes {
             let member = Arc::clone(&self.member);
             self.start_read(ReadPurpose::Probe, Arc::clone(&connection), async move {
-                probe(&member.shared.seams, &connection)
-                    .await
-                    .map(Observation::Client)
+                let client = probe(&member.shared.seams, &connection).await?;
+                cover_inherited(&member.shared, &connection, &*client).await?;
+                Ok(Observation::Client(client))
             });
         }
         let Some(link) = link else {

@@ -44,6 +44,8 @@ pub(super) struct Observed {
     pub(super) documents: documents::Documents,
     pub(super) certificates: certificates::CertificateRecords,
     pub(super) doubts: doubts::Doubts,
+    /// The previous leader's lost requests, until this member is sure that no reload loads one.
+    pub(super) uncovered: Vec<super::LostRequest>,
     pub(super) loading: loading::LoadEvidence,
     pub(super) schedule: schedule::CheckSchedule,
 }
@@ -59,6 +61,7 @@ impl Observed {
             documents: documents::Documents::default(),
             certificates: certificates::CertificateRecords::default(),
             doubts: doubts::Doubts::default(),
+            uncovered: Vec::new(),
             loading: loading::LoadEvidence::default(),
             schedule: schedule::CheckSchedule::default(),
         }

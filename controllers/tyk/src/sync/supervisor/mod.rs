@@ -194,7 +194,10 @@ impl FleetSupervisor {
             self.running.push(self.start_member(&state, joining));
         }
         state.members = self.running.iter().map(|one| Arc::clone(&one.member)).collect();
+        let undecided = self.fleet.inherit_lost(&mut state, now);
         state.share_connections();
+        drop(state);
+        self.fleet.notify(undecided);
         self.fleet.announce();
     }
 

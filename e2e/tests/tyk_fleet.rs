@@ -363,9 +363,18 @@ async fn a_hanging_pod_and_a_killed_operator_delay_no_other_pod() {
             );
             let series = format!(r#"tyk_pod="{hanging}",state="unreachable"}} 1"#);
             assert!(world.operator.metrics().await?.contains(&series));
-            // and so does the hanging Pod once it answers
+            // and so does the hanging Pod, before it returns to the Service
             process.signal(Signal::CONT)?;
-            pod_answers(&world, address, &host(last), 404).await?;
+            wait::eventually("the Pod is ready again", SOON, || async {
+                let pods = list_pods(&world).await.map_err(|e| e.to_string())?;
+                pods[&hanging].1.then_some(()).ok_or(format!("{pods:?}"))
+            })
+            .await?;
+            let port = choose_pod_port(&world.tyk);
+            assert_eq!(
+                world.cluster.fetch(&host(last), address, port, "/").await?.status,
+                404
+            );
             pod_answers(&world, address, &host(0), 200).await?;
             reports(&world, "InSync", &hanging).await
         },

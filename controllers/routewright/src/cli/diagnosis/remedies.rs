@@ -272,7 +272,7 @@ const ACCESS_STEPS: &[StepRow] = &[
 const EVENT_STEPS: &[StepRow] = &[
     ("CertUploadFailed", "Redis", Plain, "Start Tyk's Redis, or let Tyk reach it. Routewright retries."),
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
-    ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again, and give Redis a volume with spec.managed.redis.persistent."),
+    ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again. If Redis has no volume yet, set spec.managed.redis.persistent."),
     ("DeletionFailed", "no answer within", Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),

@@ -55,7 +55,9 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
         "ports": [{"name": "control", "containerPort": CONTROL_PORT, "protocol": "TCP"}],
         // Only the operator lets a process pass, so the kubelet waits a day before it restarts the container.
         "startupProbe": {"httpGet": probe(GATE_HOST), "periodSeconds": 1, "timeoutSeconds": 5, "failureThreshold": 86_400},
-        "readinessProbe": {"httpGet": probe(MARKER_HOST), "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 3},
+        // A Pod that wakes from a hang still has its marker. The successes give the operator time to update its routes.
+        "readinessProbe": {"httpGet": probe(MARKER_HOST), "periodSeconds": 2, "timeoutSeconds": 5, "failureThreshold": 3,
+            "successThreshold": 3},
         "livenessProbe": {
             "httpGet": {"path": "/hello", "port": CONTROL_PORT},
             "periodSeconds": 10, "timeoutSeconds": 5, "failureThreshold": 6,

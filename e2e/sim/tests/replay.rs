@@ -159,6 +159,9 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_001_674,
         4_000_000_748,
         4_000_001_146,
+        4_000_001_154,
+        4_000_001_210,
+        4_000_001_227,
     ];
     for seed in early.into_iter().chain(later) {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))

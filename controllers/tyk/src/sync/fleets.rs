@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -25,6 +26,9 @@ use crate::{
     objects::Key,
     verdict::{CertificateUse, Connection, Mode},
 };
+
+/// Tyk answers a write within milliseconds. After this time, the next leader must know of it.
+const OVERDUE: Duration = Duration::from_millis(500);
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct FleetKey {
@@ -51,6 +55,7 @@ struct Supervised(Arc<Fleet>);
 impl Drop for Supervised {
     fn drop(&mut self) {
         self.0.end();
+        self.0.seams.outside.inherit(self.0.list_lost(Duration::ZERO));
     }
 }
 
@@ -273,12 +278,13 @@ impl Syncing for Fleets {
 
     fn list_lost(&self) -> Option<Vec<LostRequest>> {
         let mut lost = self.seams.outside.inherited.lock().clone();
-        lost.extend(self.list().iter().flat_map(|fleet| fleet.list_lost()));
+
+        lost.extend(self.list().iter().flat_map(|fleet| fleet.list_lost(OVERDUE)));
         (self.seams.may_write)().then_some(lost)
     }
 
     fn recall_lost(&self, lost: Vec<LostRequest>) {
-        *self.seams.outside.inherited.lock() = lost;
+        self.seams.outside.inherit(lost);
     }
 
     fn begin_term(&self) {

@@ -1,6 +1,6 @@
 //! The lost requests that one leader hands to the next: they may still reach Tyk after their sender has ended.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -10,7 +10,7 @@ use super::{
     fleet::{Fleet, FleetState},
     marker::is_route,
     observed::PLACEHOLDER_MARK,
-    shared::Shared,
+    shared::{Outside, Shared},
 };
 use crate::{
     client::{TykClient, TykError},
@@ -45,12 +45,29 @@ impl LostRequest {
     }
 }
 
+impl Outside {
+    /// Keeps lost requests for the next fleet of their Tyk.
+    pub(super) fn inherit(&self, requests: Vec<LostRequest>) {
+        let mut inherited = self.inherited.lock();
+        for lost in requests {
+            if !inherited.contains(&lost) {
+                inherited.push(lost);
+            }
+        }
+    }
+}
+
 impl Fleet {
-    pub(super) fn list_lost(&self) -> Vec<LostRequest> {
+    /// Includes the requests that have waited for their answer for `patience`.
+    pub(super) fn list_lost(&self, patience: Duration) -> Vec<LostRequest> {
         let mut lost = Vec::new();
         for member in self.list_members() {
             let observed = member.shared.observed();
-            for id in observed.doubts.ids() {
+            let overdue = observed
+                .sending
+                .iter()
+                .filter(|(_, began)| began.elapsed() >= patience);
+            for id in observed.doubts.ids().chain(overdue.map(|(id, _)| id)) {
                 let owner = observed.documents.get(id).map(|record| &record.owner);
                 let owner = owner.filter(|owner| is_route(&owner.route));
                 lost.extend(owner.map(|owner| LostRequest {

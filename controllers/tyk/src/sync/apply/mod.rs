@@ -146,12 +146,20 @@ impl Batch<'_> {
         }
     }
 
+    fn record_sending(&self, id: &Arc<str>) {
+        self.shared
+            .observed()
+            .sending
+            .insert(Arc::clone(id), Instant::now());
+    }
+
     /// Notes a request about this id that got no answer, even if a later attempt did. `request` is the mark of a write.
     fn record_doubt(&self, id: &Arc<str>, request: Option<u128>) {
         if self.session.api().take_lost_request(id) {
             let look_at = Instant::now() + self.settings.canary;
             self.shared.observed().doubts.record(id, request, look_at);
         }
+        self.shared.observed().sending.remove(id);
     }
 
     fn record_served(&mut self, write: &Write, document: &Summary) {

@@ -54,6 +54,7 @@ impl Batch<'_> {
         let answers: Vec<_> = stream::iter(removals)
             .map(|removal| async {
                 let (id, session) = (&*removal.id, self.session);
+                self.record_sending(&removal.id);
                 let answer = match self.placeholder(&removal) {
                     // Tyk deletes only what is loaded.
                     Some(placeholder) => {

@@ -65,6 +65,7 @@ impl Batch<'_> {
                 let put = self
                     .session
                     .call(|api| async move { api.write_document(id, document, exists).await });
+                self.record_sending(&write.id);
                 let answer = put.await;
                 self.record_doubt(&write.id, Some(write.wanted.hash));
                 (write, answer)

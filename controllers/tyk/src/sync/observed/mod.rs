@@ -2,7 +2,10 @@
 //!
 //! An event that changes several states is a method of [`Observed`]. Nothing in this folder sends a request or waits.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tokio::time::Instant;
 
@@ -44,6 +47,8 @@ pub(super) struct Observed {
     pub(super) documents: documents::Documents,
     pub(super) certificates: certificates::CertificateRecords,
     pub(super) doubts: doubts::Doubts,
+    /// The start of each write or deletion that waits for its answer.
+    pub(super) sending: BTreeMap<Arc<str>, Instant>,
     /// The previous leader's lost requests, until this member is sure that no reload loads one.
     pub(super) uncovered: Vec<super::LostRequest>,
     pub(super) loading: loading::LoadEvidence,
@@ -61,6 +66,7 @@ impl Observed {
             documents: documents::Documents::default(),
             certificates: certificates::CertificateRecords::default(),
             doubts: doubts::Doubts::default(),
+            sending: BTreeMap::new(),
             uncovered: Vec::new(),
             loading: loading::LoadEvidence::default(),
             schedule: schedule::CheckSchedule::default(),
@@ -217,6 +223,7 @@ impl Observed {
 
     /// Marks the documents that an interrupted batch touched as unsure.
     pub(super) fn unsettle(&mut self) {
+        self.sending.clear();
         if self.documents.unsettle() {
             self.loading.record_write();
         }

@@ -2,60 +2,21 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
     apply::build_placeholder,
     fleet::{Fleet, FleetState},
+    lost::LostRequest,
     marker::is_route,
     observed::PLACEHOLDER_MARK,
-    shared::{Outside, Shared},
+    shared::Shared,
 };
 use crate::{
     client::{TykClient, TykError},
     objects::Key,
-    translate::{Owner, stamp::OWNER},
     verdict::Connection,
 };
-
-/// A write or deletion that got no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LostRequest {
-    /// The name of the Tyk in annotations.
-    tyk: String,
-    id: Arc<str>,
-    owner: Arc<Owner>,
-}
-
-impl LostRequest {
-    /// Reads one line of the record.
-    pub fn parse(line: &str) -> Option<Self> {
-        let value: Value = serde_json::from_str(line).ok()?;
-        Some(Self {
-            tyk: value.get("tyk")?.as_str()?.to_owned(),
-            id: value.get("id")?.as_str()?.into(),
-            owner: Arc::new(Owner::of(&value)?),
-        })
-    }
-
-    /// Returns the line for the record.
-    pub fn format(&self) -> String {
-        json!({"tyk": self.tyk, "id": &*self.id, OWNER: self.owner.value()}).to_string()
-    }
-}
-
-impl Outside {
-    /// Keeps lost requests for the next fleet of their Tyk.
-    pub(super) fn inherit(&self, requests: Vec<LostRequest>) {
-        let mut inherited = self.inherited.lock();
-        for lost in requests {
-            if !inherited.contains(&lost) {
-                inherited.push(lost);
-            }
-        }
-    }
-}
 
 impl Fleet {
     /// Includes the requests that have waited for their answer for `patience`.

@@ -28,6 +28,18 @@ pub(super) struct Outside {
     pub(super) report_listener: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
+impl Outside {
+    /// Keeps lost requests for the next fleet of their Tyk.
+    pub(super) fn inherit(&self, requests: Vec<LostRequest>) {
+        let mut inherited = self.inherited.lock();
+        for lost in requests {
+            if !inherited.contains(&lost) {
+                inherited.push(lost);
+            }
+        }
+    }
+}
+
 /// The dependencies of one member. A Pod has a connector and settings of its own.
 #[derive(Clone)]
 pub(super) struct Seams {

@@ -83,15 +83,13 @@ mod tests {
         let (mut doubts, began, first) = (Doubts::default(), Instant::now(), Duration::from_secs(30));
         doubts.record(&"a".into(), Some(1), began + first);
         assert!(doubts.contradicts("a", None) && !doubts.contradicts("a", Some(1)));
-        let mut looks = Vec::new();
-        while let Some(now) = doubts.next_at() {
-            looks.extend(
-                doubts
-                    .take_due(now, first)
-                    .iter()
-                    .map(|_| (now - began).as_secs()),
-            );
+        for second in [30, 60, 120, 240, 480, 900] {
+            let now = began + Duration::from_secs(second);
+            assert_eq!(doubts.next_at(), Some(now));
+            assert!(doubts.take_ended(now).is_empty());
+            assert_eq!(doubts.take_due(now, first), ["a".into()]);
         }
-        assert_eq!(looks, [30, 60, 120, 240, 480, 900]);
+        assert_eq!(doubts.take_ended(began + LATE_WRITE + first), ["a".into()]);
+        assert_eq!(doubts.next_at(), None);
     }
 }

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::{
     apply::build_placeholder,
+    desired::Want,
     fleet::{Fleet, FleetState},
     lost::LostRequest,
     marker::is_route,
@@ -64,15 +65,20 @@ impl Fleet {
 
 /// Overwrites the files that the previous leader's lost writes may have left. Runs before the member's first reload.
 pub(super) async fn cover_inherited(
+    fleet: &Fleet,
     shared: &Shared,
     connection: &Connection,
     client: &dyn TykClient,
 ) -> Result<(), TykError> {
     let uncovered = shared.observed().uncovered.clone();
     for lost in uncovered {
+        // The placeholder may arrive late too, and must not replace a wanted document.
+        let entry = fleet.state().desired.get(&lost.owner.route).cloned();
+        let is_wanted = entry.is_some_and(|entry| matches!(entry.get(&lost.id), Some(Want::Present { .. })));
         let is_unknown = shared.observed().documents.get(&lost.id).is_none();
         if let Some(placeholder) = build_placeholder(connection, &lost.id, &lost.owner)
             && is_unknown
+            && !is_wanted
             && client.get(&lost.id).await?.is_none()
         {
             shared.observed().loading.record_write();

@@ -125,9 +125,10 @@ impl Checker {
         drop(progress);
         for connection in probes {
             let member = Arc::clone(&self.member);
+            let fleet = Arc::clone(&self.fleet);
             self.start_read(ReadPurpose::Probe, Arc::clone(&connection), async move {
                 let client = probe(&member.shared.seams, &connection).await?;
-                cover_inherited(&member.shared, &connection, &*client).await?;
+                cover_inherited(&fleet, &member.shared, &connection, &*client).await?;
                 Ok(Observation::Client(client))
             });
         }

@@ -72,6 +72,13 @@ pub fn options() -> Options {
     }
 }
 
+/// Only Tyk on, in the cluster `cluster-1`, with the other options of `tyk`.
+pub fn tyk_options(mut tyk: routewright_tyk::controllers::Options) -> Options {
+    tyk.enabled = true;
+    tyk.cluster = Some("cluster-1".into());
+    Options { tyk, ..options() }
+}
+
 /// Both exposure flags on.
 pub fn both() -> Options {
     Options {

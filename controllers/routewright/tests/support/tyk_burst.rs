@@ -13,7 +13,7 @@ use std::{
 use async_trait::async_trait;
 use fake_apiserver::ApiServer;
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
+use routewright::app::{App, Overrides};
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     contexts::KubeContexts,
@@ -148,14 +148,7 @@ impl Burst {
 
     pub fn start(&mut self) {
         self.leadership = Leadership::fixed(true);
-        let options = Options {
-            tyk: controllers::Options {
-                enabled: true,
-                cluster: Some("cluster-1".into()),
-                ..Default::default()
-            },
-            ..support::options()
-        };
+        let options = support::tyk_options(controllers::Options::default());
         let tyk = Arc::clone(&self.tyk);
         let overrides = Overrides {
             tyk: Some(Arc::new(move |context, drifted| {

@@ -10,7 +10,7 @@ use std::{
 
 use fake_apiserver::ApiServer;
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
+use routewright::app::{App, Overrides};
 use routewright_tyk::{Settings, controllers};
 use routewright_tyk_double::{self as double, Fault};
 use serde_json::{Value, json};
@@ -168,21 +168,16 @@ impl Operated {
     }
 
     pub(crate) fn start(&mut self) {
-        let options = Options {
-            tyk: controllers::Options {
-                enabled: true,
-                sessions: true,
-                cluster: Some("cluster-1".into()),
-                settings: Settings {
-                    extensions: "all".parse().unwrap(),
-                    has_policies: true,
-                    manages_data_planes: self.manages_data_planes,
-                    ..Settings::default()
-                },
-                ..Default::default()
+        let options = support::tyk_options(controllers::Options {
+            sessions: true,
+            settings: Settings {
+                extensions: "all".parse().unwrap(),
+                has_policies: true,
+                manages_data_planes: self.manages_data_planes,
+                ..Settings::default()
             },
-            ..support::options()
-        };
+            ..Default::default()
+        });
         let _inside = self.runtime.enter();
         let client = self.server.client_as(support::OPERATOR);
         let app = routewright::app::start(

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use fake_apiserver::{Fault as ServerFault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{Options, Overrides};
+use routewright::app::Overrides;
 use routewright_tyk::{
     contexts::{KubeRecord, Record, hash_tyk},
     controllers,
@@ -139,16 +139,11 @@ async fn an_annotation_leads_no_credential_to_an_address_of_ones_choice() {
     let place = format!("shop/evil@{}", connection(&url).digest());
     claim(&server, "r", &format!("{place}=0123456789abcdef0123"));
     // when the operator runs, as it is
-    let options = Options {
-        tyk: controllers::Options {
-            enabled: true,
-            definitions: true,
-            cluster: Some("cluster-1".into()),
-            record: Some(Key::new("routewright", "routewright-tyk-places")),
-            ..Default::default()
-        },
-        ..support::options()
-    };
+    let options = support::tyk_options(controllers::Options {
+        definitions: true,
+        record: Some(Key::new("routewright", "routewright-tyk-places")),
+        ..Default::default()
+    });
     let client = server.client_as(OPERATOR);
     let app = routewright::app::start(
         client,

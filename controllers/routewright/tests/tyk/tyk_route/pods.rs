@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{Options, Overrides};
+use routewright::app::Overrides;
 use routewright_tyk::{
     client::http::{Limits, Pools},
     controllers,
@@ -46,14 +46,7 @@ async fn a_pod_that_hangs_does_not_keep_a_second_change_from_the_other() {
         })),
         ..Overrides::default()
     };
-    let options = Options {
-        tyk: controllers::Options {
-            enabled: true,
-            cluster: Some("cluster-1".into()),
-            ..Default::default()
-        },
-        ..support::options()
-    };
+    let options = support::tyk_options(controllers::Options::default());
     let (client, metrics) = (server.client_as(OPERATOR), Metrics::default());
     let _app = routewright::app::start(client, Leadership::always(), metrics, &options, overrides).unwrap();
     sleep(Duration::from_secs(30)).await;

@@ -11,7 +11,7 @@ use std::{
 
 use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
 use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
+use routewright::app::{App, Overrides};
 use routewright_tyk::{
     Settings,
     client::http::{Limits, MayWrite, Pools},
@@ -71,16 +71,11 @@ impl Process {
 }
 
 fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Settings) -> App {
-    let options = Options {
-        tyk: controllers::Options {
-            enabled: true,
-            definitions: true,
-            cluster: Some("cluster-1".into()),
-            settings,
-            ..Default::default()
-        },
-        ..support::options()
-    };
+    let options = support::tyk_options(controllers::Options {
+        definitions: true,
+        settings,
+        ..Default::default()
+    });
     // Short intervals, so that the actor checks existing APIs within the time of a test.
     let quick = SyncSettings {
         check_every: Duration::from_millis(400),

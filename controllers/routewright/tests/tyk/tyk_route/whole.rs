@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use fake_apiserver::{ApiServer, Call, Fault, Matcher, Times, Verb};
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
+use routewright::app::{App, Overrides};
 use routewright_tyk::{
     Settings,
     client::TykErrorClass,
@@ -56,16 +56,11 @@ impl Whole {
     }
 
     fn start_as(&mut self, leadership: Leadership) {
-        let options = Options {
-            tyk: controllers::Options {
-                enabled: true,
-                definitions: true,
-                cluster: Some("cluster-1".into()),
-                settings: self.settings.clone(),
-                ..Default::default()
-            },
-            ..support::options()
-        };
+        let options = support::tyk_options(controllers::Options {
+            definitions: true,
+            settings: self.settings.clone(),
+            ..Default::default()
+        });
         let tyk = self.tyk.clone();
         let overrides = Overrides {
             tyk: Some(Arc::new(move |context, drifted| Reach {

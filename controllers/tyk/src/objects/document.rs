@@ -79,6 +79,18 @@ fn depth(value: &Value) -> usize {
 /// The key that makes an OpenAPI document a Tyk OAS document.
 pub const EXTENSION: &str = "x-tyk-api-gateway";
 
+/// A key as Tyk compares it with the fields of a fixed object: two letters outside of ASCII, the long s and the Kelvin sign,
+/// fold into it.
+pub(crate) fn fold_key(key: &str) -> String {
+    key.chars()
+        .map(|c| match c {
+            '\u{17f}' => 's',
+            '\u{212a}' => 'k',
+            c => c.to_ascii_lowercase(),
+        })
+        .collect()
+}
+
 /// Parses a text as a document. The error says why the text is not a document.
 pub(super) fn parse(text: &str) -> Result<Document, String> {
     if !text.contains(EXTENSION) {
@@ -105,9 +117,10 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
     if !value.is_object() {
         return Err("is no object".to_owned());
     }
-    if let Some((path, token)) = find_token(&value) {
+    if let Some((path, token)) = find_forbidden_token(&value) {
+        let hint = if token == "$tyk_" { PASSED_HINT } else { "" };
         return Err(format!(
-            "{path} must not hold {token:?}, which Tyk replaces by a value of its own"
+            "{path} must not hold {token:?}, which Tyk replaces by a value of its own{hint}"
         ));
     }
     if depth(&value) > MOST_DEPTH {
@@ -173,6 +186,55 @@ pub fn find_token(value: &Value) -> Option<(String, &'static str)> {
     Some((if path.is_empty() { "the root" } else { path }.to_owned(), token))
 }
 
+/// The beginning of the variable for a claim of the client's token.
+pub(crate) const CLAIM: &str = "$tyk_context.jwt_claims_";
+/// The beginning of the variable for an entry in the metadata of the client's key.
+const METADATA: &str = "$tyk_meta.";
+/// The entry in which Tyk keeps the name of a subject's session. That name works as a key.
+const SESSION: &str = "TykJWTSessionID";
+const PASSED_HINT: &str =
+    "; only a value in transformRequestHeaders.add may hold a claim (jwt_claims_NAME) or metadata of a key";
+
+/// Lists the `transformRequestHeaders` of a document: the global one, and those of its operations.
+pub(crate) fn list_request_transforms(document: &mut Value) -> Vec<&mut Value> {
+    let middleware = document
+        .get_mut(EXTENSION)
+        .and_then(|extension| extension.get_mut("middleware")?.as_object_mut());
+    let mut holders = Vec::new();
+    for (key, value) in middleware.into_iter().flatten() {
+        match (key.as_str(), value) {
+            ("global", global) => holders.push(global),
+            ("operations", Value::Object(operations)) => holders.extend(operations.values_mut()),
+            _ => {}
+        }
+    }
+    holders
+        .into_iter()
+        .filter_map(|holder| holder.get_mut("transformRequestHeaders"))
+        .collect()
+}
+
+/// Like [`find_token`], but admits claims and a key's metadata in the values of added request headers.
+///
+/// Tyk resolves the references to its secrets before it inserts either, so an inserted text cannot name a secret.
+pub fn find_forbidden_token(document: &Value) -> Option<(String, &'static str)> {
+    find_token(document)?;
+    let mut rest = document.clone();
+    let lists = list_request_transforms(&mut rest).into_iter();
+    let headers = lists.filter_map(|transform| transform.get_mut("add")?.as_array_mut());
+    for header in headers.flatten() {
+        if let Some(Value::String(value)) = header.get_mut("value").filter(|value| !names_session(value)) {
+            // The name stays, because Tyk would also find a token that begins in it.
+            *value = value.replace(CLAIM, "-").replace(METADATA, "-");
+        }
+    }
+    find_token(&rest)
+}
+
+fn names_session(value: &Value) -> bool {
+    value.as_str().is_some_and(|text| text.contains(SESSION))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,6 +276,37 @@ mod tests {
             let said = parse(text).unwrap_err();
             assert!(said.starts_with(says), "{said}");
             assert!(!said.contains("hunter2") && !said.contains("HOME"), "{said}");
+        }
+    }
+
+    #[test]
+    fn only_added_request_headers_may_hold_claims_and_metadata() {
+        let build = |middleware: Value| parse(&json!({EXTENSION: {"middleware": middleware}}).to_string());
+        let add = |name: &str, value: &str| json!({"add": [{"name": name, "value": value}]});
+        for (value, is_allowed) in [
+            ("$tyk_context.jwt_claims_sub", true),
+            ("$tyk_meta.routewright-session", true),
+            ("user=$tyk_context.jwt_claims_sub; plan=$tyk_meta.plan", true),
+            ("$tyk_context.token", false),
+            ("$tyk_context.headers_Authorization", false),
+            ("$tyk_context.jwt_claims_sub $tyk_context.token", false),
+            ("$tyk_meta.TykJWTSessionID", false),
+            ("$TYK_META.plan", false),
+            ("$tyk_meta.plan$secret_env.key", false),
+            ("$tyk_meta.env://HOME", false),
+            ("$tyk_context.jwt_claims_file:///etc/passwd", false),
+        ] {
+            let holder = json!({"transformRequestHeaders": add("X-User", value)});
+            for middleware in [json!({"global": holder}), json!({"operations": {"list": holder}})] {
+                assert_eq!(build(middleware).is_ok(), is_allowed, "{value}");
+            }
+            for elsewhere in [
+                json!({"transformRequestHeaders": add(value, "1")}),
+                json!({"transformResponseHeaders": add("X-User", value)}),
+                json!({"urlRewrite": {"rewriteTo": value}}),
+            ] {
+                assert!(build(json!({"global": elsewhere})).is_err(), "{elsewhere}");
+            }
         }
     }
 

@@ -12,7 +12,11 @@ use super::{
     role, upstream,
 };
 use crate::{
-    objects::{document::find_token, route::HeaderEdit},
+    objects::{
+        document::{find_forbidden_token, list_request_transforms},
+        route::HeaderEdit,
+        text::token,
+    },
     verdict::{ApiPlan, CertificateUse},
 };
 
@@ -23,8 +27,8 @@ use crate::{
 ///
 /// # Errors
 ///
-/// See [`Refusal`]: refuses a document that holds a substitution token from any source, or whose rewrites would not do what
-/// the route says.
+/// See [`Refusal`]: refuses a document whose rewrites would not do what the route says, or that holds a substitution token from
+/// any source. Only the definition's request headers may hold claims and a key's metadata.
 pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     if plan.operations.is_empty() {
         return Err(Refusal::NoMethod);
@@ -39,13 +43,54 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     };
     let own = middleware::middleware(plan, theirs.as_ref())?;
     let mut document = Value::Object(join(theirs.unwrap_or_default(), plan, &id, &own)?);
-    if let Some((place, token)) = find_token(&document) {
+    if let Some((place, token)) = find_forbidden_token(&document).or_else(|| find_route_token(plan)) {
         return Err(Refusal::Token { place, token });
+    }
+    if plan.base.is_some() {
+        list_request_transforms(&mut document)
+            .into_iter()
+            .for_each(remove_forgeries);
     }
     if let (Some(ranked), Some(root)) = (&plan.ranked, document.as_object_mut()) {
         role::apply_role(root, plan, ranked, &id)?;
     }
     Ok(OasApi { id, document })
+}
+
+/// Finds a token in the route's own request headers. They share their lists with the definition's, which may hold some.
+fn find_route_token(plan: &ApiPlan) -> Option<(String, &'static str)> {
+    let edits = plan.operations.values().map(|one| &one.request_headers);
+    let mut headers = edits.flat_map(|edit| edit.set.iter().chain(&edit.add));
+    let found = headers.find_map(|(_, value)| token(value))?;
+    Some((format!("a value of the route in {REQUEST_HEADERS}.add"), found))
+}
+
+/// Makes a middleware remove each header that it fills from a variable. With raw header names, Tyk would otherwise keep the
+/// client's own `X-User-Id` next to `X-User-ID`.
+fn remove_forgeries(transform: &mut Value) {
+    let Some(transform) = transform.as_object_mut() else {
+        return;
+    };
+    let added = transform.get("add").and_then(Value::as_array);
+    let names: Vec<Value> = added
+        .into_iter()
+        .flatten()
+        .filter(|header| {
+            header
+                .get("value")
+                .and_then(Value::as_str)
+                .and_then(token)
+                .is_some()
+        })
+        .filter_map(|header| header.get("name").cloned())
+        .collect();
+    for name in names {
+        match transform.get_mut("remove") {
+            Some(Value::Array(removed)) if removed.contains(&name) => {}
+            Some(Value::Array(removed)) => removed.push(name),
+            _ => _ = transform.insert("remove".to_owned(), json!([name])),
+        }
+    }
 }
 
 /// Completes a definition's document (or an empty one) with the route's settings.

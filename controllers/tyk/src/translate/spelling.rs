@@ -8,6 +8,7 @@
 use serde_json::{Map, Value};
 
 use super::EXTENSION;
+use crate::objects::document::fold_key;
 
 /// An object with keys of its own.
 struct Shape {
@@ -267,8 +268,8 @@ pub(super) fn faults(root: &Map<String, Value>) -> Vec<String> {
 fn object(shape: &Shape, map: &Map<String, Value>, place: &str, ascii: bool, found: &mut Vec<String>) {
     let here = if place.is_empty() { "the document" } else { place };
     for key in map.keys() {
-        let folded = fold(key);
-        match shape.keys.iter().find(|known| fold(known) == folded) {
+        let folded = fold_key(key);
+        match shape.keys.iter().find(|known| fold_key(known) == folded) {
             Some(known) if known == key => {}
             Some(known) => found.push(format!(
                 "{here}: to Tyk the key {key:?} is {known}; write it like that, or remove it"
@@ -312,14 +313,3 @@ fn object(shape: &Shape, map: &Map<String, Value>, place: &str, ascii: bool, fou
 
 /// Most characters of a key that a message repeats.
 const SHOWN: usize = 63;
-
-/// A key as `encoding/json` compares it: two letters outside of ASCII, the long s and the Kelvin sign, fold into it.
-fn fold(key: &str) -> String {
-    key.chars()
-        .map(|c| match c {
-            '\u{17f}' => 's',
-            '\u{212a}' => 'k',
-            c => c.to_ascii_lowercase(),
-        })
-        .collect()
-}

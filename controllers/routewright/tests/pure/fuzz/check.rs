@@ -15,7 +15,7 @@ use routewright_tyk::{
     extension::Extensions,
     objects::{
         HttpRoute, Object,
-        document::find_token,
+        document::find_forbidden_token,
         route::{HeaderEdit, PathRewrite, Rule},
     },
 };
@@ -131,7 +131,7 @@ fn whole(answer: &Answer, is_extended: bool) {
             text = OWN_VARIABLES.replace_all(&text, "-").into_owned();
         }
         assert_eq!(
-            find_token(&text.parse().unwrap()),
+            find_forbidden_token(&text.parse().unwrap()),
             None,
             "a document holds a token"
         );

@@ -528,3 +528,20 @@ fn a_token_in_an_attached_definition_is_refused() {
         "{refused}"
     );
 }
+
+#[test]
+fn only_the_definition_may_pass_a_claim_and_the_clients_own_header_is_removed() {
+    const CLAIM: &str = "$tyk_context.jwt_claims_sub";
+    let mut plan = support::plan();
+    plan.base = support::base(
+        json!({"x-tyk-api-gateway": {"middleware": {"global": {"transformRequestHeaders": {
+            "enabled": true, "add": [{"name": "X-User-ID", "value": CLAIM}, {"name": "X-Fixed", "value": "1"}],
+        }}}}}),
+    );
+    let document = routewright_tyk::translate::translate(&plan).unwrap().document;
+    let transform = &document["x-tyk-api-gateway"]["middleware"]["global"]["transformRequestHeaders"];
+    assert_eq!(transform["add"][0]["value"], CLAIM);
+    assert_eq!(transform["remove"], json!(["X-User-ID"]));
+    plan.operations = support::every_method(&support::request(&[("X-A", CLAIM)], &[]));
+    assert!(matches!(made(&plan), Err(Refusal::Token { token: "$tyk_", .. })));
+}

@@ -1,15 +1,16 @@
-//! Reads how a Tyk OAS document authenticates its clients, and names the policies of its tokens.
+//! Reads how a Tyk OAS document authenticates its clients, and names the policies of its tokens. `schemes` has Tyk's rules.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use super::schemes::{SchemeKind, Schemes, find_key, is_enabled, read, read_list};
 use crate::translate::EXTENSION;
 
-/// The credential that an API demands.
+/// The credential that an API demands. An operation with `ignoreAuthentication` demands none, whatever its API does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authentication {
     /// None at all.
     Open,
-    /// An API key, or another credential that is no JWT.
+    /// An API key, or another credential that is no JWT, such as a client certificate.
     Key,
     /// A JSON Web Token.
     Jwt,
@@ -17,84 +18,159 @@ pub enum Authentication {
     Both,
 }
 
-const SCHEMES: &str = "/server/authentication/securitySchemes";
-
-/// Lists the enabled schemes, each with whether it verifies JWTs.
-fn list_schemes(document: &Value) -> impl Iterator<Item = (&String, bool)> {
-    let is_on = |value: &Value| value.get("enabled") == Some(&Value::Bool(true));
-    let schemes = document
-        .get(EXTENSION)
-        .and_then(|tyk| tyk.pointer(SCHEMES)?.as_object());
-    let enabled = schemes
-        .into_iter()
-        .flatten()
-        .filter(move |(_, scheme)| is_on(scheme));
-    enabled.map(|(name, _)| {
-        let declared = document.pointer("/components/securitySchemes");
-        let format = declared.and_then(|all| all.get(name)?.get("bearerFormat")?.as_str());
-        (
-            name,
-            format.is_some_and(|format| format.eq_ignore_ascii_case("JWT")),
-        )
-    })
-}
-
 impl Authentication {
     /// Reads the document of a definition or of an API.
     pub fn of(document: &Value) -> Self {
-        let enabled = document
-            .get(EXTENSION)
-            .and_then(|tyk| tyk.pointer("/server/authentication/enabled"));
-        let has = |is_jwt| list_schemes(document).any(|scheme| scheme.1 == is_jwt);
-        match (enabled == Some(&Value::Bool(true)), has(true), has(false)) {
-            (false, ..) => Self::Open,
-            (true, true, true) => Self::Both,
-            (true, true, false) => Self::Jwt,
-            (true, false, _) => Self::Key,
+        let schemes = Schemes::of(document);
+        if !is_enabled(schemes.authentication) {
+            let extension = document.get(EXTENSION).unwrap_or(&Value::Null);
+            let needs_certificate = is_enabled(read(extension, &["server", "clientCertificates"]));
+            return if needs_certificate { Self::Key } else { Self::Open };
+        }
+        match schemes.find_active(SchemeKind::Jwt) {
+            None => Self::Key,
+            Some(_) if schemes.has_other_than_jwt() => Self::Both,
+            Some(_) => Self::Jwt,
         }
     }
 }
 
-/// Lists the ids in `defaultPolicies` of all JWT schemes.
+const POLICIES: &str = "defaultPolicies";
+
+/// Lists the ids in `defaultPolicies` of the JWT scheme that Tyk uses.
 pub fn list_jwt_policies(document: &Value) -> Vec<&str> {
-    let names = list_schemes(document).filter(|(_, is_jwt)| *is_jwt);
-    let lists = names.filter_map(|(name, _)| {
-        document
-            .get(EXTENSION)?
-            .pointer(SCHEMES)?
-            .get(name)?
-            .get("defaultPolicies")?
-            .as_array()
-    });
-    lists.flatten().filter_map(Value::as_str).collect()
+    let scheme = Schemes::of(document).find_active(SchemeKind::Jwt);
+    let ids = scheme.map_or(&[][..], |scheme| read_list(scheme.settings, POLICIES));
+    ids.iter().filter_map(Value::as_str).collect()
 }
 
-/// Sets `defaultPolicies` of every JWT scheme.
+/// Sets `defaultPolicies` of the JWT scheme that Tyk uses.
 ///
 /// # Errors
 /// The document has no such scheme, or names its policies itself.
 pub(crate) fn set_jwt_policies(document: &mut Value, ids: &[String]) -> Result<(), &'static str> {
-    let names: Vec<String> = list_schemes(document)
-        .filter(|(_, is_jwt)| *is_jwt)
-        .map(|(name, _)| name.clone())
-        .collect();
-    if names.is_empty() {
-        return Err(
-            "the document has no enabled security scheme with bearerFormat JWT; add one, or remove the field",
-        );
-    }
+    const NO_SCHEME: &str = "the document has no enabled security scheme with bearerFormat JWT, type http and scheme bearer \
+                             that the first entry of security names; add one, or remove the field";
+    let scheme = Schemes::of(document).find_active(SchemeKind::Jwt);
+    let name = scheme.ok_or(NO_SCHEME)?.name.to_owned();
     if !list_jwt_policies(document).is_empty() {
         return Err("the document has defaultPolicies too; remove one of them");
     }
-    let schemes = document
-        .get_mut(EXTENSION)
-        .and_then(|tyk| tyk.pointer_mut(SCHEMES)?.as_object_mut());
-    let schemes = schemes
-        .into_iter()
-        .flat_map(Map::iter_mut)
-        .filter(|(name, _)| names.contains(name));
-    for scheme in schemes.filter_map(|(_, scheme)| scheme.as_object_mut()) {
-        scheme.insert("defaultPolicies".to_owned(), ids.into());
-    }
+    let settings = find_settings(document, &name).ok_or(NO_SCHEME)?;
+    let key = find_key(settings, POLICIES).map_or_else(|| POLICIES.to_owned(), Clone::clone);
+    settings.as_object_mut().ok_or(NO_SCHEME)?.insert(key, ids.into());
     Ok(())
+}
+
+fn find_settings<'a>(document: &'a mut Value, scheme: &str) -> Option<&'a mut Value> {
+    let mut object = document.get_mut(EXTENSION)?;
+    for field in ["server", "authentication", "securitySchemes"] {
+        let key = find_key(object, field)?.clone();
+        object = object.get_mut(key)?;
+    }
+    object.get_mut(scheme)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Authentication::*, *};
+
+    fn build(security: &str, server: &str) -> Value {
+        let text = format!(
+            "
+components:
+  securitySchemes:
+    key: {{type: apiKey, in: header, name: Authorization}}
+    user: {{type: http, scheme: basic}}
+    token: {{type: http, scheme: bearer, bearerFormat: JWT}}
+    lower: {{type: http, scheme: bearer, bearerFormat: jwt}}
+    capital: {{type: http, scheme: Bearer, bearerFormat: JWT}}
+    scopes: {{type: oauth2}}
+security: {security}
+x-tyk-api-gateway: {{server: {}}}",
+            server.replace("ON", "{enabled: true}")
+        );
+        serde_saphyr::from_str(&text).unwrap()
+    }
+
+    #[test]
+    fn only_a_document_that_admits_anonymous_clients_is_open() {
+        for (server, wanted) in [
+            ("{}", Open),
+            ("{authentication: {securitySchemes: {key: ON}}}", Open),
+            ("{authentication: {enabled: 'true'}}", Open),
+            ("{authentication: {enabled: false, hmac: ON}}", Open),
+            ("{clientCertificates: {enabled: false}}", Open),
+            ("{authentication: ON}", Key),
+            ("{authentication: {Enabled: true}}", Key),
+            ("{authentication: {Enabled: true, enabled: false}}", Open),
+            ("{clientCertificates: ON}", Key),
+        ] {
+            assert_eq!(
+                Authentication::of(&build("[{key: []}]", server)),
+                wanted,
+                "{server}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_scheme_counts_only_where_tyk_uses_it() {
+        const COMPLIANT: &str = "securityProcessingMode: compliant";
+        const OWN: &str = "securityProcessingMode: compliant, security: [[token]]";
+        for (security, schemes, more, wanted) in [
+            ("[{token: []}]", "token: ON", "", Jwt),
+            ("[{token: []}]", "token: {Enabled: true}", "", Jwt),
+            ("[{token: []}]", "token: {enabled: false}", "", Key),
+            ("[{token: []}]", "Token: ON", "", Key),
+            ("[]", "token: ON", "", Key),
+            ("[{}, {token: []}]", "token: ON", "", Key),
+            ("[{lower: []}]", "lower: ON", "", Key),
+            ("[{capital: []}]", "capital: ON", "", Key),
+            ("[{token: []}]", "token: ON, key: ON", "", Jwt),
+            ("[{token: [], key: []}]", "token: ON, key: ON", "", Both),
+            ("[{token: [], user: []}]", "token: ON, user: ON", "", Both),
+            ("[{token: []}, {key: []}]", "token: ON, key: ON", "", Jwt),
+            ("[{key: []}, {token: []}]", "token: ON, key: ON", "", Key),
+            ("[{key: []}, {token: []}]", "token: ON, key: ON", COMPLIANT, Both),
+            ("[]", "token: ON", OWN, Jwt),
+            ("[]", "token: ON", "security: [[token]]", Key),
+            ("[{token: []}]", "token: ON", "hmac: ON", Both),
+            ("[{token: []}]", "token: ON", "oidc: ON", Both),
+            ("[{token: []}]", "token: ON", "custom: ON", Both),
+            ("[{token: [], scopes: []}]", "token: ON, scopes: ON", "", Both),
+            (
+                "[{token: [], scopes: []}]",
+                "token: ON, scopes: {enabled: true, scopeCheck: ON}",
+                "",
+                Jwt,
+            ),
+        ] {
+            let server =
+                format!("{{authentication: {{enabled: true, securitySchemes: {{{schemes}}}, {more}}}}}");
+            let found = Authentication::of(&build(security, &server));
+            assert_eq!(found, wanted, "{security} {server}");
+        }
+    }
+
+    #[test]
+    fn policies_go_to_the_scheme_that_tyk_uses_in_the_spelling_of_the_document() {
+        let server = "{authentication: {enabled: true, SecuritySchemes: {token: {enabled: true, defaultpolicies: []}, lower: ON}}}";
+        let ids = ["users".to_owned()];
+        let mut document = build("[{token: []}]", server);
+        assert_eq!(set_jwt_policies(&mut document, &ids), Ok(()));
+        assert_eq!(list_jwt_policies(&document), ["users"]);
+        assert_eq!(
+            document
+                .to_string()
+                .to_lowercase()
+                .matches("defaultpolicies")
+                .count(),
+            1
+        );
+        assert!(set_jwt_policies(&mut document, &ids).is_err());
+        for security in ["[]", "[{lower: []}]"] {
+            assert!(set_jwt_policies(&mut build(security, server), &ids).is_err());
+        }
+    }
 }

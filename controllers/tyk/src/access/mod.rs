@@ -8,7 +8,9 @@ pub mod authentication;
 pub mod jwt;
 pub mod policy;
 pub mod record;
+mod schemes;
 pub mod session;
+pub mod slips;
 
 use std::collections::BTreeMap;
 

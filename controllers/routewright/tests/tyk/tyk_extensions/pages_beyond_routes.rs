@@ -53,7 +53,7 @@ pub(crate) fn sign_token(key: &KeyPair, claims: &Value) -> String {
 }
 
 /// Serves the public key as a key set, and returns the URL.
-fn publish_key(key: &KeyPair) -> String {
+pub(crate) fn publish_key(key: &KeyPair) -> String {
     // The DER of a 2048-bit key has 9 bytes before the modulus, and ends with the exponent 65537.
     let modulus = encode_base64url(&key.public_key_raw()[9..9 + 256]);
     let key = json!({"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "one", "n": modulus, "e": "AQAB"});

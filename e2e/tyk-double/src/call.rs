@@ -32,6 +32,8 @@ pub(crate) struct Memory {
     pub(crate) path_before_rewrite: Option<String>,
     /// The number of rewrites to `tyk://` so far.
     pub(crate) loops: usize,
+    /// The last of them lacked `check_limits=true`.
+    pub(crate) skips_limits: bool,
     /// The path that the last `tyk://` upstream recorded. The OpenAPI router takes it for the request's path.
     pub(crate) redirect_target: Option<String>,
     /// Headers that CORS has set. Every answer gets them, also an error.

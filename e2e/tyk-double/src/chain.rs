@@ -14,7 +14,7 @@ use crate::{
     operations::{Operation, find_unshielded},
     state::Api,
     url::{self, Url},
-    variables::Variables,
+    variables,
     visit::{Refusal, Surroundings, Visit},
 };
 
@@ -124,7 +124,7 @@ impl<'a> Visit<'a> {
         }
         if self.program.context_variables {
             let form = form::read(call);
-            call.memory.variables = Variables::of(&call.host, &call.url, &call.headers, &form);
+            call.memory.variables.context = variables::collect(&call.host, &call.url, &call.headers, &form);
         }
         self.authenticate(call)?;
         if let Some(refusal) = self.check_scopes(call)? {
@@ -243,6 +243,8 @@ impl<'a> Visit<'a> {
         if let Some(method) = method.and_then(|(_, method)| method.parse().ok()) {
             call.method = method;
         }
+        let check = ("check_limits".to_owned(), "true".to_owned());
+        call.memory.skips_limits = !call.url.parameters().contains(&check);
         call.url
             .remove_parameters(&["method", "loop_limit", "check_limits"]);
         let id = if id == "self" { &self.program.id } else { &id };

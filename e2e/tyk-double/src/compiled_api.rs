@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::{
     cors::Cors,
+    credential::Places,
     document::{Definition, flag, list, text},
     headers::Changes,
     openapi_router::OpenApiRouter,
@@ -27,9 +28,11 @@ use crate::{
 /// How an API asks for a token.
 #[derive(Debug)]
 pub(crate) struct Token {
-    pub(crate) header: String,
-    /// The key of a scheme for JSON Web Tokens. Without one the token is a key of the gateway.
-    pub(crate) jwt_source: Option<String>,
+    pub(crate) places: Places,
+    /// The backend does not get the token.
+    pub(crate) is_stripped: bool,
+    /// Tyk's settings of a scheme for JSON Web Tokens. Without them the token is a key of the gateway.
+    pub(crate) jwt: Option<Value>,
 }
 
 /// Turns an error of the gateway into another answer.
@@ -194,13 +197,11 @@ fn token(document: &Value, extension: &Value) -> Token {
     let on = schemes.find(|(_, scheme)| flag(scheme, "/enabled") && scheme.get("scopeCheck").is_none());
     let declared = on.and_then(|(name, _)| document.pointer("/components/securitySchemes")?.get(name));
     let declared = declared.unwrap_or(&Value::Null);
-    let header = match text(declared, "/name") {
-        "" => "Authorization",
-        name => name,
-    };
-    let jwt = on.filter(|_| text(declared, "/bearerFormat") == "JWT");
+    let is_jwt = text(declared, "/bearerFormat") == "JWT";
+    let usable = on.filter(|_| is_jwt || text(declared, "/type") == "apiKey");
     Token {
-        header: header.to_owned(),
-        jwt_source: jwt.map(|(_, scheme)| text(scheme, "/source").to_owned()),
+        places: usable.map_or_else(Places::usual, |(_, scheme)| Places::of(declared, scheme)),
+        is_stripped: flag(extension, "/server/authentication/stripAuthorizationData"),
+        jwt: on.filter(|_| is_jwt).map(|(_, scheme)| scheme.clone()),
     }
 }

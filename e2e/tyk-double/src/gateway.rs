@@ -86,7 +86,7 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Done {
             }
             Reply::json(200, json!({"status": "ok", "message": "removed"}))
         }
-        ("POST", ["keys"] | ["keys", _]) => keys::write(shared, segments.get(1).copied(), &request.body),
+        ("POST", ["keys"] | ["keys", _]) => keys::write(shared, request, segments.get(1).copied()),
         ("GET", ["keys", name]) => keys::read(shared, request, name),
         ("DELETE", ["keys", name]) => keys::delete(shared, request, name),
         (method, ["policies"] | ["policies", _]) => {

@@ -2,12 +2,17 @@
 
 use bytes::Bytes;
 use http::{Method, Response};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     answer::response,
     call::Call,
+    credential::Places,
+    document::list,
+    fake::Mode,
     jwt,
+    keys::Client,
+    limits,
     openapi_router::Found,
     operations::{Access, Operation, decide_access, find_unshielded},
     scopes,
@@ -15,6 +20,8 @@ use crate::{
     validation,
     visit::{Refusal, Visit},
 };
+
+const DISALLOWED: Refusal = (403, "Access to this API has been disallowed");
 
 impl<'a> Visit<'a> {
     pub(crate) fn check_lists(&self, call: &mut Call) -> Result<(), Refusal> {
@@ -35,16 +42,48 @@ impl<'a> Visit<'a> {
         Ok(())
     }
 
-    pub(crate) fn authenticate(&self, call: &Call) -> Result<(), Refusal> {
-        let Some(wanted) = self.program.token.as_ref().filter(|_| !call.memory.open) else {
+    /// Returns the subject of a valid token; `None` under a Dashboard, whose policies are not modelled.
+    fn verify_token(&self, call: &mut Call, scheme: &Value, token: &str) -> Result<Option<Client>, Refusal> {
+        let shared = self.around.shared;
+        let claims = jwt::authenticate(shared, &self.program.id, scheme, token)?;
+        if self.program.context_variables {
+            call.memory.variables.add_claims(&claims);
+        }
+        if shared.settings.mode == Mode::Dashboard {
+            return Ok(None);
+        }
+        let policies = jwt::list_policies(scheme, &claims);
+        let client = Client::of_subject(shared, jwt::find_subject(scheme, &claims)?, &policies);
+        match (client.policies.first(), list(scheme, "/defaultPolicies").next()) {
+            (Some(_), _) => Ok(Some(client)),
+            (None, Some(_)) if !policies.is_empty() => Err((500, "failed to create key")),
+            (None, _) => Err(jwt::NO_POLICY),
+        }
+    }
+
+    pub(crate) fn authenticate(&self, call: &mut Call) -> Result<(), Refusal> {
+        let Some(wanted) = &self.program.token else {
             return Ok(());
         };
-        match (read_token(call, &wanted.header).as_str(), &wanted.jwt_source) {
-            (token, Some(source)) => jwt::authenticate(token, source),
-            ("", None) => Err((401, "Authorization field missing")),
-            (token, None) if (self.around.opens)(token, &self.program.id) => Ok(()),
-            _ => Err((403, "Access to this API has been disallowed")),
+        let (shared, api) = (self.around.shared, &self.program.id);
+        let client = match (wanted.places.read(call).as_str(), &wanted.jwt) {
+            _ if call.memory.open => None,
+            (token, Some(scheme)) => self.verify_token(call, scheme, token)?,
+            ("", None) => return Err((401, "Authorization field missing")),
+            (key, None) => Some(Client::of_key(shared, key).ok_or(DISALLOWED)?),
+        };
+        if wanted.is_stripped {
+            wanted.places.strip(call);
         }
+        let Some(client) = client else { return Ok(()) };
+        if !client.opens(api) {
+            return Err(DISALLOWED);
+        }
+        call.memory.variables.metadata = client.merge_metadata();
+        if call.memory.skips_limits {
+            return Ok(());
+        }
+        limits::spend(shared, &client.hash, &client.policies, api)
     }
 
     /// Returns the answer to a token that lacks a scope. An operation that the router misses needs none of its own.
@@ -58,7 +97,7 @@ impl<'a> Visit<'a> {
         let Some(first) = alternatives.first() else {
             return Ok(None);
         };
-        let claims = jwt::read_claims(&read_token(call, "Authorization"));
+        let claims = jwt::read_claims(&Places::usual().read(call));
         let claims = claims.ok_or((401, "Authorization field missing"))?;
         if alternatives.iter().any(|one| scopes::grants(&claims, one)) {
             return Ok(None);
@@ -114,13 +153,4 @@ impl<'a> Visit<'a> {
         let id = found.operation.get("operationId")?;
         Some((found, self.program.operations.iter().find(|one| *id == one.id)?))
     }
-}
-
-/// Returns the value of a header without `Bearer`.
-fn read_token(call: &Call, header: &str) -> String {
-    let value = call.headers.first(header).unwrap_or_default();
-    let token = value
-        .strip_prefix("Bearer ")
-        .or_else(|| value.strip_prefix("bearer "));
-    token.unwrap_or(&value).to_owned()
 }

@@ -313,9 +313,11 @@ impl Handle {
         self.change(|state| state.certificates.entries.clear());
     }
 
-    /// The keys are lost, unless they are in a Redis.
+    /// The keys and their counters are lost, unless they are in a Redis.
     pub fn lose_keys(&self) {
-        self.shared.state().keys.clear();
+        let mut state = self.shared.state();
+        state.keys.clear();
+        state.counters.clear();
     }
 
     /// A new start with the files there are: everything is loaded as if for the first time.

@@ -1,4 +1,4 @@
-//! API keys: their store, their REST API, and the APIs that they open. Rates and quotas are not modelled.
+//! API keys: their store, their REST API, and the clients that they and tokens stand for. `limits` counts requests.
 
 use std::{
     collections::HashMap,
@@ -8,10 +8,10 @@ use std::{
 };
 
 use jiff::Timestamp;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{document, gateway::Request, handle::Shared, reply::Reply};
+use crate::{document, gateway::Request, handle::Shared, limits, reply::Reply};
 
 /// The sessions by the hashes of their keys, in a stand-in without Redis.
 pub(crate) type Sessions = HashMap<String, Value>;
@@ -25,7 +25,7 @@ pub(crate) struct KeyRedis {
 
 impl KeyRedis {
     /// Sends one command, and returns the text or the number of its reply; an empty text for nil.
-    fn ask(&self, command: &[&str]) -> io::Result<String> {
+    pub(crate) fn ask(&self, command: &[&str]) -> io::Result<String> {
         let patience = Duration::from_secs(1);
         let address = self
             .address
@@ -78,8 +78,8 @@ fn find_hash(request: &Request, name: &str) -> String {
 }
 
 /// Stores a key for the APIs that the body names, loaded or not, or for policies of which one is loaded.
-pub(crate) fn write(shared: &Shared, chosen: Option<&str>, body: &[u8]) -> Reply {
-    let Some(session) = serde_json::from_slice::<Value>(body)
+pub(crate) fn write(shared: &Shared, request: &Request, chosen: Option<&str>) -> Reply {
+    let Some(session) = serde_json::from_slice::<Value>(&request.body)
         .ok()
         .filter(Value::is_object)
     else {
@@ -93,8 +93,17 @@ pub(crate) fn write(shared: &Shared, chosen: Option<&str>, body: &[u8]) -> Reply
         )
     };
     let key = chosen.map_or_else(generate, str::to_owned);
+    let client = Client::of(shared, hash(&key), session.clone());
+    if !request.query.contains_key("suppress_reset") {
+        limits::reset_quotas(shared, &client.hash, &client.policies);
+    }
+    // Tyk stores the metadata of the policies with the key.
+    let mut session = session;
+    if let Some(fields) = session.as_object_mut() {
+        fields.insert("meta_data".to_owned(), client.merge_metadata().into());
+    }
     // Tyk allows a key for every API only with a setting that is off by default.
-    let is_stored = !list_apis(shared, &session).is_empty()
+    let is_stored = client.list_apis().next().is_some()
         && match &shared.settings.redis {
             Some(redis) => redis.ask(&["SET", &hash(&key), &session.to_string()]).is_ok(),
             None => {
@@ -127,6 +136,9 @@ pub(crate) fn read(shared: &Shared, request: &Request, name: &str) -> Reply {
 
 pub(crate) fn delete(shared: &Shared, request: &Request, name: &str) -> Reply {
     let hash = find_hash(request, name);
+    if let Some(session) = load(shared, &hash) {
+        limits::reset_quotas(shared, &hash, &list_policies(shared, &session));
+    }
     let was_there = match &shared.settings.redis {
         Some(redis) => redis.ask(&["DEL", &hash]).is_ok_and(|count| count == "1"),
         None => shared.state().keys.remove(&hash).is_some(),
@@ -148,26 +160,65 @@ fn list_policies(shared: &Shared, session: &Value) -> Vec<Value> {
         .collect()
 }
 
-fn list_apis(shared: &Shared, session: &Value) -> Vec<String> {
-    let policies = list_policies(shared, session);
-    let rights = policies
-        .iter()
-        .chain([session])
-        .filter_map(|holder| holder.get("access_rights")?.as_object());
-    rights.flat_map(|rights| rights.keys().cloned()).collect()
+/// The holder of a key, or the subject of a token.
+pub(crate) struct Client {
+    pub(crate) hash: String,
+    session: Value,
+    /// Those of its policies that are loaded.
+    pub(crate) policies: Vec<Value>,
 }
 
-/// Whether a key opens an API now.
-pub(crate) fn opens(shared: &Shared, key: &str, api: &str) -> bool {
-    load(shared, &hash(key)).is_some_and(|session| {
-        let end = session
-            .get("expires")
-            .and_then(Value::as_i64)
-            .filter(|end| *end > 0);
-        end.is_none_or(|end| end > Timestamp::now().as_second())
-            && !list_policies(shared, &session)
+impl Client {
+    fn of(shared: &Shared, hash: String, session: Value) -> Self {
+        let policies = list_policies(shared, &session);
+        Self {
+            hash,
+            session,
+            policies,
+        }
+    }
+
+    pub(crate) fn of_key(shared: &Shared, key: &str) -> Option<Self> {
+        let hash = hash(key);
+        let session = load(shared, &hash)?;
+        Some(Self::of(shared, hash, session))
+    }
+
+    /// A subject is the same client in every API.
+    pub(crate) fn of_subject(shared: &Shared, subject: &str, policies: &[&str]) -> Self {
+        Self::of(
+            shared,
+            hash(&format!("subject {subject}")),
+            json!({"apply_policies": policies}),
+        )
+    }
+
+    fn list_parts(&self, field: &'static str) -> impl Iterator<Item = (&String, &Value)> {
+        let holders = [&self.session].into_iter().chain(&self.policies);
+        holders
+            .filter_map(move |holder| holder.get(field)?.as_object())
+            .flatten()
+    }
+
+    fn list_apis(&self) -> impl Iterator<Item = &String> {
+        self.list_parts("access_rights").map(|(id, _)| id)
+    }
+
+    /// Returns the metadata of the session, overwritten by that of its policies.
+    pub(crate) fn merge_metadata(&self) -> Map<String, Value> {
+        self.list_parts("meta_data")
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
+    }
+
+    /// Whether the client may use an API now.
+    pub(crate) fn opens(&self, api: &str) -> bool {
+        let end = self.session.get("expires").and_then(Value::as_i64);
+        end.is_none_or(|end| end <= 0 || end > Timestamp::now().as_second())
+            && !self
+                .policies
                 .iter()
                 .any(|policy| document::flag(policy, "/is_inactive"))
-            && list_apis(shared, &session).iter().any(|id| id == api)
-    })
+            && self.list_apis().any(|id| id == api)
+    }
 }

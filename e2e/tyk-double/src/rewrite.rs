@@ -150,7 +150,7 @@ fn candidates(
             .map(|piece| (name.to_owned(), piece.to_owned()))
             .collect(),
         "requestContext" => {
-            let value = variables.0.get(name).into_iter();
+            let value = variables.context.get(name).into_iter();
             value.map(|value| (name.to_owned(), value.clone())).collect()
         }
         _ => Vec::new(),
@@ -172,7 +172,7 @@ impl Rule {
                 .checked_sub(1)
                 .map_or_else(|| key.to_owned(), |at| format!("{key}-{at}"));
             variables
-                .0
+                .context
                 .insert(name, group.map_or("", |found| found.as_str()).to_owned());
         }
         captures.is_some()

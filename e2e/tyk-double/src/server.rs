@@ -30,7 +30,7 @@ use crate::{
     fault::{self, Wrong},
     gateway::{self, Done},
     handle::{Handle, Shared, locked},
-    keys, listener,
+    listener,
     pauses::Side,
     ports::{Port, Ports},
     proxy::{self, Origin},
@@ -336,12 +336,11 @@ async fn data_request(
     port: Option<u16>,
     request: Request<Incoming>,
 ) -> Response<AnyBody> {
-    let opens = |token: &str, api: &str| keys::opens(shared, token, api);
     let around = Surroundings {
         plane: &shared.plane(),
         switches: shared.settings.switches,
         environment: &shared.settings.environment,
-        opens: &opens,
+        shared,
     };
     let origin = Origin {
         peer: peer.ip(),

@@ -10,8 +10,8 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    certificate::Store, compiled_api::Program, document::Definition, keys::Sessions, normalise,
-    pattern::ListenPath, policies::Policies, switches::Switches,
+    certificate::Store, compiled_api::Program, document::Definition, jwks::KeySets, keys::Sessions,
+    limits::Counters, normalise, pattern::ListenPath, policies::Policies, switches::Switches,
 };
 
 /// A document as it was written.
@@ -87,6 +87,8 @@ pub(crate) struct State {
     /// Of an API of the Dashboard: what its users and groups were set to.
     pub(crate) owners: BTreeMap<String, Value>,
     pub(crate) keys: Sessions,
+    pub(crate) counters: Counters,
+    pub(crate) key_sets: KeySets,
     pub(crate) policies: Policies,
 }
 

@@ -9,6 +9,7 @@ use std::{
 };
 
 use regex::Regex;
+use serde_json::{Map, Value};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
@@ -18,6 +19,7 @@ use crate::{
 
 const ENVIRONMENT: &str = "$secret_env.";
 const CONTEXT: &str = "$tyk_context.";
+const METADATA: &str = "$tyk_meta.";
 /// In the order in which Tyk replaces them. A value is searched only for the kinds that follow its own.
 const KINDS: [&str; 7] = [
     "$secret_conf.",
@@ -26,7 +28,7 @@ const KINDS: [&str; 7] = [
     "$secret_consul.",
     "$secret_file.",
     CONTEXT,
-    "$tyk_meta.",
+    METADATA,
 ];
 
 static REFERENCES: LazyLock<Vec<(&str, Regex)>> = LazyLock::new(|| {
@@ -39,26 +41,54 @@ static REFERENCES: LazyLock<Vec<(&str, Regex)>> = LazyLock::new(|| {
     KINDS.into_iter().filter_map(compile).collect()
 });
 
-/// The context variables that are text. They stay with a request from one API to the next.
+/// The values of references. They stay with a request from one API to the next.
 #[derive(Debug, Default)]
-pub(crate) struct Variables(pub(crate) BTreeMap<String, String>);
+pub(crate) struct Variables {
+    /// The context variables that are text.
+    pub(crate) context: BTreeMap<String, String>,
+    /// The metadata of the client's session.
+    pub(crate) metadata: Map<String, Value>,
+}
+
+/// Collects the context variables of a request. `form`: the body, if it is a form; its values precede those of the query.
+pub(crate) fn collect(host: &str, url: &Url, headers: &Lines, form: &str) -> BTreeMap<String, String> {
+    let mut all = BTreeMap::from([
+        ("headers_Host".to_owned(), host.to_owned()),
+        ("path".to_owned(), url.path.clone()),
+        ("request_id".to_owned(), request_id()),
+    ]);
+    for (name, value) in headers.firsts() {
+        all.insert(format!("headers_{}", name.replace('-', "_")), value);
+    }
+    for (name, value) in url::form(form).into_iter().chain(url.parameters()) {
+        let name = format!("request_data_{}", name.replace('-', "_"));
+        all.entry(name).or_insert(value);
+    }
+    all
+}
+
+fn escape(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}
+
+/// Spells a value as Tyk does, which has no text for a truth value or an object.
+fn spell(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Number(number) => number.to_string(),
+        Value::Array(items) => {
+            let texts = items.iter().map(spell).filter(|text| !text.is_empty());
+            texts.map(|text| escape(&text)).collect::<Vec<_>>().join(",")
+        }
+        _ => String::new(),
+    }
+}
 
 impl Variables {
-    /// Collects the variables of a request. `form`: the body, if it is a form; its values precede those of the query.
-    pub(crate) fn of(host: &str, url: &Url, headers: &Lines, form: &str) -> Self {
-        let mut all = BTreeMap::from([
-            ("headers_Host".to_owned(), host.to_owned()),
-            ("path".to_owned(), url.path.clone()),
-            ("request_id".to_owned(), request_id()),
-        ]);
-        for (name, value) in headers.firsts() {
-            all.insert(format!("headers_{}", name.replace('-', "_")), value);
-        }
-        for (name, value) in url::form(form).into_iter().chain(url.parameters()) {
-            let name = format!("request_data_{}", name.replace('-', "_"));
-            all.entry(name).or_insert(value);
-        }
-        Self(all)
+    pub(crate) fn add_claims(&mut self, claims: &Value) {
+        let claims = claims.as_object().into_iter().flatten();
+        self.context
+            .extend(claims.map(|(name, value)| (format!("jwt_claims_{name}"), spell(value))));
     }
 
     /// Replaces references; one without a value vanishes. Of the stores for secrets only `environment` has values.
@@ -75,15 +105,12 @@ impl Variables {
                     ENVIRONMENT => environment
                         .get(&format!("TYK_SECRET_{}", name.to_uppercase()))
                         .cloned(),
-                    CONTEXT => self.0.get(name).map(|value| {
-                        if in_url && !value.starts_with("http") {
-                            form_urlencoded::byte_serialize(value.as_bytes()).collect()
-                        } else {
-                            value.clone()
-                        }
-                    }),
+                    CONTEXT => self.context.get(name).cloned(),
+                    METADATA => self.metadata.get(name).map(spell),
                     _ => None,
                 };
+                let is_escaped = |value: &str| in_url && *kind != ENVIRONMENT && !value.starts_with("http");
+                let value = value.map(|value| if is_escaped(&value) { escape(&value) } else { value });
                 // Like Tyk, this also hits a longer reference that starts with the same text.
                 text = text.replace(reference, &value.unwrap_or_default());
             }

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use http::Method;
 
 use crate::{
-    compiled_api::Program, data_plane::Plane, operations::Operation, state::Api, switches::Switches,
+    compiled_api::Program, data_plane::Plane, handle::Shared, operations::Operation, state::Api,
+    switches::Switches,
 };
 
 /// The parts of the gateway that a request depends on.
@@ -13,8 +14,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) plane: &'a Plane,
     pub(crate) switches: Switches,
     pub(crate) environment: &'a BTreeMap<String, String>,
-    /// Whether a token (first) opens an API (second).
-    pub(crate) opens: &'a (dyn Fn(&str, &str) -> bool + Sync),
+    /// Has the keys, policies and counters.
+    pub(crate) shared: &'a Shared,
 }
 
 /// Status and message of an error of the gateway.

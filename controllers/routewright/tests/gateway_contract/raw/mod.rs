@@ -4,6 +4,7 @@
 mod answers;
 mod api;
 mod chains;
+mod clients;
 mod cors;
 mod forms;
 mod hops;
@@ -61,6 +62,10 @@ pub(crate) fn stories() -> Vec<(&'static str, Story)> {
         forms::raw_context_variables_damage_forms,
         shields::raw_a_key_without_a_parameter_hides_validation_and_mocks,
         scopes::raw_scopes_need_the_openapi_router,
+        clients::raw_tokens_need_their_key_claims_and_policy,
+        clients::raw_the_backend_gets_claims_and_metadata_in_place_of_the_credential,
+        clients::raw_a_subject_has_one_counter_unless_its_policy_is_per_api,
+        clients::raw_a_key_gets_the_most_generous_limits_of_its_policies,
         answers::raw_redirects_from_variables,
         answers::raw_cors_by_mock_and_response_headers,
         answers::raw_a_lower_case_name_adds_a_line,

@@ -55,7 +55,7 @@ fn scoped(api: Api, key: &KeyPair, servers: &[&str]) -> Api {
     api
 }
 
-/// Gives the tokens access to these APIs. The stand-in knows no policies, and needs none.
+/// Gives the tokens access to these APIs.
 fn grant(gateway: &Gateway, ids: &[&str]) {
     let rights = ids
         .iter()

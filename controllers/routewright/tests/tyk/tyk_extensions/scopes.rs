@@ -69,17 +69,15 @@ fn build_shop(matched: &str) -> Value {
 /// Asserts what a DELETE gets without and with the scope `admin`.
 #[track_caller]
 fn expect_deletions(site: &Site, key: &KeyPair, path: &str, wanted: [&str; 2]) {
-    if site.is_real {
-        let ids = site.cluster.verdict("red/shop").apis.iter().map(identity);
-        let rights = ids.map(|id| (id.clone(), json!({"api_id": id, "versions": ["Default"]})));
-        let rights: serde_json::Map<String, Value> = rights.collect();
-        let policy = json!({"id": "users", "active": true, "rate": 100, "per": 1, "quota_max": -1, "access_rights": rights});
-        let answer = site
-            .gateway
-            .control("POST", "/tyk/policies", policy.to_string().as_bytes());
-        assert_eq!(answer.status, 200, "{}", answer.body);
-        site.gateway.reload();
-    }
+    let ids = site.cluster.verdict("red/shop").apis.iter().map(identity);
+    let rights = ids.map(|id| (id.clone(), json!({"api_id": id, "versions": ["Default"]})));
+    let rights: serde_json::Map<String, Value> = rights.collect();
+    let policy = json!({"id": "users", "active": true, "rate": 100, "per": 1, "quota_max": -1, "access_rights": rights});
+    let answer = site
+        .gateway
+        .control("POST", "/tyk/policies", policy.to_string().as_bytes());
+    assert_eq!(answer.status, 200, "{}", answer.body);
+    site.gateway.reload();
     for (scope, wanted) in ["read", "admin"].into_iter().zip(wanted) {
         let token = sign_token(
             key,

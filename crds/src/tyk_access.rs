@@ -73,10 +73,10 @@ pub struct SecurityPolicySpec {
     /// The period of `quota_max`, in seconds. The quota is never renewed when left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota_renewal_rate: Option<i64>,
-    /// The seconds that a request over the rate waits before Tyk tries it again.
+    /// The seconds that a request over the rate waits before Tyk tries it again. With the fixed-window limiter, which every managed data plane has, each try counts as two requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throttle_interval: Option<i64>,
-    /// How often Tyk tries such a request again before it answers 429.
+    /// How often Tyk tries such a request again before it answers 429. With the fixed-window limiter, no try passes at a `rate` of 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throttle_retry_limit: Option<i64>,
     /// Tags for Tyk's analytics.

@@ -1,46 +1,182 @@
-//! Tells a route that Tyk rejects its valid tokens, because their SecurityPolicy is missing or does not name the route.
-
-use std::collections::BTreeMap;
+//! Tells a route that Tyk does not treat its valid tokens as its definition and their SecurityPolicies say.
 
 use reconcile_kit::Condition;
+use routewright_crds::SecurityPolicy;
+use serde_json::Value;
 
-use super::{authentication::list_jwt_policies, policy::find_jwt_policy};
-use crate::{objects::Key, verdict::RouteVerdict};
+use super::{
+    AccessFault,
+    admission::{Admission, list_enabled_schemes},
+    authentication::list_jwt_policies,
+    policy::{NamedRoute, PolicyState, RouteApi, find_jwt_policy, grant, list_planned, list_routes},
+};
+use crate::{
+    objects::{Key, Quoted},
+    verdict::{BaseDocument, RouteVerdict},
+};
 
-fn find_fault(
-    route: &Key,
-    verdict: &RouteVerdict,
-    find_routes: impl Fn(&Key) -> Option<Vec<Key>>,
-) -> Option<String> {
-    let bases = verdict.apis.iter().filter_map(|api| api.base.as_deref());
-    let documents: BTreeMap<&Key, _> = bases.map(|base| (&base.definition, &base.document)).collect();
-    documents.into_iter().find_map(|(definition, document)| {
-        let document = document.value();
-        let named = list_jwt_policies(&document).into_iter().filter_map(find_jwt_policy);
-        named.filter(|policy| policy.namespace == route.namespace).find_map(|policy| {
-            let why = match find_routes(&policy) {
-                Some(routes) if routes.contains(route) => return None,
-                Some(_) => "does not name this route; add the route to its access_rights_array",
-                None => "does not exist; create it",
-            };
-            Some(format!("TykOasApiDefinition {definition}, spec.jwtAuth.defaultPoliciesRef: Tyk rejects valid tokens, because SecurityPolicy {policy} {why}"))
+const REJECTED: &str = "TokensRejected";
+
+/// What a SecurityPolicy does for tokens.
+#[derive(Clone, Debug)]
+pub enum JwtPolicy {
+    /// It does not exist.
+    Missing,
+    /// It has no valid spec.
+    Invalid,
+    /// Tyk does not store it.
+    Unstored,
+    /// Tyk gets it.
+    Valid {
+        /// The routes of its entries.
+        named: Vec<Key>,
+        /// Its effect.
+        state: PolicyState,
+    },
+}
+
+impl JwtPolicy {
+    /// Decides as the controller of a valid policy does. `known` are the APIs that this controller has last found.
+    pub fn assess(
+        policy: &SecurityPolicy,
+        find_route: impl Fn(&Key) -> NamedRoute,
+        known: &[RouteApi],
+    ) -> Self {
+        let named = list_routes(policy);
+        let routes: Vec<_> = named
+            .iter()
+            .map(|route| (route.clone(), find_route(route)))
+            .collect();
+        let mut apis = list_planned(&routes);
+        let is_kept = |old: &&RouteApi| !apis.iter().any(|api| api.route == old.route);
+        let kept: Vec<RouteApi> = known.iter().filter(is_kept).cloned().collect();
+        apis.extend(kept);
+        let state = PolicyState::of(policy, Some(&grant(policy, &routes, &apis)));
+        Self::Valid { named, state }
+    }
+
+    /// Explains why the policy does not let the tokens of a route in.
+    fn judge(&self, route: &Key) -> Option<(&'static str, &'static str)> {
+        Some(match self {
+            Self::Missing => ("PolicyNotFound", "does not exist; create it"),
+            Self::Invalid => (REJECTED, "has an invalid spec; see its status"),
+            Self::Unstored => (REJECTED, "could not be stored in Tyk; see its status"),
+            Self::Valid { named, .. } if !named.contains(route) => (
+                "PolicyNotFound",
+                "does not name this route; add the route to its access_rights_array",
+            ),
+            Self::Valid { state, .. } if !(state.is_jwt && state.routes.contains(route)) => {
+                (REJECTED, "leaves this route out; see its status")
+            }
+            Self::Valid { state, .. } if state.is_inactive => (
+                REJECTED,
+                "rejects every client; see its active, state and is_inactive",
+            ),
+            Self::Valid { .. } => return None,
         })
+    }
+}
+
+/// Looks a SecurityPolicy up.
+pub type FindJwtPolicy<'a> = &'a dyn Fn(&Key) -> JwtPolicy;
+
+fn has(scheme: &Value, field: &str) -> bool {
+    match scheme.get(field) {
+        Some(Value::String(text)) => !text.is_empty(),
+        Some(Value::Array(items)) => !items.is_empty(),
+        _ => false,
+    }
+}
+
+/// Explains why a scheme passes no token, whichever policies exist. `named` are the policies of the document.
+fn judge_scheme(scheme: &Value, named: &[String]) -> Option<String> {
+    // Without keys of its own, Tyk takes the key and the rights from a stored session.
+    if !(has(scheme, "source") || has(scheme, "jwksURIs")) {
+        return None;
+    }
+    let method = scheme.get("signingMethod").and_then(Value::as_str);
+    let method = method.unwrap_or_default();
+    // Tyk reads every word that it does not know as hmac.
+    let means_public_keys = has(scheme, "jwksURIs") || method.starts_with(['R', 'E', 'P', 'r', 'e', 'p']);
+    if means_public_keys && !["hmac", "rsa", "ecdsa"].contains(&method) {
+        return Some(format!(
+            "signingMethod: Tyk rejects valid tokens, because it reads {} as hmac; write rsa or ecdsa",
+            Quoted(method)
+        ));
+    }
+    let by_claim = ["policyFieldName", "basePolicyClaims", "clientBaseField"];
+    (named.is_empty() && !by_claim.into_iter().any(|field| has(scheme, field))).then(|| {
+        "spec.jwtAuth.defaultPoliciesRef: Tyk rejects valid tokens, because they get no policy; name a SecurityPolicy".to_owned()
     })
 }
 
-/// Returns the verdict with such a fault in each `ResolvedRefs` that has no other; `None` without a fault. `find_routes` returns
-/// the routes of a policy that exists.
+fn judge_named(
+    route: &Key,
+    document: &Value,
+    named: &[String],
+    find: FindJwtPolicy<'_>,
+) -> Option<AccessFault> {
+    let defaults = list_jwt_policies(document);
+    let mut first = None;
+    for id in named {
+        let Some(policy) = find_jwt_policy(id).filter(|policy| policy.namespace == route.namespace) else {
+            continue;
+        };
+        let found = find(&policy);
+        if let Some((reason, why)) = found.judge(route) {
+            let message = format!(
+                "spec.jwtAuth.defaultPoliciesRef: Tyk rejects valid tokens, because SecurityPolicy {policy} {why}"
+            );
+            return Some(AccessFault::new(reason, message));
+        }
+        if let JwtPolicy::Valid { state, .. } = found
+            && defaults.contains(&id.as_str())
+        {
+            let (other, limits) = first.get_or_insert((policy.clone(), state.limits));
+            if *limits != state.limits {
+                let field = "spec.jwtAuth.defaultPoliciesRef";
+                return Some(AccessFault::of_overlap(field, [&*other, &policy], route));
+            }
+        }
+    }
+    None
+}
+
+fn judge_document(route: &Key, base: &BaseDocument, find: Option<FindJwtPolicy<'_>>) -> Option<AccessFault> {
+    let document = base.document.value();
+    let Admission::Tokens(named) = Admission::of(&document) else {
+        return None;
+    };
+    let of_scheme = list_enabled_schemes(&document).find_map(|scheme| judge_scheme(scheme, &named));
+    let fault = match of_scheme {
+        Some(why) => AccessFault::new(REJECTED, why),
+        None => judge_named(route, &document, &named, find?)?,
+    };
+    let message = format!("TykOasApiDefinition {}, {}", base.definition, fault.message);
+    Some(AccessFault { message, ..fault })
+}
+
+/// Returns the verdict with such a fault in each `ResolvedRefs` that has no other; `None` without a fault. Without `find`, only
+/// the documents are judged.
 pub fn report_jwt_policies(
     route: &Key,
     verdict: &RouteVerdict,
-    find_routes: impl Fn(&Key) -> Option<Vec<Key>>,
+    find: Option<FindJwtPolicy<'_>>,
 ) -> Option<RouteVerdict> {
-    let message = find_fault(route, verdict, find_routes)?;
+    let mut bases = Vec::new();
+    for base in verdict.apis.iter().filter_map(|api| api.base.as_ref()) {
+        if !bases.contains(&base) {
+            bases.push(base);
+        }
+    }
+    let fault = bases
+        .into_iter()
+        .find_map(|base| judge_document(route, base, find))?;
     let mut verdict = verdict.clone();
     let parents = verdict.parents.iter_mut();
     let conditions = parents.flat_map(|parent| &mut parent.conditions);
     for resolved in conditions.filter(|one| one.type_ == "ResolvedRefs" && one.status == true.into()) {
-        *resolved = Condition::new("ResolvedRefs", false, "PolicyNotFound", message.clone());
+        *resolved = Condition::new("ResolvedRefs", false, fault.reason, fault.message.clone());
     }
     Some(verdict)
 }

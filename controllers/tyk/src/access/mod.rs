@@ -1,11 +1,14 @@
 //! Decides what SecurityPolicies and TykSessions ask of Tyk. Pure; `controllers::access` carries it out.
 //!
 //! A policy names routes. `policy` turns them into the ids of their APIs, and builds a document that sync gives every Pod like
-//! an API. A key lives in Redis, so `session` only describes it. `authentication` tells key routes from JWT routes, and `record`
-//! is the annotation in which both kinds remember what they have written.
+//! an API. A key lives in Redis, so `session` only describes it. `authentication` tells key routes from JWT routes, and
+//! `admission` which policy can open them. `record` is the annotation in which both kinds remember what they have written, and
+//! `last_valid` the one that outlasts a refused edit.
 
+pub mod admission;
 pub mod authentication;
 pub mod jwt;
+pub mod last_valid;
 pub mod policy;
 pub mod record;
 mod schemes;
@@ -17,7 +20,7 @@ use std::collections::BTreeMap;
 use reconcile_kit::Condition;
 use routewright_crds::Open;
 
-use crate::objects::Quoted;
+use crate::objects::{Key, Quoted};
 
 /// The type of the one condition of both kinds.
 pub const READY: &str = "Ready";
@@ -42,6 +45,15 @@ impl AccessFault {
 
     fn invalid(message: impl Into<String>) -> Self {
         Self::new("InvalidSpec", message)
+    }
+
+    /// Describes two policies of one client that limit the same route differently.
+    fn of_overlap(field: &str, [first, second]: [&Key; 2], route: &Key) -> Self {
+        let message = format!(
+            "{field}: the SecurityPolicies {first} and {second} both open {}, and Tyk applies only the more generous rate and quota; leave the route to one policy with both limits",
+            route.route_title()
+        );
+        Self::new("OverlappingPolicies", message)
     }
 }
 

@@ -7,10 +7,18 @@ use kube::ResourceExt as _;
 use routewright_crds::{SecurityPolicy, tyk_access::AccessRight};
 use serde_json::{Map, Value, json};
 
-use super::{AccessFault, authentication::Authentication, refuse_foreign, refuse_unknown};
+use super::{
+    AccessFault,
+    admission::{Admission, PolicyKind},
+    refuse_foreign, refuse_unknown,
+};
 use crate::{
     digest::hash_fields,
-    objects::{Key, Quoted, text::is_object_name},
+    managed::locate_tyk,
+    objects::{
+        Key, Quoted,
+        text::{is_object_name, token},
+    },
     translate::{OasApi, identity},
     verdict::{Connection, Mode, RouteVerdict},
 };
@@ -24,6 +32,8 @@ pub(crate) const RESERVED: &str = "routewright-";
 
 /// Tyk admits a client without any rights to every API, so a policy without APIs names this one.
 const NO_API: &str = "routewright-no-api";
+/// The metadata by which Tyk names the counters of a client.
+const COUNTER_NAME: &str = "rate_limit_pattern";
 const MAX_ROUTES: usize = 256;
 /// The most bytes of tags and metadata, which Tyk copies into every session.
 const MAX_LABEL_BYTES: usize = 4096;
@@ -128,7 +138,21 @@ fn check_entry(index: usize, entry: &AccessRight, own: &str) -> Vec<AccessFault>
     faults
 }
 
-/// Lists the faults of the spec alone. With any, Tyk keeps the policy as it was last written.
+fn check_metadata(name: &str, value: &str) -> Option<String> {
+    // The variables of a request and of a session hold nothing of the gateway.
+    let rest = value.replace("$tyk_context.", ".").replace("$tyk_meta.", ".");
+    let why = if name.starts_with(RESERVED) {
+        format!("names that begin with {RESERVED} are reserved; rename it")
+    } else {
+        format!(
+            "must not hold {:?}, which Tyk replaces by a value of its own; remove it",
+            token(&rest)?
+        )
+    };
+    Some(format!("meta_data.{}: {why}", Quoted(name)))
+}
+
+/// Lists the faults of the spec alone. With any, Tyk keeps the last valid one.
 pub fn check_policy(policy: &SecurityPolicy) -> Vec<AccessFault> {
     let spec = &policy.spec;
     let own = policy.metadata.namespace.as_deref().unwrap_or_default();
@@ -152,16 +176,9 @@ pub fn check_policy(policy: &SecurityPolicy) -> Vec<AccessFault> {
     if spec.rate > Some(0) && spec.per <= Some(0) {
         refuse("per: must be at least 1 when rate is set; give the period in seconds".to_owned());
     }
-    for (name, _) in spec
-        .meta_data
-        .iter()
-        .flatten()
-        .filter(|(name, _)| name.starts_with(RESERVED))
-    {
-        refuse(format!(
-            "meta_data.{}: names that begin with {RESERVED} are reserved; rename it",
-            Quoted(name)
-        ));
+    let metadata = spec.meta_data.iter().flatten();
+    for text in metadata.filter_map(|(name, value)| check_metadata(name, value)) {
+        refuse(text);
     }
     if json!([spec.name, spec.tags, spec.meta_data]).to_string().len() > MAX_LABEL_BYTES {
         refuse(format!(
@@ -180,8 +197,8 @@ pub struct RouteApi {
     pub connection: Arc<Connection>,
     /// The id of the API.
     pub id: String,
-    /// The credential that it demands.
-    pub authentication: Authentication,
+    /// The clients that it lets in.
+    pub admission: Admission,
 }
 
 /// Lists the APIs that the verdicts of these routes ask for.
@@ -192,16 +209,16 @@ pub fn list_planned(routes: &[(Key, NamedRoute)]) -> Vec<RouteApi> {
             continue;
         };
         // The APIs of a route mostly share one definition, which is parsed once.
-        let mut last = (None, Authentication::Open);
+        let mut last = (None, Admission::Open);
         for plan in &verdict.apis {
             if let Some(base) = plan.base.as_ref().filter(|base| last.0 != Some(*base)) {
-                last = (Some(base), Authentication::of(&base.document.value()));
+                last = (Some(base), Admission::of(&base.document.value()));
             }
             apis.push(RouteApi {
                 route: route.clone(),
                 connection: Arc::clone(&plan.connection),
                 id: identity(plan),
-                authentication: plan.base.as_ref().map_or(Authentication::Open, |_| last.1),
+                admission: plan.base.as_ref().map_or(Admission::Open, |_| last.1.clone()),
             });
         }
     }
@@ -228,58 +245,133 @@ pub struct Granted {
     pub grants: Vec<Grant>,
     /// The routes that the policy opens.
     pub routes: Vec<Key>,
+    /// One of these routes that a key alone does not pass.
+    pub keyless: Option<Key>,
     /// The entries that open nothing. The other entries hold.
     pub faults: Vec<AccessFault>,
 }
 
-/// Explains why an entry opens nothing, or not all of its route. `kind` is the credential of the policy.
+/// Explains why an entry opens nothing. `kind` is that of the policy.
 fn judge_entry(
     named: &NamedRoute,
     apis: &[&RouteApi],
-    kind: Option<Authentication>,
+    kind: PolicyKind,
 ) -> Option<(&'static str, &'static str)> {
-    let mut demands = apis
-        .iter()
-        .map(|api| api.authentication)
-        .filter(|one| *one != Authentication::Open);
-    Some(match named {
-        NamedRoute::Missing => ("RouteNotFound", "does not exist; create it, or remove the entry"),
-        NamedRoute::Foreign => (
-            "RouteNotFound",
-            "has no Gateway of this operator; correct its parentRefs",
-        ),
-        _ if apis.is_empty() => ("RouteNotServed", "has no API in Tyk; see its status"),
-        _ if apis.iter().any(|api| api.connection.mode == Mode::Dashboard) => (
+    let has = |admission: Admission| apis.iter().any(|api| api.admission == admission);
+    let has_kind = |kind| apis.iter().any(|api| api.admission.kind() == Some(kind));
+    let verdict = match named {
+        NamedRoute::Missing => {
+            return Some(("RouteNotFound", "does not exist; create it, or remove the entry"));
+        }
+        NamedRoute::Foreign => {
+            return Some((
+                "RouteNotFound",
+                "has no Gateway of this operator; correct its parentRefs",
+            ));
+        }
+        NamedRoute::Ours(verdict) => verdict,
+    };
+    // Tyk would take the hash of a token's subject for a key.
+    let mixed = (
+        "MixedAuthentication",
+        "is left out, because one policy must not open both JWTs and keys; give each kind its own routes and policy",
+    );
+    if apis.is_empty() {
+        Some(("RouteNotServed", "has no API in Tyk; see its status"))
+    } else if apis.iter().any(|api| api.connection.mode == Mode::Dashboard) {
+        Some((
             "UnsupportedConnection",
             "is served through Tyk Dashboard; create the policy there",
-        ),
-        _ if demands.clone().next().is_none() => (
-            "RouteNotProtected",
-            "admits everybody; attach a TykOasApiDefinition with authentication",
-        ),
-        // Tyk would take the hash of a token's subject for a key.
-        _ if demands.any(|one| Some(one) != kind) => (
+        ))
+    } else if has(Admission::Mixed) {
+        Some(mixed)
+    } else if has_kind(kind) {
+        None
+    } else if has_kind(PolicyKind::Keys) || has_kind(PolicyKind::Tokens) {
+        Some(mixed)
+    } else if has(Admission::FilterTokens) {
+        Some((
             "MixedAuthentication",
-            "is left out, because one policy must not open both JWTs and keys; give each kind its own routes and policy",
-        ),
-        _ => return None,
-    })
+            "takes only the JWTs of an AuthenticationFilter, which need no policy; remove the entry",
+        ))
+    } else if verdict.apis.iter().all(|plan| plan.targets.is_empty()) {
+        Some(("RouteNotServed", "passes no request to a backend; see its status"))
+    } else {
+        Some((
+            "RouteNotProtected",
+            "has no rule that asks for a credential; give it an AuthenticationFilter, or a TykOasApiDefinition with authentication",
+        ))
+    }
+}
+
+/// Lists the planned APIs, and the older ones of the routes that plan none with a credential.
+fn list_lasting<'a>(routes: &[(Key, NamedRoute)], apis: &'a [RouteApi]) -> Vec<&'a RouteApi> {
+    let count = |(_, named): &(Key, NamedRoute)| match named {
+        NamedRoute::Ours(verdict) => verdict.apis.len(),
+        _ => 0,
+    };
+    let (planned, older) = apis.split_at(apis.len().min(routes.iter().map(count).sum()));
+    let is_kept = |old: &&RouteApi| {
+        !planned
+            .iter()
+            .any(|api| api.route == old.route && api.admission != Admission::Open)
+    };
+    planned.iter().chain(older.iter().filter(is_kept)).collect()
+}
+
+/// Chooses between keys and tokens. A policy keeps its kind while one of its routes has that kind, so that the move of another
+/// route locks no client out. Otherwise the first route decides.
+fn choose_kind(policy: &SecurityPolicy, apis: &[&RouteApi]) -> PolicyKind {
+    let jwt_id = identify_jwt_policy(&Key::of(policy));
+    let reported = policy.status.as_ref().and_then(|status| status.pol_id.as_deref());
+    let earlier = reported
+        .filter(|id| !id.is_empty())
+        .map(|id| match id.strip_prefix(&jwt_id) {
+            Some("") => PolicyKind::Tokens,
+            _ => PolicyKind::Keys,
+        });
+    let Some(first) = apis.iter().find(|api| api.admission.kind().is_some()) else {
+        return earlier.unwrap_or(PolicyKind::Keys);
+    };
+    if let Some(kind) = earlier.filter(|kind| apis.iter().any(|api| api.admission.kind() == Some(*kind))) {
+        return kind;
+    }
+    // On a route with both kinds, the tokens have the policies that their document names.
+    let mut own = apis.iter().filter(|api| api.route == first.route);
+    let is_named = own
+        .clone()
+        .any(|api| matches!(&api.admission, Admission::Tokens(named) if named.contains(&jwt_id)));
+    if !is_named && own.any(|api| api.admission.kind() == Some(PolicyKind::Keys)) {
+        PolicyKind::Keys
+    } else {
+        PolicyKind::Tokens
+    }
+}
+
+/// Whether a request that waits can never pass. The limiter of a managed data plane counts Tyk's trial before each repetition,
+/// and at a rate of 1 the trial uses up the period.
+fn is_throttling_futile(policy: &SecurityPolicy, connection: &Connection) -> bool {
+    policy.spec.throttle_retry_limit > Some(0)
+        && policy.spec.rate == Some(1)
+        && locate_tyk(&connection.context).digest() == connection.digest()
 }
 
 /// Decides about a policy without faults in its spec. `apis` are those of its routes: first the planned ones, then older ones
 /// that Tyk still serves.
 pub fn grant(policy: &SecurityPolicy, routes: &[(Key, NamedRoute)], apis: &[RouteApi]) -> Granted {
-    let is_single = |one: &Authentication| matches!(one, Authentication::Key | Authentication::Jwt);
-    let kind = apis.iter().map(|api| api.authentication).find(is_single);
-    let is_jwt = kind == Some(Authentication::Jwt);
+    let kind = choose_kind(policy, &list_lasting(routes, apis));
     let mut granted = Granted {
-        id: match is_jwt {
-            true => identify_jwt_policy(&Key::of(policy)),
-            false => identify_key_policy(policy),
+        id: match kind {
+            PolicyKind::Tokens => identify_jwt_policy(&Key::of(policy)),
+            PolicyKind::Keys => identify_key_policy(policy),
         },
-        is_jwt,
+        is_jwt: kind == PolicyKind::Tokens,
         grants: Vec::new(),
         routes: Vec::new(),
+        keyless: apis
+            .iter()
+            .find(|api| api.admission == Admission::OtherSessions)
+            .map(|api| api.route.clone()),
         faults: Vec::new(),
     };
     for (index, (route, named)) in routes.iter().enumerate() {
@@ -293,22 +385,68 @@ pub fn grant(policy: &SecurityPolicy, routes: &[(Key, NamedRoute)], apis: &[Rout
         }
     }
     for api in apis.iter().filter(|api| api.connection.mode == Mode::OpenSource) {
-        let is_there = |grant: &Grant| grant.connection.tyk() == api.connection.tyk();
-        if !granted.grants.iter().any(is_there) {
-            let connection = Arc::clone(&api.connection);
-            let apis = BTreeSet::new();
-            granted.grants.push(Grant { connection, apis });
-        }
-        let grant = granted.grants.iter_mut().find(|grant| is_there(grant));
-        if let Some(grant) = grant.filter(|_| Some(api.authentication) == kind) {
+        granted.include_tyk(&api.connection);
+        let mut grants = granted.grants.iter_mut();
+        let grant = grants.find(|grant| grant.connection.tyk() == api.connection.tyk());
+        if let Some(grant) = grant.filter(|_| api.admission.kind() == Some(kind)) {
             grant.apis.insert(api.id.clone());
         }
+    }
+    if granted
+        .grants
+        .iter()
+        .any(|grant| is_throttling_futile(policy, &grant.connection))
+    {
+        granted.faults.push(AccessFault::new(
+            "UnsupportedThrottling",
+            "spec.throttle_retry_limit: a managed data plane cannot repeat a request at a rate of 1, and answers 429 at once; remove the field, or double rate and per",
+        ));
     }
     granted
 }
 
-/// What the keys of a policy need to know about it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+impl Granted {
+    /// Gives the policy to a Tyk, even if it opens no API there.
+    pub fn include_tyk(&mut self, connection: &Arc<Connection>) {
+        if !self
+            .grants
+            .iter()
+            .any(|grant| grant.connection.tyk() == connection.tyk())
+        {
+            let connection = Arc::clone(connection);
+            let apis = BTreeSet::new();
+            self.grants.push(Grant { connection, apis });
+        }
+    }
+}
+
+/// The limits of each client of a policy. A limit that is not set is -1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClientLimits {
+    rate: i64,
+    per: i64,
+    quota_max: i64,
+    quota_renewal_rate: i64,
+}
+
+fn read_limit(value: Option<i64>) -> i64 {
+    value.filter(|value| *value > 0).unwrap_or(-1)
+}
+
+impl ClientLimits {
+    fn of(policy: &SecurityPolicy) -> Self {
+        let spec = &policy.spec;
+        Self {
+            rate: read_limit(spec.rate),
+            per: read_limit(spec.per.filter(|_| spec.rate > Some(0))),
+            quota_max: read_limit(spec.quota_max),
+            quota_renewal_rate: read_limit(spec.quota_renewal_rate.filter(|_| spec.quota_max > Some(0))),
+        }
+    }
+}
+
+/// What the keys and routes of a policy need to know about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicyState {
     /// This installation manages the policy.
     pub is_claimed: bool,
@@ -318,6 +456,37 @@ pub struct PolicyState {
     pub is_inactive: bool,
     /// It is one for tokens.
     pub is_jwt: bool,
+    /// The routes that it opens.
+    pub routes: Vec<Key>,
+    /// One of them that a key alone does not pass.
+    pub keyless: Option<Key>,
+    /// Its limits.
+    pub limits: ClientLimits,
+    /// Its tags and the names of its metadata, which Tyk copies into a key and never takes out.
+    pub labels: Vec<String>,
+}
+
+impl PolicyState {
+    /// Describes a policy of this installation. `granted` is `None` without a valid spec.
+    pub fn of(policy: &SecurityPolicy, granted: Option<&Granted>) -> Self {
+        let tags = policy.spec.tags.iter().flatten().map(|tag| format!("tag {tag}"));
+        let names = policy
+            .spec
+            .meta_data
+            .iter()
+            .flatten()
+            .map(|(name, _)| format!("name {name}"));
+        Self {
+            is_claimed: true,
+            is_ready: granted.is_some_and(|granted| granted.faults.is_empty()),
+            is_inactive: is_inactive(policy),
+            is_jwt: granted.is_some_and(|granted| granted.is_jwt),
+            routes: granted.map(|granted| granted.routes.clone()).unwrap_or_default(),
+            keyless: granted.and_then(|granted| granted.keyless.clone()),
+            limits: ClientLimits::of(policy),
+            labels: tags.chain(names).collect(),
+        }
+    }
 }
 
 /// Whether the policy rejects every client.
@@ -337,7 +506,16 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
     let rights: Map<String, Value> = apis
         .map(|api| (api.to_owned(), json!({"api_id": api, "versions": ["Default"]})))
         .collect();
-    let limit = |value: Option<i64>| value.filter(|value| *value > 0).unwrap_or(-1);
+    // A subject has one session for all tenants, in which the metadata of each policy stays.
+    let is_jwt = id == identify_jwt_policy(&Key::of(policy));
+    let mut metadata = spec.meta_data.clone().unwrap_or_default();
+    if is_jwt {
+        metadata.entry(COUNTER_NAME.to_owned()).or_default();
+    }
+    let limits = ClientLimits::of(policy);
+    let retries = spec
+        .throttle_retry_limit
+        .filter(|_| !is_throttling_futile(policy, &grant.connection));
     let document = json!({POLICY: {
         "id": id,
         "name": spec.name.clone().unwrap_or_else(|| Key::of(policy).to_string()),
@@ -346,15 +524,26 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
         "active": true,
         "is_inactive": is_inactive(policy),
         "access_rights": rights,
-        "rate": limit(spec.rate),
-        "per": limit(spec.per.filter(|_| spec.rate > Some(0))),
-        "quota_max": limit(spec.quota_max),
-        "quota_renewal_rate": limit(spec.quota_renewal_rate),
-        "throttle_interval": limit(spec.throttle_interval),
-        "throttle_retry_limit": limit(spec.throttle_retry_limit),
+        // This puts the policy's id into the names of its counters. Those of a key are its own already, and would start anew.
+        "partitions": {"per_api": is_jwt},
+        "rate": limits.rate,
+        "per": limits.per,
+        "quota_max": limits.quota_max,
+        "quota_renewal_rate": limits.quota_renewal_rate,
+        "throttle_interval": read_limit(spec.throttle_interval),
+        "throttle_retry_limit": read_limit(retries),
         "tags": spec.tags.clone().unwrap_or_default(),
-        "meta_data": spec.meta_data.clone().unwrap_or_default(),
+        "meta_data": metadata,
     }});
     let id = format!("{POLICY_ID}{id}");
     OasApi { id, document }
+}
+
+/// Adds the time of the last change of the rate, in milliseconds since 1970. Tyk's default limiter keeps the old rate for a client
+/// until this text sorts behind all earlier ones of its policies.
+pub fn date_document(mut api: OasApi, rate_changed_at: i64) -> OasApi {
+    if let Some(policy) = api.document.get_mut(POLICY).and_then(Value::as_object_mut) {
+        policy.insert("last_updated".to_owned(), rate_changed_at.to_string().into());
+    }
+    api
 }

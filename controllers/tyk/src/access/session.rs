@@ -16,6 +16,10 @@ use crate::{
 pub const TOKEN_ENTRY: &str = "token";
 /// The metadata of a key that names its TykSession.
 const OWNER: &str = "routewright-session";
+/// The metadata that holds `NAMESPACE/NAME` of the TykSession, for a header.
+pub const CLIENT: &str = "routewright-client";
+/// The metadata that tells one write of a key from another.
+const REVISION: &str = "routewright-revision";
 /// The most policies of one key.
 pub const MAX_POLICIES: usize = 16;
 /// Tyk takes this many hexadecimal digits at the start of a value for an organisation.
@@ -200,7 +204,7 @@ pub fn is_session_claimed(session: &TykSession, policies: &[(Key, Option<PolicyS
     is_waiting
         || policies
             .iter()
-            .any(|(_, state)| state.is_some_and(|state| state.is_claimed))
+            .any(|(_, state)| state.as_ref().is_some_and(|state| state.is_claimed))
 }
 
 /// Explains why a policy does not open all of its routes to a key. `result` is `None` for a missing policy.
@@ -217,23 +221,55 @@ fn judge_policy(result: Option<&PolicyState>) -> Option<(&'static str, &'static 
         ),
         Some(result) if result.is_inactive => (
             "PolicyInactive",
-            "rejects every client; see its active, state and is_inactive",
+            "rejects every client, also on the routes of the other policies; see its active, state and is_inactive",
         ),
         Some(result) if !result.is_ready => ("PolicyNotReady", "is not ready; see its status"),
         Some(_) => return None,
     })
 }
 
-/// Lists the policies of a key that do not open all of their routes to it.
-pub fn judge_policies(policies: &[(Key, Option<PolicyState>)]) -> Vec<AccessFault> {
-    let judge = |(index, (policy, state)): (usize, &(Key, Option<PolicyState>))| {
-        let (reason, why) = judge_policy(state.as_ref())?;
-        Some(AccessFault::new(
-            reason,
-            format!("spec.policies[{index}]: SecurityPolicy {policy} {why}"),
+/// Finds an earlier policy of a key that limits a route of this one differently.
+fn find_overlap<'a>(
+    state: &'a PolicyState,
+    earlier: &'a [(Key, Option<PolicyState>)],
+) -> Option<(&'a Key, &'a Key)> {
+    earlier.iter().find_map(|(name, other)| {
+        let other = other
+            .as_ref()
+            .filter(|other| !other.is_jwt && other.limits != state.limits)?;
+        Some((
+            name,
+            state.routes.iter().find(|route| other.routes.contains(route))?,
         ))
-    };
-    policies.iter().enumerate().filter_map(judge).collect()
+    })
+}
+
+/// Lists the policies of a key that do not open all of their routes to it, or whose limits do not hold.
+pub fn judge_policies(policies: &[(Key, Option<PolicyState>)]) -> Vec<AccessFault> {
+    let mut faults = Vec::new();
+    for (index, (policy, state)) in policies.iter().enumerate() {
+        let field = format!("spec.policies[{index}]");
+        if let Some((reason, why)) = judge_policy(state.as_ref()) {
+            faults.push(AccessFault::new(
+                reason,
+                format!("{field}: SecurityPolicy {policy} {why}"),
+            ));
+        }
+        let Some(state) = state.as_ref().filter(|state| !state.is_jwt) else {
+            continue;
+        };
+        if let Some(route) = &state.keyless {
+            let message = format!(
+                "{field}: SecurityPolicy {policy} opens {}, which wants another credential than a key; create its clients in Tyk, under a policy of their own",
+                route.route_title()
+            );
+            faults.push(AccessFault::new("UnsupportedAuthentication", message));
+        }
+        if let Some((other, route)) = find_overlap(state, policies.get(..index).unwrap_or_default()) {
+            faults.push(AccessFault::of_overlap(&field, [other, policy], route));
+        }
+    }
+    faults
 }
 
 /// A key as Tyk is to store it.
@@ -241,8 +277,12 @@ pub fn judge_policies(policies: &[(Key, Option<PolicyState>)]) -> Vec<AccessFaul
 pub struct WantedKey {
     /// The installation and the TykSession.
     pub owner: String,
+    /// The TykSession as `NAMESPACE/NAME`.
+    pub client: String,
     /// The ids of its policies in Tyk.
     pub policies: Vec<String>,
+    /// The [`PolicyState::labels`] of these. Only a new write rids a key of one.
+    pub labels: Vec<String>,
     /// Its name in Tyk's logs.
     pub alias: String,
     /// Its end in seconds since 1970; 0 for none.
@@ -250,11 +290,25 @@ pub struct WantedKey {
 }
 
 impl WantedKey {
+    fn name_revision(&self) -> String {
+        let end = self.expires.to_string();
+        hash_fields(self.labels.iter().chain([&end]).map(String::as_str), 6)
+    }
+
+    fn is_revision_of(&self, shown: &Value) -> bool {
+        read_metadata(shown, REVISION) == Some(self.name_revision().as_str())
+    }
+
+    /// Whether Tyk has stored this key without its end, as it does with an end that has passed by its own clock.
+    pub fn has_lost_end(&self, shown: &Value) -> bool {
+        self.expires > 0 && read_end(shown) == 0 && self.is_revision_of(shown)
+    }
+
     /// Builds the session for Tyk's API.
     pub fn build(&self, org: &str) -> Value {
         json!({
             "org_id": org, "apply_policies": self.policies, "alias": self.alias, "expires": self.expires,
-            "meta_data": {OWNER: self.owner},
+            "meta_data": {OWNER: self.owner, CLIENT: self.client, REVISION: self.name_revision()},
         })
     }
 
@@ -263,11 +317,17 @@ impl WantedKey {
         shown.get("apply_policies") == Some(&json!(self.policies))
             && shown.get("alias").and_then(Value::as_str).unwrap_or_default() == self.alias
             && read_end(shown) == self.expires
+            && read_metadata(shown, CLIENT) == Some(self.client.as_str())
+            && self.is_revision_of(shown)
     }
 }
 
+fn read_metadata<'a>(shown: &'a Value, name: &str) -> Option<&'a str> {
+    shown.get("meta_data")?.get(name)?.as_str()
+}
+
 /// Returns the end of a session. Tyk leaves the field out for a key without one.
-pub fn read_end(shown: &Value) -> i64 {
+fn read_end(shown: &Value) -> i64 {
     shown.get("expires").and_then(Value::as_i64).unwrap_or_default()
 }
 
@@ -278,7 +338,7 @@ pub fn name_owner(cluster: &str, controller: &str, session: &Key) -> String {
 
 /// Whether a session in Tyk is the key of this owner.
 pub fn is_owned_by(shown: &Value, owner: &str) -> bool {
-    shown.get("meta_data").and_then(|data| data.get(OWNER)?.as_str()) == Some(owner)
+    read_metadata(shown, OWNER) == Some(owner)
 }
 
 impl Written {

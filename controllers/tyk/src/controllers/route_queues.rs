@@ -10,7 +10,6 @@ use routewright_crds::SecurityPolicy;
 
 use super::{access::SecurityPolicyController, httproute::RouteController, ports::PortController};
 use crate::{
-    access::policy::list_routes,
     index::{
         Caches, Watched,
         cached::{GrpcMarker, Marker, WatchedGateway, WatchedGrpcRoute, WatchedRoute},
@@ -87,7 +86,9 @@ fn enqueue_namespace<M: Marker>(
     routes: &Handle<Watched<M>>,
     change: &Change<SecurityPolicy>,
 ) {
-    let is_same = |old: &SecurityPolicy, new: &SecurityPolicy| list_routes(old) == list_routes(new);
+    let is_same = |old: &SecurityPolicy, new: &SecurityPolicy| {
+        old.spec == new.spec && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
+    };
     match (change, change.find_changed(is_same)) {
         (Change::Ready, _) => queue.push_all(&routes.store()),
         (_, Some(policy)) => queue.push_matching(&routes.store(), |route| {

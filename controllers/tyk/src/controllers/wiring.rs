@@ -89,7 +89,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     let has_policies = options.enabled && options.settings.has_policies;
     let wiring = Wiring {
         routes: RouteQueues::new(&context, has(Extension::GrpcRoutes), has_policies),
-        board: has_policies.then(|| PolicyBoard::new(&context)),
+        board: has_policies.then(|| PolicyBoard::new(&context, &index, &options.settings.controller_name)),
         gauges: StatusGauges::new(&context.metrics),
         health: ConnectionHealth::default(),
         handshakes: connect_handshakes(&context, &index, has(Extension::ListenerSets)),
@@ -125,7 +125,9 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
             board,
             has_sessions: options.sessions,
         };
-        operator = access.register(operator, wiring.routes.follow_policies(&wiring.caches));
+        let routes = wiring.routes.clone();
+        let on_policy = routes.follow_policies(&wiring.caches);
+        operator = access.register(operator, on_policy, move |changed| routes.enqueue(changed));
     }
     operator = wiring.register_http_routes(operator, effects, places);
     wiring.register_definitions(operator)

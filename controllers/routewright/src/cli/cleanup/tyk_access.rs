@@ -1,13 +1,17 @@
 //! Revokes the keys of TykSessions, and takes the operator's traces off both them and SecurityPolicies. `tyk_apis` deletes the
 //! policies from Tyk, like APIs.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::{StreamExt as _, stream};
 use kube::{Client, ResourceExt as _, api::DynamicObject};
 use routewright_tyk::{
     access::{
         READY,
+        last_valid::name_annotation,
         policy::POLICY_ID,
         record::{AccessRecord, Written, name_marker},
         session::name_owner,
@@ -71,7 +75,14 @@ impl<'a> HeldObjects<'a> {
                 .iter()
                 .filter(|name| **name != marker)
                 .collect();
-            let metadata = json!({"resourceVersion": object.resource_version(), "finalizers": rest, "annotations": {&*marker: record.format()}});
+            let mut annotations = BTreeMap::from([(marker.clone(), record.format())]);
+            annotations.extend(
+                record
+                    .0
+                    .is_empty()
+                    .then(|| (name_annotation(self.controller), None)),
+            );
+            let metadata = json!({"resourceVersion": object.resource_version(), "finalizers": rest, "annotations": annotations});
             let version = self.api.patch_metadata(&key, metadata).await?;
             if is_gone.is_none() {
                 return Ok(());

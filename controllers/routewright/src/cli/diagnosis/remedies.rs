@@ -223,6 +223,8 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("UnsupportedProtocol", "BackendTLSPolicy", Plain, "Correct or delete the BackendTLSPolicy that the message names."),
     ("UnsupportedProtocol", "", Plain, "Set appProtocol of the Service's port to http, or remove it."),
     ("PolicyNotFound", "", Plain, "Create the SecurityPolicy that the message names, with this route in its access_rights_array."),
+    ("TokensRejected", "", Plain, "Correct the definition or the SecurityPolicy, as the message says."),
+    ("OverlappingPolicies", "", Plain, "Let the definition name one SecurityPolicy with all limits of this route."),
     ("HostnameConflict", "", Edit, "Give this route or the older route of the other kind another hostname."),
 ];
 
@@ -252,10 +254,13 @@ const ACCESS_STEPS: &[StepRow] = &[
     ("RefNotPermitted", "", Edit, "Name only objects of this namespace."),
     ("RouteNotFound", "", Edit, "Create the route on a Gateway of Routewright, or correct its entry in spec.access_rights_array."),
     ("RouteNotServed", "", Plain, "Ask `why` about the route that the message names."),
-    ("RouteNotProtected", "", Plain, "Attach a TykOasApiDefinition with authentication to the route."),
+    ("RouteNotProtected", "", Plain, "Give the route an AuthenticationFilter, or a TykOasApiDefinition with authentication."),
     ("UnsupportedConnection", "", Plain, "Create the policy in Tyk Dashboard, and remove the entry."),
     ("MixedAuthentication", "", Edit, "Use one policy for the routes with JWTs, and another for the routes with keys."),
     ("PolicyNotFound", "", Edit, "Create the SecurityPolicy with a route of Routewright, or correct spec.policies."),
+    ("UnsupportedThrottling", "", Edit, "Remove spec.throttle_retry_limit, or double spec.rate and spec.per."),
+    ("UnsupportedAuthentication", "", Plain, "Move the route that the message names to a policy without TykSessions."),
+    ("OverlappingPolicies", "", Plain, "Leave the route that the message names to one policy with all of its limits."),
     ("PolicyInactive", "", Plain, "Activate the SecurityPolicy that the message names."),
     ("PolicyNotReady", "", Symptom, "Make the SecurityPolicy that the message names ready."),
     ("SecretNotFound", "", Plain, "Create the Secret with the entry that the message names."),

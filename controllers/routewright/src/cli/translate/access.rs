@@ -6,7 +6,7 @@ use routewright_crds::{SecurityPolicy, TykSession};
 use routewright_tyk::{
     access::{
         AccessFault, build_ready,
-        jwt::report_jwt_policies,
+        jwt::{JwtPolicy, report_jwt_policies},
         policy::{self, NamedRoute, PolicyState},
         session,
     },
@@ -81,11 +81,21 @@ impl AccessObjects {
         is(kinds::SESSION).then(|| insert(&mut self.sessions, value))
     }
 
-    /// Returns the changed verdict of a route whose tokens lack a policy.
-    pub(super) fn check_route(&self, route: &Key, verdict: &RouteVerdict) -> Option<RouteVerdict> {
-        report_jwt_policies(route, verdict, |name| {
-            self.policies.get(name).map(policy::list_routes)
-        })
+    /// Returns the changed verdict of a route whose valid tokens Tyk would reject.
+    pub(super) fn check_route(
+        &self,
+        route: &Key,
+        verdict: &RouteVerdict,
+        find_route: impl Fn(&Key) -> NamedRoute,
+    ) -> Option<RouteVerdict> {
+        let assess = |name: &Key| match self.policies.get(name) {
+            None => JwtPolicy::Missing,
+            Some(found) if policy::check_policy(found).is_empty() => {
+                JwtPolicy::assess(found, &find_route, &[])
+            }
+            Some(_) => JwtPolicy::Invalid,
+        };
+        report_jwt_policies(route, verdict, Some(&assess))
     }
 
     /// Judges all objects, the policies first.
@@ -108,11 +118,10 @@ impl AccessObjects {
             let state = PolicyState {
                 is_claimed: policy::is_claimed(object, &routes),
                 is_ready: faults.is_empty(),
-                is_inactive: policy::is_inactive(object),
-                is_jwt: granted.is_jwt,
+                ..PolicyState::of(object, Some(&granted))
             };
-            states.insert(key, state);
             let faults = state.is_claimed.then_some(faults.as_slice());
+            states.insert(key, state);
             verdicts.push(AccessVerdict::new(
                 kinds::SECURITY_POLICY,
                 object,
@@ -121,7 +130,7 @@ impl AccessObjects {
             ));
         }
         for object in self.sessions.values() {
-            let look_up = |name: Key| (name.clone(), states.get(&name).copied());
+            let look_up = |name: Key| (name.clone(), states.get(&name).cloned());
             let policies: Vec<_> = session::list_policies(object).into_iter().map(look_up).collect();
             let of_spec = session::check_session(object);
             let faults = if of_spec.is_empty() {

@@ -162,6 +162,19 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
     Ok(answer)
 }
 
+fn find_route(input: &Input, model: &Model, route: &Key) -> NamedRoute {
+    let kind = if route.is_grpc {
+        Kind::GrpcRoute
+    } else {
+        Kind::HttpRoute
+    };
+    match model.route(route) {
+        Some(verdict) => NamedRoute::Ours(Arc::new(verdict.clone())),
+        None if input.objects.contains_key(&(kind, route.clone())) => NamedRoute::Foreign,
+        None => NamedRoute::Missing,
+    }
+}
+
 impl Answer {
     fn read_verdicts(&mut self, input: &Input, model: &Model, settings: &Settings) {
         let mut unanswered: Vec<(Kind, Key)> = Vec::new();
@@ -186,7 +199,9 @@ impl Answer {
                     continue;
                 }
                 Object::HttpRoute(_) => model.route(key).map(|verdict| {
-                    let changed = input.access.check_route(key, verdict);
+                    let changed = input
+                        .access
+                        .check_route(key, verdict, |route| find_route(input, model, route));
                     let verdict = changed.as_ref().unwrap_or(verdict);
                     self.record_notices(*kind, key, &verdict.notices);
                     self.translate_route(key, verdict);
@@ -224,24 +239,12 @@ impl Answer {
     }
 
     fn record_access(&mut self, input: &Input, model: &Model, settings: &Settings) {
-        let find_route = |route: &Key| {
-            let kind = if route.is_grpc {
-                Kind::GrpcRoute
-            } else {
-                Kind::HttpRoute
-            };
-            match model.route(route) {
-                Some(verdict) => NamedRoute::Ours(Arc::new(verdict.clone())),
-                None if input.objects.contains_key(&(kind, route.clone())) => NamedRoute::Foreign,
-                None => NamedRoute::Missing,
-            }
-        };
         for AccessVerdict {
             kind,
             key,
             status,
             is_refused,
-        } in input.access.judge(find_route)
+        } in input.access.judge(|route| find_route(input, model, route))
         {
             let Some(status) = status.filter(|_| settings.has_policies) else {
                 self.notes

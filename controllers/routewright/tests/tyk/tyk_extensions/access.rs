@@ -21,12 +21,12 @@ use crate::{support, tyk_objects};
 const VALUE: &str = "0123456789abcdef0123456789abcdef0123456789abcdef";
 const OTHER_VALUE: &str = "fedcba9876543210fedcba9876543210fedcba9876543210";
 
-fn build(kind: &str, key: &str, spec: Value) -> Value {
+pub(super) fn build(kind: &str, key: &str, spec: Value) -> Value {
     let (namespace, name) = key.split_once('/').unwrap();
     json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
 }
 
-fn build_policy(key: &str, routes: &[&str]) -> Value {
+pub(super) fn build_policy(key: &str, routes: &[&str]) -> Value {
     let rights: Vec<_> = routes
         .iter()
         .map(|name| json!({"kind": "HTTPRoute", "name": name}))
@@ -34,7 +34,7 @@ fn build_policy(key: &str, routes: &[&str]) -> Value {
     build("SecurityPolicy", key, json!({"access_rights_array": rights}))
 }
 
-fn build_rules(paths: &[&str]) -> Value {
+pub(super) fn build_rules(paths: &[&str]) -> Value {
     let rule =
         |path| json!({"matches": [{"path": {"value": path}}], "backendRefs": [{"name": "echo", "port": 80}]});
     paths.iter().map(rule).collect()
@@ -65,7 +65,7 @@ impl Operated {
         self.server.create(route);
     }
 
-    fn protect_with_keys(&self, key: &str) {
+    pub(super) fn protect_with_keys(&self, key: &str) {
         self.protect(
             key,
             yaml("{type: apiKey, in: header, name: Authorization}"),
@@ -75,7 +75,7 @@ impl Operated {
     }
 
     /// Returns a valid token.
-    fn protect_with_tokens(&self, key: &str, policy: &str) -> String {
+    pub(super) fn protect_with_tokens(&self, key: &str, policy: &str) -> String {
         let pair = KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap();
         let mut scheme = yaml(
             "{enabled: true, header: {enabled: true, name: Authorization}, signingMethod: rsa, identityBaseField: sub}",
@@ -92,13 +92,13 @@ impl Operated {
     }
 
     /// Creates the route `shop/keys`, its policy `shop/gold`, and the key `shop/ada`, whose value it returns.
-    fn open_shop(&self) -> String {
+    pub(super) fn open_shop(&self) -> String {
         self.protect_with_keys("shop/keys");
         self.server.create(build_policy("shop/gold", &["keys"]));
         self.add_generated("ada")
     }
 
-    fn add_generated(&self, name: &str) -> String {
+    pub(super) fn add_generated(&self, name: &str) -> String {
         let key = format!("shop/{name}");
         self.server
             .create(build("TykSession", &key, yaml("{policies: [{name: gold}]}")));
@@ -126,7 +126,7 @@ impl Operated {
 
     /// Waits until `reason: message` of Ready begins like this, for the present generation.
     #[track_caller]
-    fn await_ready(&self, kind: &str, key: &str, start: &str) {
+    pub(super) fn await_ready(&self, kind: &str, key: &str, start: &str) {
         let (namespace, name) = key.split_once('/').unwrap();
         await_text(start, || {
             let object = self.server.get(kind, namespace, name).unwrap();
@@ -139,11 +139,11 @@ impl Operated {
     }
 
     #[track_caller]
-    fn await_gone(&self, kind: &str, name: &str) {
+    pub(super) fn await_gone(&self, kind: &str, name: &str) {
         await_text("None", || format!("{:?}", self.server.get(kind, "shop", name)));
     }
 
-    fn list_policies(&self) -> Vec<Value> {
+    pub(super) fn list_policies(&self) -> Vec<Value> {
         self.control("GET", "/tyk/policies")
             .as_array()
             .cloned()
@@ -152,7 +152,7 @@ impl Operated {
 }
 
 /// Returns the status of a GET for `host/path`.
-fn ask(port: u16, url: &str, credential: &str) -> u16 {
+pub(super) fn ask(port: u16, url: &str, credential: &str) -> u16 {
     let (host, path) = url.split_at(url.find('/').unwrap());
     let headers = [("Host", host), ("Authorization", credential)];
     let headers = &headers[..1 + usize::from(!credential.is_empty())];

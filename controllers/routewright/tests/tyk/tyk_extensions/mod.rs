@@ -21,6 +21,7 @@ mod pages;
 pub(crate) mod pages_beyond_routes;
 mod pki;
 mod platform;
+mod policies;
 mod ports;
 mod refusals;
 mod s3;

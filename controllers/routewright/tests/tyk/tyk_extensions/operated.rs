@@ -114,6 +114,15 @@ pub(crate) fn on_each_tyk(settings: &Value, story: impl Fn(&mut Operated)) {
 impl Operated {
     /// The Gateway `infra/edge` has ports of its own, and the Service `shop/echo` answers with its name.
     pub(crate) fn begin(given: Option<&Given>, settings: &Value) -> Self {
+        Self::begin_with(given, settings, &|_| ())
+    }
+
+    /// Like [`Self::begin`]. `configure` edits the configuration of a Tyk Gateway.
+    pub(crate) fn begin_with(
+        given: Option<&Given>,
+        settings: &Value,
+        configure: &dyn Fn(&mut Value),
+    ) -> Self {
         let runtime = Runtime::new().unwrap();
         let tyk = match given {
             None => {
@@ -128,6 +137,7 @@ impl Operated {
                 let adjust = |config: &mut Value| {
                     config["storage"]["port"] = json!(port);
                     config["hash_keys"] = json!(true);
+                    configure(config);
                 };
                 Tyk::Real(
                     TykGateway::start_with(given, Switches::Extended, SECRET, &adjust),

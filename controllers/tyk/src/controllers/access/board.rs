@@ -1,6 +1,7 @@
 //! What each SecurityPolicy has achieved in this process, for the routes and keys that depend on it. Sends no request.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -15,11 +16,13 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     access::{
-        jwt::report_jwt_policies,
+        jwt::{FindJwtPolicy, JwtPolicy, report_jwt_policies},
+        last_valid::find_valid,
         policy::{NamedRoute, PolicyState, RouteApi, list_routes},
         record::AccessRecord,
     },
     annotation::TykPlace,
+    index::{Answer, Index},
     objects::Key,
     verdict::{Connection, RouteVerdict},
 };
@@ -36,11 +39,13 @@ pub(super) struct PolicyCopy {
     pub(super) is_loaded: bool,
 }
 
-/// The result of a policy's last reconcile, as far as keys depend on it.
-#[derive(Clone, Debug, Default, PartialEq)]
+/// The result of a policy's last reconcile, as far as keys and routes depend on it.
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct PolicyResult {
     pub(super) state: PolicyState,
     pub(super) copies: Vec<PolicyCopy>,
+    /// A Tyk refuses the policy, or has a foreign one with its id.
+    pub(super) is_unstored: bool,
 }
 
 #[derive(Debug, Default)]
@@ -54,16 +59,39 @@ pub(super) struct Posting {
     pub(super) result: Option<PolicyResult>,
 }
 
+/// Returns what the cluster has under the name of a route; `None` while that is not known.
+pub(super) fn find_named_route(index: &Index, route: &Key) -> Option<NamedRoute> {
+    Some(match index.route(route) {
+        Answer::Known(verdict) => NamedRoute::Ours(verdict),
+        Answer::Pending(..) => return None,
+        Answer::None if index.exists(route)? => NamedRoute::Foreign,
+        Answer::None => NamedRoute::Missing,
+    })
+}
+
+/// Lists the routes whose changes concern a policy: those of its spec, and those of the last valid one.
+pub(super) fn list_followed(policy: &SecurityPolicy, controller: &str) -> Vec<Key> {
+    let mut routes = list_routes(policy);
+    if let Some(Cow::Owned(earlier)) = find_valid(policy, controller) {
+        routes.extend(list_routes(&earlier));
+    }
+    routes
+}
+
 #[derive(Clone)]
 pub(in crate::controllers) struct PolicyBoard {
+    index: Index,
+    controller: String,
     pub(super) policies: Handle<SecurityPolicy>,
     presence: Presence,
     pub(super) postings: watch::Sender<BTreeMap<Key, Posting>>,
 }
 
 impl PolicyBoard {
-    pub(in crate::controllers) fn new(context: &Context) -> Self {
+    pub(in crate::controllers) fn new(context: &Context, index: &Index, controller: &str) -> Self {
         Self {
+            index: index.clone(),
+            controller: controller.to_owned(),
             policies: context.cache(),
             presence: context.presence.clone(),
             postings: watch::Sender::default(),
@@ -123,7 +151,8 @@ impl PolicyBoard {
     pub(in crate::controllers) async fn await_policies(&self, route: &Key, verdict: &RouteVerdict) {
         let names_route = |policy: &SecurityPolicy| {
             policy.metadata.namespace.as_ref() == Some(&route.namespace)
-                && list_routes(policy).contains(route)
+                && find_valid(policy, &self.controller)
+                    .is_some_and(|valid| list_routes(&valid).contains(route))
         };
         let policies = self.policies.store().filter(names_route);
         let is_current = |(key, named): &(Key, NamedRoute)| {
@@ -141,22 +170,40 @@ impl PolicyBoard {
         drop(tokio::time::timeout(POLICY_WAIT, postings.wait_for(have_posted)).await);
     }
 
-    /// Reports on a route that its tokens lack a SecurityPolicy, unless the policies are unread.
+    /// Decides anew, because the posted result is older than the verdict of the route that asks.
+    fn assess(&self, name: &Key) -> JwtPolicy {
+        let found = self.policies.store().get(&name.namespace, &name.name);
+        let Some(policy) = found.filter(|policy| policy.metadata.deletion_timestamp.is_none()) else {
+            return JwtPolicy::Missing;
+        };
+        let Some(valid) = find_valid(&policy, &self.controller) else {
+            return JwtPolicy::Invalid;
+        };
+        if self.find_result(name).is_some_and(|result| result.is_unstored) {
+            return JwtPolicy::Unstored;
+        }
+        let known = self
+            .postings
+            .borrow()
+            .get(name)
+            .map(|posting| posting.apis.clone());
+        let find_route = |route: &Key| find_named_route(&self.index, route).unwrap_or(NamedRoute::Missing);
+        JwtPolicy::assess(&valid, find_route, &known.unwrap_or_default())
+    }
+
+    /// Reports on a route that Tyk rejects its valid tokens. Without a board, or while the policies are unread, only the route's
+    /// documents count.
     pub(in crate::controllers) fn check_route(
-        &self,
+        board: Option<&Self>,
         route: &Key,
         verdict: Arc<RouteVerdict>,
     ) -> Arc<RouteVerdict> {
-        let is_absent = self.presence.get(&ApiKind::of::<SecurityPolicy>()) == ApiState::Absent;
-        let find = |policy: &Key| {
-            self.policies
-                .store()
-                .get(&policy.namespace, &policy.name)
-                .map(|found| list_routes(&found))
-        };
-        match self.policies.is_ready() || is_absent {
-            true => report_jwt_policies(route, &verdict, find).map_or(verdict, Arc::new),
-            false => verdict,
-        }
+        let board = board.filter(|board| {
+            board.policies.is_ready()
+                || board.presence.get(&ApiKind::of::<SecurityPolicy>()) == ApiState::Absent
+        });
+        let assess = board.map(|board| |policy: &Key| board.assess(policy));
+        let find = assess.as_ref().map(|assess| assess as FindJwtPolicy<'_>);
+        report_jwt_policies(route, &verdict, find).map_or(verdict, Arc::new)
     }
 }

@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use crate::{
-    access::session::{KeyValue, WantedKey, is_owned_by, read_end},
+    access::session::{KeyValue, WantedKey, is_owned_by},
     client::{KeyApi, TykError, TykErrorClass},
 };
 
-/// A key counts as revoked once it has stayed away for this long. Tyk caches a session for ten seconds.
+/// A key counts as revoked or changed once it has stayed so for this long. Tyk caches a session for ten seconds.
 pub const REVOCATION_WATCH: Duration = Duration::from_secs(11);
-/// The most deletions in a row.
-const MAX_DELETIONS: usize = 200;
+/// The most calls in a row against requests that write a key back.
+const MAX_ROUNDS: usize = 200;
+/// The calls in a row that must find a busy key as it should be.
+pub(super) const STEADY_ROUNDS: usize = 5;
 
 /// Deletes a key until Tyk no longer finds it, and returns whether Tyk had it. Tyk 5.14 writes a key with a quota back when a
 /// request was under way during its deletion. Each deletion leaves fewer such requests, because new ones are rejected.
@@ -26,9 +28,9 @@ pub async fn revoke_key(api: &dyn KeyApi, hash: &str, owner: &str) -> Result<boo
         return Ok(false);
     }
     let mut misses = 0;
-    for _ in 0..MAX_DELETIONS {
+    for _ in 0..MAX_ROUNDS {
         misses = if api.delete(hash).await? { 0 } else { misses + 1 };
-        if misses == 5 {
+        if misses == STEADY_ROUNDS {
             return Ok(true);
         }
     }
@@ -86,18 +88,33 @@ impl KeyWork<'_> {
         self.api.write(self.value, &self.wanted.build(self.org)).await
     }
 
-    /// Reads a written key as a request would. Tyk stores a key whose end has passed by its own clock without any end, so such a
-    /// key is taken back.
-    pub(super) async fn verify(&self, hash: &str) -> Result<(), TykError> {
-        let why = match self.api.find(self.value, self.org).await? {
-            Some(shown) if self.wanted.is_served_by(&shown) => return Ok(()),
-            Some(shown) if read_end(&shown) == 0 && self.wanted.expires > 0 => {
-                self.api.delete(hash).await?;
-                "spec.expires has passed by Tyk's clock; correct the clocks or the field"
+    /// Reads a written key as a request would, until `rounds` reads in a row show it. A request with a quota that was under way
+    /// writes the earlier key back, so the write is repeated. A key that Tyk has stored without its end is taken back.
+    pub(super) async fn verify(&self, hash: &str, rounds: usize) -> Result<(), TykError> {
+        let fail = |why: &str| Err(TykError::new(TykErrorClass::Failing, why));
+        let mut hits = 0;
+        for _ in 0..MAX_ROUNDS {
+            match self.api.find(self.value, self.org).await? {
+                Some(shown) if self.wanted.is_served_by(&shown) => hits += 1,
+                Some(shown) if self.wanted.has_lost_end(&shown) => {
+                    self.api.delete(hash).await?;
+                    return fail("spec.expires has passed by Tyk's clock; correct the clocks or the field");
+                }
+                Some(shown) if is_owned_by(&shown, &self.wanted.owner) => {
+                    self.write().await?;
+                    hits = 0;
+                }
+                Some(_) => return fail("Tyk shows another owner's key than was written a moment ago"),
+                None => {
+                    return fail("Tyk does not find the key by its value; use a value of hexadecimal digits");
+                }
             }
-            Some(_) => "Tyk shows other settings of the key than were written a moment ago",
-            None => "Tyk does not find the key by its value; use a value of hexadecimal digits",
-        };
-        Err(TykError::new(TykErrorClass::Failing, why))
+            if hits == rounds {
+                return Ok(());
+            }
+        }
+        fail(
+            "Tyk keeps writing the earlier key back; set local_session_cache.disable_cached_session_state of the gateway",
+        )
     }
 }

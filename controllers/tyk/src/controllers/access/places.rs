@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::{
     access::{
         AccessFault,
+        last_valid::name_annotation,
         record::{AccessRecord, name_marker},
     },
     annotation::TykPlace,
@@ -87,19 +88,28 @@ pub(super) fn describe_error(
     }
 }
 
-/// The annotation and the finalizer of an object, which come and go together.
+/// The annotations and the finalizer of an object, which come and go together.
 pub(super) struct Recorder<'a> {
     owner: &'a OwnerPatch,
     marker: String,
     finalizers: Vec<String>,
     /// Includes the writes of this reconcile.
     pub(super) record: AccessRecord,
+    valid_name: String,
+    stored_valid: Option<String>,
+    /// The last valid spec of a policy, for the next write.
+    pub(super) valid: Option<String>,
 }
 
 impl<'a> Recorder<'a> {
     pub(super) fn new(object: &impl ResourceExt, controller: &str, owner: &'a OwnerPatch) -> Self {
+        let valid_name = name_annotation(controller).into_owned();
+        let valid = object.annotations().get(&valid_name).cloned();
         Self {
             owner,
+            valid_name,
+            stored_valid: valid.clone(),
+            valid,
             marker: name_marker(controller).into_owned(),
             finalizers: object.finalizers().to_vec(),
             record: AccessRecord::of(object, controller),
@@ -108,17 +118,27 @@ impl<'a> Recorder<'a> {
 
     pub(super) async fn write(&mut self, record: AccessRecord) -> Result<(), ReconcileError> {
         let is_held = !record.0.is_empty();
-        if record == self.record && is_held == self.finalizers.contains(&self.marker) {
+        let valid = self.valid.clone().filter(|_| is_held);
+        if record == self.record
+            && valid == self.stored_valid
+            && is_held == self.finalizers.contains(&self.marker)
+        {
             return Ok(());
         }
         self.finalizers.retain(|finalizer| *finalizer != self.marker);
         self.finalizers.extend(is_held.then(|| self.marker.clone()));
-        let write = OwnerWrite::Metadata {
-            finalizers: Some(self.finalizers.clone()),
-            annotations: BTreeMap::from([(self.marker.clone(), record.format())]),
-        };
-        self.owner.write(&write).await?;
-        self.record = record;
+        let mut annotations = BTreeMap::from([(self.marker.clone(), record.format())]);
+        if valid != self.stored_valid {
+            annotations.insert(self.valid_name.clone(), valid.clone());
+        }
+        let finalizers = Some(self.finalizers.clone());
+        self.owner
+            .write(&OwnerWrite::Metadata {
+                finalizers,
+                annotations,
+            })
+            .await?;
+        (self.record, self.stored_valid) = (record, valid);
         Ok(())
     }
 }

@@ -7,13 +7,17 @@ use reconcile_kit::{
 use routewright_crds::SecurityPolicy;
 use serde_json::{Value, json};
 
-use super::places::{TRANSACTION, report_error, report_ready};
+use super::{
+    board::find_named_route,
+    places::{TRANSACTION, report_error, report_ready},
+};
 use crate::{
     access::{
         AccessFault, READY, build_ready,
+        last_valid::find_valid,
         policy::{Granted, NamedRoute, check_policy, is_claimed, is_inactive, list_routes},
     },
-    index::{Answer, Index},
+    index::Index,
     objects::Key,
 };
 
@@ -27,10 +31,10 @@ pub(super) const CONTRACT: StatusContract = StatusContract {
 /// What becomes of a policy.
 #[derive(Debug, PartialEq)]
 pub(in crate::controllers) enum PolicyGoal {
-    /// Every Tyk of its routes gets it.
-    Serve,
-    /// Its spec has these faults, so Tyk keeps it as it is.
-    Keep(Vec<AccessFault>),
+    /// Every Tyk of its routes gets it in this form, which has the last valid spec.
+    Serve(Box<SecurityPolicy>),
+    /// No valid spec is known, so Tyk keeps it as it is.
+    Keep,
     /// It is being deleted.
     Remove,
     /// It is meant for another operator.
@@ -40,7 +44,10 @@ pub(in crate::controllers) enum PolicyGoal {
 #[derive(Debug, PartialEq)]
 pub(in crate::controllers) struct PolicyPlan {
     pub(super) goal: PolicyGoal,
+    /// The routes of the spec that Tyk gets.
     pub(super) routes: Vec<(Key, NamedRoute)>,
+    /// The faults of the present spec.
+    pub(super) faults: Vec<AccessFault>,
 }
 
 #[derive(Debug)]
@@ -56,16 +63,30 @@ pub(in crate::controllers) enum PolicyDone {
     },
 }
 
-pub(in crate::controllers) struct SecurityPolicyController(pub(super) Index);
+pub(in crate::controllers) struct SecurityPolicyController {
+    pub(super) index: Index,
+    /// The controllerName of this installation.
+    pub(super) controller: String,
+}
 
 impl SecurityPolicyController {
-    fn find_route(&self, route: &Key) -> Option<NamedRoute> {
-        Some(match self.0.route(route) {
-            Answer::Known(verdict) => NamedRoute::Ours(verdict),
-            Answer::Pending(..) => return None,
-            Answer::None if self.0.exists(route)? => NamedRoute::Foreign,
-            Answer::None => NamedRoute::Missing,
-        })
+    fn find_routes(&self, policy: &SecurityPolicy) -> Result<Vec<(Key, NamedRoute)>, ReconcileError> {
+        let mut routes = Vec::new();
+        for route in list_routes(policy) {
+            let unread = || {
+                ReconcileError::new(
+                    ErrorClass::NotReady,
+                    format!("{} has not been read yet", route.route_title()),
+                )
+            };
+            // The answer about another namespace would tell a tenant which routes it has.
+            let named = match policy.metadata.namespace.as_ref() == Some(&route.namespace) {
+                true => find_named_route(&self.index, &route).ok_or_else(unread)?,
+                false => NamedRoute::Missing,
+            };
+            routes.push((route, named));
+        }
+        Ok(routes)
     }
 }
 
@@ -77,28 +98,28 @@ impl Controller for SecurityPolicyController {
 
     async fn plan(&self, request: &Request<SecurityPolicy>) -> Result<Plan<PolicyPlan>, ReconcileError> {
         let policy = &*request.object;
-        let mut routes = Vec::new();
-        for route in list_routes(policy).into_iter().filter(|_| !request.deleting) {
-            let unread = || {
-                ReconcileError::new(
-                    ErrorClass::NotReady,
-                    format!("{} has not been read yet", route.route_title()),
-                )
-            };
-            // The answer about another namespace would tell a tenant which routes it has.
-            let named = match policy.metadata.namespace.as_ref() == Some(&route.namespace) {
-                true => self.find_route(&route).ok_or_else(unread)?,
-                false => NamedRoute::Missing,
-            };
-            routes.push((route, named));
-        }
-        let goal = match check_policy(policy) {
-            _ if request.deleting => PolicyGoal::Remove,
-            _ if !is_claimed(policy, &routes) => PolicyGoal::Release,
-            faults if faults.is_empty() => PolicyGoal::Serve,
-            faults => PolicyGoal::Keep(faults),
+        let mut plan = PolicyPlan {
+            goal: PolicyGoal::Remove,
+            routes: Vec::new(),
+            faults: Vec::new(),
         };
-        Ok(Plan::new(PolicyPlan { goal, routes }))
+        if request.deleting {
+            return Ok(Plan::new(plan));
+        }
+        plan.routes = self.find_routes(policy)?;
+        if !is_claimed(policy, &plan.routes) {
+            plan.goal = PolicyGoal::Release;
+            return Ok(Plan::new(plan));
+        }
+        plan.faults = check_policy(policy);
+        plan.goal = PolicyGoal::Keep;
+        if let Some(valid) = find_valid(policy, &self.controller) {
+            if !plan.faults.is_empty() {
+                plan.routes = self.find_routes(&valid)?;
+            }
+            plan.goal = PolicyGoal::Serve(Box::new(valid.into_owned()));
+        }
+        Ok(Plan::new(plan))
     }
 
     fn report(&self, policy: &SecurityPolicy, end: End<'_, Self>) -> Report {
@@ -128,7 +149,13 @@ impl Controller for SecurityPolicyController {
             }
             _ => "Tyk applies the policy to its keys",
         };
-        let report = report_ready(build_ready(faults, success), outcome.clone());
+        let note = match policy.spec.throttle_retry_limit {
+            Some(1..) => {
+                "; with the fixed-window limiter, each repetition of a throttled request counts twice"
+            }
+            _ => "",
+        };
+        let report = report_ready(build_ready(faults, &format!("{success}{note}")), outcome.clone());
         let Some(granted) = granted else {
             // Tyk Operator's CRD requires an id.
             let id = policy.status.as_ref().and_then(|status| status.pol_id.clone());

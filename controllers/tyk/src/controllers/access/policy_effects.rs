@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 use reconcile_kit::{Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone};
 use routewright_crds::SecurityPolicy;
@@ -16,12 +17,13 @@ use super::{
 use crate::{
     access::{
         AccessFault,
-        authentication::Authentication,
+        admission::Admission,
+        last_valid::LastValid,
         policy::{self, Granted, NamedRoute, POLICY_ID, PolicyState, RouteApi},
         record::{AccessRecord, Written, name_marker},
     },
     annotation::TykPlace,
-    client::TykError,
+    client::{TykError, TykErrorClass},
     objects::Key,
     sync::{Done, Job, PackedApi, Trouble, Untouched},
     translate::Owner,
@@ -43,6 +45,7 @@ struct PolicyTask {
 }
 
 /// The APIs of a policy's routes.
+#[derive(Default)]
 struct Survey {
     apis: Vec<RouteApi>,
     /// The Tyks in which a route has APIs that cannot be read now. The policy stays there as it is.
@@ -57,11 +60,11 @@ pub(super) struct PolicyEffects {
     places: AccessPlaces,
     board: PolicyBoard,
     finalizer: String,
-    on_result: Option<ResultListener>,
+    on_result: Vec<ResultListener>,
 }
 
 impl PolicyEffects {
-    pub(super) fn new(places: AccessPlaces, board: PolicyBoard, on_result: Option<ResultListener>) -> Self {
+    pub(super) fn new(places: AccessPlaces, board: PolicyBoard, on_result: Vec<ResultListener>) -> Self {
         Self {
             finalizer: name_marker(&places.controller).into_owned(),
             places,
@@ -85,7 +88,7 @@ impl PolicyEffects {
         };
         let own = shown.filter(|document| Owner::of(document).is_some_and(is_own));
         Ok(own.map(|document| RouteApi {
-            authentication: Authentication::of(&document),
+            admission: Admission::of(&document),
             ..api
         }))
     }
@@ -117,12 +120,12 @@ impl PolicyEffects {
                     if survey.apis.iter().any(|api| is_same(&api)) || survey.unread.contains(&place.tyk) {
                         continue;
                     }
-                    let before = known.iter().find(is_same).map(|api| api.authentication);
+                    let before = known.iter().find(is_same).map(|api| api.admission.clone());
                     let api = RouteApi {
                         route: route.clone(),
                         connection: Arc::clone(&connection),
                         id: id.clone(),
-                        authentication: before.unwrap_or(Authentication::Open),
+                        admission: before.clone().unwrap_or(Admission::Open),
                     };
                     if before.is_some() || connection.mode == Mode::Dashboard {
                         survey.apis.push(api);
@@ -243,30 +246,36 @@ impl PolicyEffects {
 }
 
 fn build_tasks(
-    object: &SecurityPolicy,
+    valid: &SecurityPolicy,
     owner: &Owner,
-    granted: Option<&Granted>,
+    granted: &Granted,
+    rate_changed_at: i64,
     unread: &BTreeSet<String>,
 ) -> Vec<PolicyTask> {
-    let Some(granted) = granted else {
-        return Vec::new();
-    };
     let grants = granted
         .grants
         .iter()
         .filter(|grant| !unread.contains(&grant.connection.digest()));
-    let build = |grant: &policy::Grant| PolicyTask {
-        connection: Arc::clone(&grant.connection),
-        job: Job {
-            apis: vec![Arc::new(PackedApi::from(policy::build_document(
-                object,
-                &granted.id,
-                grant,
-            )))],
-            ..Job::new(owner.clone())
-        },
+    let build = |grant: &policy::Grant| {
+        let document = policy::build_document(valid, &granted.id, grant);
+        let document = policy::date_document(document, rate_changed_at);
+        PolicyTask {
+            connection: Arc::clone(&grant.connection),
+            job: Job {
+                apis: vec![Arc::new(PackedApi::from(document))],
+                ..Job::new(owner.clone())
+            },
+        }
     };
     grants.map(build).collect()
+}
+
+/// Whether Tyk has answered, and does not have the policy.
+fn is_refusal(trouble: &Trouble) -> bool {
+    match trouble {
+        Trouble::Failed(error) => error.class == TykErrorClass::Refused,
+        other => matches!(other, Trouble::Foreign { .. }),
+    }
 }
 
 impl PolicyTask {
@@ -313,9 +322,31 @@ struct PolicyRun {
     left: BTreeSet<Written>,
     copies: Vec<PolicyCopy>,
     is_answered: bool,
+    is_unstored: bool,
 }
 
 impl PolicyEffects {
+    /// Decides about a valid policy. While one of its routes has no API, it stays in each Tyk that has it: its keys would go with
+    /// it, and their spent quotas too.
+    fn grant(
+        &self,
+        valid: &SecurityPolicy,
+        plan: &PolicyPlan,
+        apis: &[RouteApi],
+        recorded: &BTreeSet<Written>,
+    ) -> Granted {
+        let mut granted = policy::grant(valid, &plan.routes, apis);
+        let is_away = |(route, _): &(Key, NamedRoute)| !apis.iter().any(|api| api.route == *route);
+        if plan.routes.iter().any(is_away) {
+            let led = recorded
+                .iter()
+                .filter_map(|entry| self.places.find_led(&entry.place));
+            led.filter(|connection| connection.mode == Mode::OpenSource)
+                .for_each(|connection| granted.include_tyk(&connection));
+        }
+        granted
+    }
+
     async fn run(
         &self,
         object: &SecurityPolicy,
@@ -329,19 +360,16 @@ impl PolicyEffects {
             route: key.to_policy_owner(),
             uid: object.uid().unwrap_or_default(),
         };
-        let mut survey = Survey {
-            apis: Vec::new(),
-            unread: BTreeSet::new(),
-            faults: Vec::new(),
-        };
-        if plan.goal == PolicyGoal::Serve {
-            survey = self.survey(&key, &owner, plan).await?;
-        }
-        let granted =
-            (plan.goal == PolicyGoal::Serve).then(|| policy::grant(object, &plan.routes, &survey.apis));
-        let mut tasks = build_tasks(object, &owner, granted.as_ref(), &survey.unread);
-        let wanted: BTreeSet<Written> = tasks.iter().filter_map(PolicyTask::find_written).collect();
         let recorded = self.recall(&owner, &recorder.record).0;
+        let (mut survey, mut granted, mut tasks) = (Survey::default(), None, Vec::new());
+        if let PolicyGoal::Serve(valid) = &plan.goal {
+            survey = self.survey(&key, &owner, plan).await?;
+            let last = LastValid::renew(valid, &owner.controller, Timestamp::now().as_millisecond());
+            let decided = granted.insert(self.grant(valid, plan, &survey.apis, &recorded));
+            tasks = build_tasks(valid, &owner, decided, last.rate_changed_at, &survey.unread);
+            recorder.valid = last.format();
+        }
+        let wanted: BTreeSet<Written> = tasks.iter().filter_map(PolicyTask::find_written).collect();
         if plan.goal != PolicyGoal::Remove {
             recorder
                 .write(AccessRecord(recorded.union(&wanted).cloned().collect()))
@@ -353,6 +381,7 @@ impl PolicyEffects {
             left: BTreeSet::new(),
             copies: Vec::new(),
             is_answered: true,
+            is_unstored: false,
         };
         let mut kept = Vec::new();
         let is_wanted = |entry: &Written| {
@@ -361,7 +390,7 @@ impl PolicyEffects {
                 .any(|one| one.place.tyk == entry.place.tyk && one.id == entry.id)
         };
         for entry in recorded.into_iter().filter(|entry| !is_wanted(entry)) {
-            if matches!(plan.goal, PolicyGoal::Keep(_)) || survey.unread.contains(&entry.place.tyk) {
+            if plan.goal == PolicyGoal::Keep || survey.unread.contains(&entry.place.tyk) {
                 kept.push((entry.place.tyk.clone(), format!("{POLICY_ID}{}", entry.id)));
                 run.copies.push(PolicyCopy {
                     place: entry.place.clone(),
@@ -383,6 +412,7 @@ impl PolicyEffects {
                 continue;
             };
             run.left.extend(task.judge(&done, &mut run.failures)?);
+            run.is_unstored |= done.troubled.values().any(is_refusal);
             let is_loaded = done.troubled.is_empty();
             run.copies
                 .extend(
@@ -446,19 +476,22 @@ impl Effects<SecurityPolicyController> for PolicyEffects {
             },
         };
         let mut faults = run.failures;
-        match (&plan.goal, &run.granted) {
-            (PolicyGoal::Keep(of_spec), _) => faults.extend(of_spec.iter().cloned()),
-            (_, granted) => faults.extend(granted.iter().flat_map(|granted| granted.faults.iter().cloned())),
-        }
-        let state = PolicyState {
-            is_claimed: plan.goal != PolicyGoal::Release,
-            is_ready: faults.is_empty() && !is_over,
-            is_inactive: policy::is_inactive(object),
-            is_jwt: run.granted.as_ref().is_some_and(|granted| granted.is_jwt),
+        faults.extend(plan.faults.iter().cloned());
+        // The entries of an earlier spec have other numbers.
+        let granted = run.granted.iter().filter(|_| plan.faults.is_empty());
+        faults.extend(granted.flat_map(|granted| granted.faults.iter().cloned()));
+        let served = match &plan.goal {
+            PolicyGoal::Serve(valid) => valid,
+            _ => object,
         };
         let result = PolicyResult {
-            state,
+            state: PolicyState {
+                is_claimed: plan.goal != PolicyGoal::Release,
+                is_ready: faults.is_empty() && !is_over,
+                ..PolicyState::of(served, run.granted.as_ref())
+            },
             copies: run.copies,
+            is_unstored: run.is_unstored,
         };
         let was_claimed = self
             .board

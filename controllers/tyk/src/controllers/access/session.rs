@@ -33,6 +33,8 @@ pub(super) struct KeyTarget {
     pub(super) place: TykPlace,
     /// The ids of the key's policies there.
     pub(super) policies: Vec<String>,
+    /// The labels of those that it has loaded.
+    pub(super) labels: Vec<String>,
     /// Tyk refuses a key until it has one of them.
     pub(super) is_ready: bool,
 }
@@ -69,7 +71,7 @@ pub(super) struct SessionDone {
 
 fn plan_session(session: &TykSession, policies: &[(Key, Option<PolicyResult>)]) -> SessionPlan {
     let state_of = |(policy, result): &(Key, Option<PolicyResult>)| {
-        (policy.clone(), result.as_ref().map(|result| result.state))
+        (policy.clone(), result.as_ref().map(|result| result.state.clone()))
     };
     let states: Vec<_> = policies.iter().map(state_of).collect();
     if !is_session_claimed(session, &states) {
@@ -86,25 +88,27 @@ fn plan_session(session: &TykSession, policies: &[(Key, Option<PolicyResult>)]) 
         };
     }
     let faults = judge_policies(&states);
-    let results = || policies.iter().filter_map(|(_, result)| result.as_ref());
+    let results = policies.iter().filter_map(|(_, result)| result.as_ref());
     let mut targets: Vec<KeyTarget> = Vec::new();
-    for copy in results()
-        .filter(|result| !result.state.is_jwt)
-        .flat_map(|result| &result.copies)
-    {
-        match targets
-            .iter_mut()
-            .find(|target| target.place.tyk == copy.place.tyk)
-        {
-            Some(target) => {
-                target.policies.push(copy.id.clone());
-                target.is_ready |= copy.is_loaded;
+    for result in results.filter(|result| !result.state.is_jwt) {
+        for copy in &result.copies {
+            let labels = result.state.labels.iter().filter(|_| copy.is_loaded).cloned();
+            match targets
+                .iter_mut()
+                .find(|target| target.place.tyk == copy.place.tyk)
+            {
+                Some(target) => {
+                    target.policies.push(copy.id.clone());
+                    target.labels.extend(labels);
+                    target.is_ready |= copy.is_loaded;
+                }
+                None => targets.push(KeyTarget {
+                    place: copy.place.clone(),
+                    policies: vec![copy.id.clone()],
+                    labels: labels.collect(),
+                    is_ready: copy.is_loaded,
+                }),
             }
-            None => targets.push(KeyTarget {
-                place: copy.place.clone(),
-                policies: vec![copy.id.clone()],
-                is_ready: copy.is_loaded,
-            }),
         }
     }
     SessionPlan {

@@ -11,7 +11,7 @@ use routewright_crds::TykSession;
 use tokio::time::Instant;
 
 use super::{
-    keys::{KeyState, KeyWork, REVOCATION_WATCH, revoke_key},
+    keys::{KeyState, KeyWork, REVOCATION_WATCH, STEADY_ROUNDS, revoke_key},
     losses::KeyLedger,
     places::{AccessPlaces, Recorder, describe_error},
     secrets::KeySecrets,
@@ -33,6 +33,9 @@ const RETRY: Duration = Duration::from_secs(5);
 /// The wait between two looks at a key that is being revoked.
 const REVOCATION_STEP: Duration = Duration::from_secs(1);
 
+/// The wait between two looks at a key that Tyk keeps writing back. Tyk's cache takes the key that is stored when it expires.
+const CONTESTED_STEP: Duration = Duration::from_millis(100);
+
 /// Why a key was not written.
 enum KeyFailure {
     Fault(AccessFault),
@@ -52,11 +55,26 @@ struct Revocation {
     returns: u32,
 }
 
+/// The last write of keys that clients may be using.
+struct Rewrite {
+    at: Instant,
+    keys: Vec<WantedKey>,
+    /// How often Tyk has undone the same write.
+    returns: u32,
+}
+
+/// The changes of one TykSession that a request under way can still undo.
+#[derive(Default)]
+struct KeyWatches {
+    revocations: BTreeMap<Written, Revocation>,
+    rewrite: Option<Rewrite>,
+}
+
 pub(super) struct SessionEffects {
     places: AccessPlaces,
     pub(super) secrets: KeySecrets,
     pub(super) ledger: KeyLedger,
-    revocations: PerObject<BTreeMap<Written, Revocation>>,
+    watches: PerObject<KeyWatches>,
     finalizer: String,
 }
 
@@ -69,6 +87,8 @@ struct SessionRun<'a> {
     recorder: Recorder<'a>,
     faults: Vec<AccessFault>,
     has_failed: bool,
+    /// The keys that have replaced an earlier state.
+    rewritten: Vec<WantedKey>,
 }
 
 impl SessionRun<'_> {
@@ -80,6 +100,18 @@ impl SessionRun<'_> {
 
     fn expires(&self) -> Option<i64> {
         self.session.spec.expires.filter(|end| *end > 0)
+    }
+
+    fn describe_key(&self, target: &KeyTarget) -> WantedKey {
+        let alias = self.session.spec.alias.clone();
+        WantedKey {
+            owner: self.owner.clone(),
+            client: self.key.to_string(),
+            policies: target.policies.clone(),
+            labels: target.labels.clone(),
+            alias: alias.unwrap_or_else(|| self.key.to_string()),
+            expires: self.expires().unwrap_or_default(),
+        }
     }
 
     /// Records a hash as that of the present value. Another one for the same value is from an earlier hash function, and must go.
@@ -111,7 +143,7 @@ impl SessionEffects {
         Self {
             secrets: KeySecrets::new(context),
             ledger: KeyLedger::default(),
-            revocations: context.per_object::<SessionController, _>(),
+            watches: context.per_object::<SessionController, _>(),
             finalizer: name_marker(&places.controller).into_owned(),
             places,
         }
@@ -134,17 +166,7 @@ impl SessionEffects {
             api: client.keys().ok_or_else(lack_of_keys)?,
             org: &connection.org,
             value,
-            wanted: WantedKey {
-                owner: run.owner.clone(),
-                policies: target.policies.clone(),
-                alias: run
-                    .session
-                    .spec
-                    .alias
-                    .clone()
-                    .unwrap_or_else(|| run.key.to_string()),
-                expires: run.expires().unwrap_or_default(),
-            },
+            wanted: run.describe_key(target),
         };
         let fingerprint = value.fingerprint(&run.key);
         let recorded = run
@@ -178,8 +200,13 @@ impl SessionEffects {
                 }
                 let hash = work.write().await?;
                 run.record(target, &hash, &fingerprint).await?;
-                if recorded.is_none() || run.expires().is_some() {
-                    work.verify(&hash).await?;
+                let is_replaced = state == KeyState::Outdated;
+                // A lasting key also replaces its provisional one.
+                run.rewritten
+                    .extend((is_replaced || recorded.is_none()).then(|| work.wanted.clone()));
+                if is_replaced || recorded.is_none() || run.expires().is_some() {
+                    work.verify(&hash, if is_replaced { STEADY_ROUNDS } else { 1 })
+                        .await?;
                 }
                 tracing::info!(session = %run.key, tyk = %connection.url, "Tyk key written");
                 hash
@@ -230,6 +257,34 @@ impl SessionEffects {
         Ok(Some(value))
     }
 
+    /// Reports a write that Tyk keeps undoing, and returns the wait until the next look at a recent one. The waits double.
+    fn watch_rewrite(&self, run: &mut SessionRun<'_>) -> Option<Duration> {
+        let uid = run.session.uid().unwrap_or_default();
+        let keys = std::mem::take(&mut run.rewritten);
+        let (age, returns) = self
+            .watches
+            .update(&run.key.namespace, &run.key.name, &uid, |watches| {
+                if !keys.is_empty() {
+                    let undone = watches.rewrite.take().filter(|last| last.keys == keys);
+                    let (at, returns) = (Instant::now(), undone.map_or(0, |last| last.returns + 1));
+                    watches.rewrite = Some(Rewrite { at, keys, returns });
+                }
+                watches
+                    .rewrite
+                    .take_if(|last| last.at.elapsed() >= REVOCATION_WATCH);
+                watches
+                    .rewrite
+                    .as_ref()
+                    .map(|last| (last.at.elapsed(), last.returns))
+            })?;
+        if returns > 1 {
+            let message = "Tyk writes the earlier key back while clients use it; set local_session_cache.disable_cached_session_state of the gateway";
+            run.faults.push(AccessFault::new("RevocationPending", message));
+            return Some(CONTESTED_STEP);
+        }
+        Some(age.min(REVOCATION_WATCH.saturating_sub(age)).max(REVOCATION_STEP))
+    }
+
     /// Takes one step of a revocation, and returns whether it is complete.
     async fn revoke(&self, run: &mut SessionRun<'_>, entry: &Written) -> Result<bool, ReconcileError> {
         let connection = match self.places.resolve(&entry.place).await {
@@ -250,8 +305,9 @@ impl SessionEffects {
         let result = result.await;
         let uid = run.session.uid().unwrap_or_default();
         let (is_complete, returns) =
-            self.revocations
-                .update(&run.key.namespace, &run.key.name, &uid, |all| {
+            self.watches
+                .update(&run.key.namespace, &run.key.name, &uid, |watches| {
+                    let all = &mut watches.revocations;
                     let absent_since = Instant::now();
                     let revocation = all.entry(entry.clone()).or_insert(Revocation {
                         absent_since,
@@ -310,6 +366,7 @@ impl Effects<SessionController> for SessionEffects {
             recorder: Recorder::new(session, &self.places.controller, owner),
             faults: Vec::new(),
             has_failed: false,
+            rewritten: Vec::new(),
         };
         let (targets, value) = match &plan.goal {
             SessionGoal::Serve(targets) => (targets.as_slice(), self.serve(&mut run, targets).await?),
@@ -349,6 +406,7 @@ impl Effects<SessionController> for SessionEffects {
             },
             false => Outcome::Done,
         };
+        let next_look = self.watch_rewrite(&mut run);
         let is_revoking = !run.has_failed && !record.0.iter().all(is_wanted);
         let left = run
             .expires()
@@ -363,6 +421,7 @@ impl Effects<SessionController> for SessionEffects {
             is_held: !record.0.is_empty(),
             outcome: outcome
                 .no_later_than(is_revoking.then_some(REVOCATION_STEP))
+                .no_later_than(next_look)
                 .with_deadline(left.map(|left| Duration::from_secs(left.min(3600)))),
             faults: run.faults,
         })

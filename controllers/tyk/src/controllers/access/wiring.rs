@@ -1,6 +1,6 @@
 //! Registers both controllers, and connects their triggers. No decision lives here.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use reconcile_kit::{
     ApiKind, Context, Controller, Operator,
@@ -10,7 +10,7 @@ use reconcile_kit::{
 use routewright_crds::{SecurityPolicy, TykSession};
 
 use super::{
-    board::PolicyBoard,
+    board::{PolicyBoard, list_followed},
     losses::watch_losses,
     places::AccessPlaces,
     policy::{self, SecurityPolicyController},
@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     access::{
-        policy::list_routes,
+        admission::Admission,
         record::name_marker,
         session::{KeySource, list_policies},
     },
@@ -36,8 +36,11 @@ pub const SESSIONS_FEATURE: &str = "enable-tyk-sessions";
 /// The time between two checks of one key, as that of an API.
 const DRIFT_CHECK: Duration = Duration::from_secs(300);
 
+/// Enqueues routes.
+type RouteListener = Box<dyn Fn(&[Key]) + Send + Sync>;
+
 /// Returns a listener that enqueues the keys of a policy.
-fn follow_results(context: &Context) -> ResultListener {
+fn follow_with_keys(context: &Context) -> ResultListener {
     let queue = context.queue::<SessionController>();
     let sessions = context.cache::<TykSession>();
     Box::new(move |policy| {
@@ -47,15 +50,36 @@ fn follow_results(context: &Context) -> ResultListener {
     })
 }
 
+/// Returns a listener that enqueues the routes of a policy that take tokens.
+fn follow_with_routes(board: &PolicyBoard, enqueue: RouteListener) -> ResultListener {
+    let postings = board.postings.subscribe();
+    Box::new(move |policy| {
+        let routes: Vec<Key> = {
+            let postings = postings.borrow();
+            let apis = postings.get(policy).into_iter().flat_map(|posting| &posting.apis);
+            let of_tokens = apis.filter(|api| matches!(api.admission, Admission::Tokens(_)));
+            of_tokens.map(|api| api.route.clone()).collect()
+        };
+        enqueue(&routes);
+    })
+}
+
 /// Enqueues the policies of changed routes. A changed class can change the connection of any route.
-fn follow_routes(context: &Context, index: &Index) {
+fn follow_routes(context: &Context, places: &AccessPlaces) {
     let queue = context.queue::<SecurityPolicyController>();
     let policies = context.cache::<SecurityPolicy>();
-    index.listen(Box::new(move |changes| {
+    let controller = places.controller.clone();
+    places.index.listen(Box::new(move |changes| {
+        let namespaces: BTreeSet<&String> = changes.routes.iter().map(|route| &route.namespace).collect();
         let names_changed = |policy: &SecurityPolicy| {
-            list_routes(policy)
-                .iter()
-                .any(|route| changes.routes.contains(route))
+            policy
+                .metadata
+                .namespace
+                .as_ref()
+                .is_some_and(|own| namespaces.contains(own))
+                && list_followed(policy, &controller)
+                    .iter()
+                    .any(|route| changes.routes.contains(route))
         };
         if !(changes.routes.is_empty() && changes.classes.is_empty()) {
             queue.push_matching(&policies.store(), |policy| {
@@ -100,28 +124,36 @@ pub(in crate::controllers) struct AccessWiring<'a> {
 }
 
 impl AccessWiring<'_> {
-    /// `on_policy` learns of every change of a SecurityPolicy.
+    /// `on_policy` learns of every change of a SecurityPolicy, and `on_routes` of the routes whose policy has another result.
     pub(in crate::controllers) fn register(
         &self,
         operator: Operator,
         on_policy: Listener<SecurityPolicy>,
+        on_routes: impl Fn(&[Key]) + Send + Sync + 'static,
     ) -> Operator {
-        let operator = self.register_policies(operator, on_policy);
+        let mut on_result = vec![follow_with_routes(self.board, Box::new(on_routes))];
+        on_result.extend(self.has_sessions.then(|| follow_with_keys(&operator.context())));
+        let effects = PolicyEffects::new(self.places.clone(), self.board.clone(), on_result);
+        let operator = self.register_policies(operator, on_policy, effects);
         match self.has_sessions {
             true => self.register_sessions(operator),
             false => operator,
         }
     }
 
-    fn register_policies(&self, operator: Operator, on_policy: Listener<SecurityPolicy>) -> Operator {
-        let context = operator.context();
-        let index = &self.places.index;
-        follow_routes(&context, index);
-        let on_result = self.has_sessions.then(|| follow_results(&context));
-        let effects = PolicyEffects::new(self.places.clone(), self.board.clone(), on_result);
+    fn register_policies(
+        &self,
+        operator: Operator,
+        on_policy: Listener<SecurityPolicy>,
+        effects: PolicyEffects,
+    ) -> Operator {
+        follow_routes(&operator.context(), self.places);
         let operator = operator.presence(Origin::Crd, &[ApiKind::of::<SecurityPolicy>()]);
-        let builder = operator.controller(SecurityPolicyController(index.clone()));
-        describe(builder, index, POLICIES_FEATURE)
+        let builder = operator.controller(SecurityPolicyController {
+            index: self.places.index.clone(),
+            controller: self.places.controller.clone(),
+        });
+        describe(builder, &self.places.index, POLICIES_FEATURE)
             .listens(&self.board.policies, on_policy)
             .effects(effects)
             .status(policy::CONTRACT)

@@ -138,10 +138,8 @@ impl<M: RouteKind> RouteController<M> {
         };
         let annotation = route.annotation(&markers::annotation(&controller));
         let (status, generation) = (route.status_field(FIELD), route.meta().generation);
-        let verdict = match &self.policies {
-            Some(policies) => policies.check_route(&owner.route, verdict.unwrap_or_default()),
-            None => verdict.unwrap_or_default(),
-        };
+        let verdict =
+            PolicyBoard::check_route(self.policies.as_ref(), &owner.route, verdict.unwrap_or_default());
         Ok(RoutePlan {
             owner,
             wanted: WantedApis::of(&verdict),

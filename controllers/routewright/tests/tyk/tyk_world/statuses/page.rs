@@ -76,7 +76,10 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
         .flat_map(|row| row.says.iter().map(|said| reason(row.at.table(), said)))
         .chain(probed.map(|said| reason("gatewayclass", said)))
         // Shown in `tyk_extensions::access`.
-        .chain([reason("httproute", "ResolvedRefs False/PolicyNotFound")])
+        .chain(
+            ["PolicyNotFound", "TokensRejected", "OverlappingPolicies"]
+                .map(|why| reason("httproute", &format!("ResolvedRefs False/{why}"))),
+        )
         .collect()
 }
 

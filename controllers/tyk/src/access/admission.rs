@@ -1,0 +1,173 @@
+//! Reads which clients a policy can let into an API. `authentication` knows Tyk's rule for the kind of credential.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::authentication::{Authentication, list_jwt_policies};
+use crate::translate::EXTENSION;
+
+/// Begins the id of the policy that an AuthenticationFilter brings along.
+const FILTER_POLICY: &str = "routewright-filter-";
+
+/// The clients that an API lets in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// All clients, without a credential.
+    Open,
+    /// Those with a key.
+    Keys,
+    /// Those with a password, a signature or a token of OAuth. Their sessions take the policies of keys.
+    OtherSessions,
+    /// Those with a JWT. The document names these policies.
+    Tokens(Arc<[String]>),
+    /// Those with a JWT, under the policy of an AuthenticationFilter.
+    FilterTokens,
+    /// Those with a JWT and those with a key, or with both.
+    Mixed,
+}
+
+/// The clients of a policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PolicyKind {
+    /// Keys, and the other sessions that Tyk stores in advance.
+    Keys,
+    /// JWTs.
+    Tokens,
+}
+
+impl Admission {
+    /// Reads the document of a definition or of an API.
+    pub fn of(document: &Value) -> Self {
+        match Authentication::of(document) {
+            Authentication::Open => Self::Open,
+            Authentication::Both => Self::Mixed,
+            Authentication::Key if takes_plain_keys(document) => Self::Keys,
+            Authentication::Key => Self::OtherSessions,
+            Authentication::Jwt => {
+                let mut named = list_jwt_policies(document);
+                named.extend(list_enabled_schemes(document).flat_map(list_scope_policies));
+                if named.iter().any(|id| id.starts_with(FILTER_POLICY)) {
+                    return Self::FilterTokens;
+                }
+                Self::Tokens(named.into_iter().map(str::to_owned).collect())
+            }
+        }
+    }
+
+    /// Returns the kind of SecurityPolicy that opens the API.
+    pub fn kind(&self) -> Option<PolicyKind> {
+        match self {
+            Self::Keys | Self::OtherSessions => Some(PolicyKind::Keys),
+            Self::Tokens(_) => Some(PolicyKind::Tokens),
+            Self::Open | Self::FilterTokens | Self::Mixed => None,
+        }
+    }
+}
+
+fn find_settings(document: &Value) -> Option<&Value> {
+    document.get(EXTENSION)?.pointer("/server/authentication")
+}
+
+fn is_enabled(setting: &Value) -> bool {
+    setting.get("enabled") == Some(&Value::Bool(true))
+}
+
+/// Lists Tyk's settings of the enabled security schemes.
+pub(super) fn list_enabled_schemes(document: &Value) -> impl Iterator<Item = &Value> {
+    let schemes = find_settings(document).and_then(|settings| settings.get("securitySchemes")?.as_object());
+    let schemes = schemes.into_iter().flat_map(|schemes| schemes.values());
+    schemes.filter(|scheme| is_enabled(scheme))
+}
+
+fn list_scope_policies(scheme: &Value) -> impl Iterator<Item = &str> {
+    let mapping = scheme.pointer("/scopes/scopeToPolicyMapping");
+    let entries = mapping.and_then(Value::as_array).into_iter().flatten();
+    entries.filter_map(|entry| entry.get("policyId")?.as_str())
+}
+
+/// Whether the scheme with this name is on, and wants another credential than a key.
+fn rejects_keys(document: &Value, name: &str) -> bool {
+    let scheme = find_settings(document).and_then(|settings| settings.get("securitySchemes")?.get(name));
+    let declared = document.pointer("/components/securitySchemes");
+    let read = |field: &str| declared?.get(name)?.get(field)?.as_str();
+    // A scheme that only checks scopes authenticates no client.
+    scheme.is_some_and(|scheme| is_enabled(scheme) && scheme.get("scopeCheck").is_none())
+        && (read("type") == Some("oauth2") || read("scheme") == Some("basic"))
+}
+
+/// Whether a key alone passes. Tyk heeds the first entry of `security`, or any of them in its compliant mode.
+fn takes_plain_keys(document: &Value) -> bool {
+    let setting = |name: &str| find_settings(document)?.get(name);
+    let requirements = document.get("security").and_then(Value::as_array);
+    let mut takes_keys = requirements.into_iter().flatten().map(|requirement| {
+        let mut names = requirement.as_object().into_iter().flat_map(|all| all.keys());
+        !names.any(|name| rejects_keys(document, name))
+    });
+    if setting("securityProcessingMode").is_some_and(|mode| mode == "compliant") {
+        return takes_keys.any(|does| does);
+    }
+    let has_other = ["hmac", "oidc", "custom"]
+        .into_iter()
+        .any(|name| setting(name).is_some_and(is_enabled));
+    !has_other && takes_keys.next().unwrap_or(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn admit(security: Value, mut settings: Value) -> Admission {
+        settings["enabled"] = json!(true);
+        Admission::of(&json!({
+            "components": {"securitySchemes": {
+                "key": {"type": "apiKey", "in": "header", "name": "Authorization"},
+                "basic": {"type": "http", "scheme": "basic"},
+                "token": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"},
+            }},
+            "security": security,
+            EXTENSION: {"server": {"authentication": settings}},
+        }))
+    }
+
+    #[test]
+    fn a_key_passes_only_where_no_other_credential_is_needed() {
+        let on = json!({"enabled": true});
+        let both = json!({"securitySchemes": {"key": on, "basic": on}});
+        let compliant =
+            json!({"securitySchemes": {"key": on, "basic": on}, "securityProcessingMode": "compliant"});
+        let signed = json!({"securitySchemes": {"key": on}, "hmac": on});
+        for (security, settings, wanted) in [
+            (json!([{"key": []}, {"basic": []}]), &both, Admission::Keys),
+            (
+                json!([{"basic": []}, {"key": []}]),
+                &both,
+                Admission::OtherSessions,
+            ),
+            (json!([{"basic": [], "key": []}]), &both, Admission::OtherSessions),
+            (json!([{"basic": []}, {"key": []}]), &compliant, Admission::Keys),
+            (json!([{"key": []}]), &signed, Admission::OtherSessions),
+        ] {
+            assert_eq!(
+                admit(security.clone(), settings.clone()),
+                wanted,
+                "{security} {settings}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_policy_of_a_filter_shows_in_the_defaults_or_in_a_scope() {
+        let by_scope = |id| json!({"enabled": true, "scopes": {"scopeToPolicyMapping": [{"scope": "read", "policyId": id}]}});
+        let by_default = |id| json!({"enabled": true, "defaultPolicies": [id]});
+        let own = Admission::Tokens(["users".to_owned()].into());
+        for (id, wanted) in [("routewright-filter-1", Admission::FilterTokens), ("users", own)] {
+            for scheme in [by_scope(id), by_default(id)] {
+                let settings = json!({"securitySchemes": {"token": scheme}});
+                assert_eq!(admit(json!([{"token": []}]), settings), wanted);
+            }
+        }
+    }
+}

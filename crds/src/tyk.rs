@@ -310,7 +310,7 @@ pub struct TykOasApiDefinitionSpec {
     /// Where the document is.
     #[serde(rename = "tykOAS")]
     pub tyk_oas: TykOas,
-    /// The targets of the definition, in its own namespace: HTTPRoutes, or Gateways, whose routes without a
+    /// The targets of the definition, in its own namespace: routes, or Gateways, whose routes without a
     /// definition of their own then have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
@@ -378,7 +378,7 @@ pub struct TargetReference {
     /// API group: `gateway.networking.k8s.io`.
     #[schemars(length(max = 253))]
     pub group: String,
-    /// Kind: `HTTPRoute` or `Gateway`.
+    /// Kind: `HTTPRoute`, `GRPCRoute` or `Gateway`.
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
     /// Name.

@@ -11,10 +11,10 @@
 - {name: ENABLE_TYK_MANAGED, value: {{ .Values.tyk.managed.enabled | quote }}}
 {{- end }}
 {{- if .Values.tyk.policies.enabled }}
-- {name: ENABLE_TYK_POLICIES, value: "true"}
+- {name: ENABLE_TYK_POLICIES, value: {{ .Values.tyk.policies.enabled | quote }}}
 {{- end }}
 {{- if .Values.tyk.sessions.enabled }}
-- {name: ENABLE_TYK_SESSIONS, value: "true"}
+- {name: ENABLE_TYK_SESSIONS, value: {{ .Values.tyk.sessions.enabled | quote }}}
 {{- end }}
 - {name: TYK_CONTROLLER_NAME, value: {{ .Values.tyk.controllerName | quote }}}
 {{- if .Values.tyk.extensions }}

@@ -246,6 +246,7 @@ mod tests {
     fn format_row(setting: &TykSetting) -> String {
         let value = match setting.accepts {
             AcceptedValues::Folder => "a folder that exists".to_owned(),
+            AcceptedValues::OneOf(values) => format!("`{}`", values.join("` or `")),
             _ => format!("`{}`", setting.value),
         };
         let need = match (setting.need, setting.declared_by) {

@@ -104,7 +104,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               targetRefs:
-                description: "The targets of the definition, in its own namespace: HTTPRoutes, or Gateways, whose routes without a definition of their own then have it."
+                description: "The targets of the definition, in its own namespace: routes, or Gateways, whose routes without a definition of their own then have it."
                 items:
                   description: A target of a definition, in its own namespace.
                   properties:
@@ -113,7 +113,7 @@ spec:
                       maxLength: 253
                       type: string
                     kind:
-                      description: "Kind: `HTTPRoute` or `Gateway`."
+                      description: "Kind: `HTTPRoute`, `GRPCRoute` or `Gateway`."
                       maxLength: 63
                       minLength: 1
                       type: string

@@ -144,7 +144,9 @@ pub fn print_version() {
         "garage.rajsingh.info: GarageBucket v1beta1, GarageCluster v1beta2, GarageKey v1beta1, GarageReferenceGrant v1beta1"
     );
     println!("networking.k8s.io/v1 Ingress, gateway.networking.k8s.io/v1 HTTPRoute");
-    println!("tyk.tyk.io: OperatorContext v1alpha1, TykOasApiDefinition v1alpha1");
+    println!(
+        "tyk.tyk.io: OperatorContext v1alpha1, TykOasApiDefinition v1alpha1, SecurityPolicy v1alpha1, TykSession v1alpha1"
+    );
 }
 
 /// `routewright completions`: a script for a shell, from the same definitions as the commands.

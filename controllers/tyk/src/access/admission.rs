@@ -12,7 +12,7 @@ const FILTER_POLICY: &str = "routewright-filter-";
 
 /// The clients that an API lets in.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub enum Admitted {
     /// All clients, without a credential.
     Open,
     /// Those with a key.
@@ -36,7 +36,7 @@ pub enum PolicyKind {
     Tokens,
 }
 
-impl Admission {
+impl Admitted {
     /// Reads the document of a definition or of an API.
     pub fn of(document: &Value) -> Self {
         match Authentication::of(document) {
@@ -119,9 +119,9 @@ mod tests {
 
     use super::*;
 
-    fn admit(security: Value, mut settings: Value) -> Admission {
+    fn admit(security: Value, mut settings: Value) -> Admitted {
         settings["enabled"] = json!(true);
-        Admission::of(&json!({
+        Admitted::of(&json!({
             "components": {"securitySchemes": {
                 "key": {"type": "apiKey", "in": "header", "name": "Authorization"},
                 "basic": {"type": "http", "scheme": "basic"},
@@ -140,15 +140,15 @@ mod tests {
             json!({"securitySchemes": {"key": on, "basic": on}, "securityProcessingMode": "compliant"});
         let signed = json!({"securitySchemes": {"key": on}, "hmac": on});
         for (security, settings, wanted) in [
-            (json!([{"key": []}, {"basic": []}]), &both, Admission::Keys),
+            (json!([{"key": []}, {"basic": []}]), &both, Admitted::Keys),
             (
                 json!([{"basic": []}, {"key": []}]),
                 &both,
-                Admission::OtherSessions,
+                Admitted::OtherSessions,
             ),
-            (json!([{"basic": [], "key": []}]), &both, Admission::OtherSessions),
-            (json!([{"basic": []}, {"key": []}]), &compliant, Admission::Keys),
-            (json!([{"key": []}]), &signed, Admission::OtherSessions),
+            (json!([{"basic": [], "key": []}]), &both, Admitted::OtherSessions),
+            (json!([{"basic": []}, {"key": []}]), &compliant, Admitted::Keys),
+            (json!([{"key": []}]), &signed, Admitted::OtherSessions),
         ] {
             assert_eq!(
                 admit(security.clone(), settings.clone()),
@@ -162,8 +162,8 @@ mod tests {
     fn the_policy_of_a_filter_shows_in_the_defaults_or_in_a_scope() {
         let by_scope = |id| json!({"enabled": true, "scopes": {"scopeToPolicyMapping": [{"scope": "read", "policyId": id}]}});
         let by_default = |id| json!({"enabled": true, "defaultPolicies": [id]});
-        let own = Admission::Tokens(["users".to_owned()].into());
-        for (id, wanted) in [("routewright-filter-1", Admission::FilterTokens), ("users", own)] {
+        let own = Admitted::Tokens(["users".to_owned()].into());
+        for (id, wanted) in [("routewright-filter-1", Admitted::FilterTokens), ("users", own)] {
             for scheme in [by_scope(id), by_default(id)] {
                 let settings = json!({"securitySchemes": {"token": scheme}});
                 assert_eq!(admit(json!([{"token": []}]), settings), wanted);

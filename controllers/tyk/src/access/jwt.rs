@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     AccessFault,
-    admission::{Admission, list_enabled_schemes},
+    admission::{Admitted, list_enabled_schemes},
     authentication::list_jwt_policies,
     policy::{NamedRoute, PolicyState, RouteApi, find_jwt_policy, grant, list_planned, list_routes},
 };
@@ -144,7 +144,7 @@ fn judge_named(
 
 fn judge_document(route: &Key, base: &BaseDocument, find: Option<FindJwtPolicy<'_>>) -> Option<AccessFault> {
     let document = base.document.value();
-    let Admission::Tokens(named) = Admission::of(&document) else {
+    let Admitted::Tokens(named) = Admitted::of(&document) else {
         return None;
     };
     let of_scheme = list_enabled_schemes(&document).find_map(|scheme| judge_scheme(scheme, &named));

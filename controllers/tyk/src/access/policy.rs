@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     AccessFault,
-    admission::{Admission, PolicyKind},
+    admission::{Admitted, PolicyKind},
     refuse_foreign, refuse_unknown,
 };
 use crate::{
@@ -198,7 +198,7 @@ pub struct RouteApi {
     /// The id of the API.
     pub id: String,
     /// The clients that it lets in.
-    pub admission: Admission,
+    pub admission: Admitted,
 }
 
 /// Lists the APIs that the verdicts of these routes ask for.
@@ -209,16 +209,16 @@ pub fn list_planned(routes: &[(Key, NamedRoute)]) -> Vec<RouteApi> {
             continue;
         };
         // The APIs of a route mostly share one definition, which is parsed once.
-        let mut last = (None, Admission::Open);
+        let mut last = (None, Admitted::Open);
         for plan in &verdict.apis {
             if let Some(base) = plan.base.as_ref().filter(|base| last.0 != Some(*base)) {
-                last = (Some(base), Admission::of(&base.document.value()));
+                last = (Some(base), Admitted::of(&base.document.value()));
             }
             apis.push(RouteApi {
                 route: route.clone(),
                 connection: Arc::clone(&plan.connection),
                 id: identity(plan),
-                admission: plan.base.as_ref().map_or(Admission::Open, |_| last.1.clone()),
+                admission: plan.base.as_ref().map_or(Admitted::Open, |_| last.1.clone()),
             });
         }
     }
@@ -257,7 +257,7 @@ fn judge_entry(
     apis: &[&RouteApi],
     kind: PolicyKind,
 ) -> Option<(&'static str, &'static str)> {
-    let has = |admission: Admission| apis.iter().any(|api| api.admission == admission);
+    let has = |admission: Admitted| apis.iter().any(|api| api.admission == admission);
     let has_kind = |kind| apis.iter().any(|api| api.admission.kind() == Some(kind));
     let verdict = match named {
         NamedRoute::Missing => {
@@ -283,13 +283,13 @@ fn judge_entry(
             "UnsupportedConnection",
             "is served through Tyk Dashboard; create the policy there",
         ))
-    } else if has(Admission::Mixed) {
+    } else if has(Admitted::Mixed) {
         Some(mixed)
     } else if has_kind(kind) {
         None
     } else if has_kind(PolicyKind::Keys) || has_kind(PolicyKind::Tokens) {
         Some(mixed)
-    } else if has(Admission::FilterTokens) {
+    } else if has(Admitted::FilterTokens) {
         Some((
             "MixedAuthentication",
             "takes only the JWTs of an AuthenticationFilter, which need no policy; remove the entry",
@@ -314,7 +314,7 @@ fn list_lasting<'a>(routes: &[(Key, NamedRoute)], apis: &'a [RouteApi]) -> Vec<&
     let is_kept = |old: &&RouteApi| {
         !planned
             .iter()
-            .any(|api| api.route == old.route && api.admission != Admission::Open)
+            .any(|api| api.route == old.route && api.admission != Admitted::Open)
     };
     planned.iter().chain(older.iter().filter(is_kept)).collect()
 }
@@ -340,7 +340,7 @@ fn choose_kind(policy: &SecurityPolicy, apis: &[&RouteApi]) -> PolicyKind {
     let mut own = apis.iter().filter(|api| api.route == first.route);
     let is_named = own
         .clone()
-        .any(|api| matches!(&api.admission, Admission::Tokens(named) if named.contains(&jwt_id)));
+        .any(|api| matches!(&api.admission, Admitted::Tokens(named) if named.contains(&jwt_id)));
     if !is_named && own.any(|api| api.admission.kind() == Some(PolicyKind::Keys)) {
         PolicyKind::Keys
     } else {
@@ -370,7 +370,7 @@ pub fn grant(policy: &SecurityPolicy, routes: &[(Key, NamedRoute)], apis: &[Rout
         routes: Vec::new(),
         keyless: apis
             .iter()
-            .find(|api| api.admission == Admission::OtherSessions)
+            .find(|api| api.admission == Admitted::OtherSessions)
             .map(|api| api.route.clone()),
         faults: Vec::new(),
     };

@@ -17,7 +17,7 @@ use super::{
 use crate::{
     access::{
         AccessFault,
-        admission::Admission,
+        admission::Admitted,
         last_valid::LastValid,
         policy::{self, Granted, NamedRoute, POLICY_ID, PolicyState, RouteApi},
         record::{AccessRecord, Written, name_marker},
@@ -88,7 +88,7 @@ impl PolicyEffects {
         };
         let own = shown.filter(|document| Owner::of(document).is_some_and(is_own));
         Ok(own.map(|document| RouteApi {
-            admission: Admission::of(&document),
+            admission: Admitted::of(&document),
             ..api
         }))
     }
@@ -125,7 +125,7 @@ impl PolicyEffects {
                         route: route.clone(),
                         connection: Arc::clone(&connection),
                         id: id.clone(),
-                        admission: before.clone().unwrap_or(Admission::Open),
+                        admission: before.clone().unwrap_or(Admitted::Open),
                     };
                     if before.is_some() || connection.mode == Mode::Dashboard {
                         survey.apis.push(api);

@@ -56,7 +56,7 @@ struct Revocation {
 }
 
 /// The last write of keys that clients may be using.
-struct Rewrite {
+struct KeyRewrite {
     at: Instant,
     keys: Vec<WantedKey>,
     /// How often Tyk has undone the same write.
@@ -67,7 +67,7 @@ struct Rewrite {
 #[derive(Default)]
 struct KeyWatches {
     revocations: BTreeMap<Written, Revocation>,
-    rewrite: Option<Rewrite>,
+    rewrite: Option<KeyRewrite>,
 }
 
 pub(super) struct SessionEffects {
@@ -267,7 +267,7 @@ impl SessionEffects {
                 if !keys.is_empty() {
                     let undone = watches.rewrite.take().filter(|last| last.keys == keys);
                     let (at, returns) = (Instant::now(), undone.map_or(0, |last| last.returns + 1));
-                    watches.rewrite = Some(Rewrite { at, keys, returns });
+                    watches.rewrite = Some(KeyRewrite { at, keys, returns });
                 }
                 watches
                     .rewrite

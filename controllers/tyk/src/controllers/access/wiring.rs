@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     access::{
-        admission::Admission,
+        admission::Admitted,
         record::name_marker,
         session::{KeySource, list_policies},
     },
@@ -57,7 +57,7 @@ fn follow_with_routes(board: &PolicyBoard, enqueue: RouteListener) -> ResultList
         let routes: Vec<Key> = {
             let postings = postings.borrow();
             let apis = postings.get(policy).into_iter().flat_map(|posting| &posting.apis);
-            let of_tokens = apis.filter(|api| matches!(api.admission, Admission::Tokens(_)));
+            let of_tokens = apis.filter(|api| matches!(api.admission, Admitted::Tokens(_)));
             of_tokens.map(|api| api.route.clone()).collect()
         };
         enqueue(&routes);
@@ -134,6 +134,8 @@ impl AccessWiring<'_> {
         let mut on_result = vec![follow_with_routes(self.board, Box::new(on_routes))];
         on_result.extend(self.has_sessions.then(|| follow_with_keys(&operator.context())));
         let effects = PolicyEffects::new(self.places.clone(), self.board.clone(), on_result);
+        follow_routes(&operator.context(), self.places);
+        let operator = operator.presence(Origin::Crd, &[ApiKind::of::<SecurityPolicy>()]);
         let operator = self.register_policies(operator, on_policy, effects);
         match self.has_sessions {
             true => self.register_sessions(operator),
@@ -147,8 +149,6 @@ impl AccessWiring<'_> {
         on_policy: Listener<SecurityPolicy>,
         effects: PolicyEffects,
     ) -> Operator {
-        follow_routes(&operator.context(), self.places);
-        let operator = operator.presence(Origin::Crd, &[ApiKind::of::<SecurityPolicy>()]);
         let builder = operator.controller(SecurityPolicyController {
             index: self.places.index.clone(),
             controller: self.places.controller.clone(),

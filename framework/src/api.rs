@@ -126,12 +126,40 @@ pub async fn patch(
         Some(sub) => base.patch_subresource(sub, name, &params, &patch),
     };
     let mut request = request.map_err(BuildRequest)?;
+    if matches!(patch, Patch::Apply(_)) {
+        escape_for_yaml(request.body_mut());
+    }
     if is_json {
         let json_patch = http::HeaderValue::from_static("application/json-patch+json");
         request.headers_mut().insert(CONTENT_TYPE, json_patch);
     }
     let is_status = subresource == Some("status");
     send(client, request, if is_status { "patch_status" } else { "patch" }).await
+}
+
+/// The API server reads an apply as YAML, which refuses or folds some characters that JSON leaves unescaped in a string.
+fn escape_for_yaml(json: &mut Vec<u8>) {
+    let is_special = |c| {
+        matches!(
+            c,
+            '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+        )
+    };
+    let Some(text) = std::str::from_utf8(json)
+        .ok()
+        .filter(|text| text.contains(is_special))
+    else {
+        return;
+    };
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_special(c) {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(c)));
+        } else {
+            escaped.push(c);
+        }
+    }
+    *json = escaped.into_bytes();
 }
 
 /// Deletes this version of the object with this uid and no other; any version if it is empty. Absent already is success.
@@ -183,4 +211,18 @@ pub async fn listed(client: &Client, target: Target<'_>) -> Result<Option<Object
 /// Whether the status is a 404 for the object, not for its kind. For an unserved kind the API server answers in plain text.
 pub fn is_object_missing(status: &Status) -> bool {
     status.code == 404 && status.reason == "NotFound"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_apply_escapes_what_yaml_refuses_and_stays_the_same_json() {
+        let body = json!({"text": "ä\\\u{7f}\u{85} \u{2028}\u{feff}"});
+        let mut sent = body.to_string().into_bytes();
+        escape_for_yaml(&mut sent);
+        assert_eq!(sent, r#"{"text":"ä\\\u007f\u0085 \u2028\ufeff"}"#.as_bytes());
+        assert_eq!(serde_json::from_slice::<Value>(&sent).unwrap(), body);
+    }
 }

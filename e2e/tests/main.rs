@@ -8,6 +8,7 @@
     clippy::print_stdout
 )]
 
+mod awkward_sites;
 mod buckets;
 mod chart;
 mod cluster;

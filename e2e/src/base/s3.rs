@@ -20,8 +20,8 @@ impl std::fmt::Debug for Key {
     }
 }
 
-/// The headers of a signed request without query, `Host` included. `path` must need no escaping; `stamp` is the time
-/// as `YYYYMMDD'T'HHMMSS'Z'`.
+/// The headers of a signed request, `Host` included. `path` must need no escaping, and may end in one parameter such as
+/// `?website=`. `stamp` is the time as `YYYYMMDD'T'HHMMSS'Z'`.
 pub fn sign(
     key: &Key,
     region: &str,
@@ -34,8 +34,9 @@ pub fn sign(
     let day = stamp.get(..8).unwrap_or(stamp);
     let payload = hex::encode(Sha256::digest(body));
     let signed = "host;x-amz-content-sha256;x-amz-date";
+    let (path, query) = path.split_once('?').unwrap_or((path, ""));
     let canonical = format!(
-        "{method}\n{path}\n\nhost:{host}\nx-amz-content-sha256:{payload}\nx-amz-date:{stamp}\n\n{signed}\n{payload}"
+        "{method}\n{path}\n{query}\nhost:{host}\nx-amz-content-sha256:{payload}\nx-amz-date:{stamp}\n\n{signed}\n{payload}"
     );
     let scope = format!("{day}/{region}/s3/aws4_request");
     let text = format!(

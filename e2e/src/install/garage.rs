@@ -31,7 +31,7 @@ pub const WEB: u16 = 3902;
 /// Port of the Admin API.
 pub const ADMIN: u16 = 3903;
 
-/// Whether `E2E_GARAGE` asks for the prebuilt Garage 2.2 in Pods, in place of the version that is built from source.
+/// Whether `E2E_GARAGE` asks for the prebuilt Garage 2.2, in place of the version that is built from source.
 ///
 /// # Errors
 /// When it names another version.
@@ -257,7 +257,13 @@ impl Garage {
     /// # Errors
     /// When it cannot be built or does not get ready; with the end of its log.
     pub async fn local(root_domain: &str) -> Result<Self> {
-        let program = crate::base::wait::blocking(|| Tools::open()?.program(Part::Garage, "garage")).await?;
+        let is_prebuilt = is_prebuilt()?;
+        let (part, flags): (_, &[&str]) = if is_prebuilt {
+            (Part::PrebuiltGarage, &[])
+        } else {
+            (Part::Garage, &["--single-node"])
+        };
+        let program = crate::base::wait::blocking(move || Tools::open()?.program(part, "garage")).await?;
         // Another process may take a port that was free before Garage does: then it ends, and others are tried.
         let mut attempts = 0;
         loop {
@@ -272,7 +278,7 @@ impl Garage {
                 config(&dir.display().to_string(), root_domain, "127.0.0.1", ports),
             )
             .at("write", &file)?;
-            let child = start_local(&program, &dir, &token, &["--single-node"])?;
+            let child = start_local(&program, &dir, &token, flags)?;
             let mut garage = Self {
                 place: Place::Local {
                     child,
@@ -284,6 +290,9 @@ impl Garage {
                 namespace: String::new(),
                 token,
             };
+            if is_prebuilt {
+                garage.assign_only_node().await?;
+            }
             let Err(e) = garage.healthy().await else {
                 return Ok(garage);
             };
@@ -354,7 +363,11 @@ impl Garage {
         }
     }
 
-    async fn http(
+    /// Sends any request to one of its ports.
+    ///
+    /// # Errors
+    /// When it does not answer.
+    pub async fn http(
         &self,
         port: u16,
         method: &str,

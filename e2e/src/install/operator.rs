@@ -563,7 +563,9 @@ async fn render(cluster: &'static Cluster, ns: &str, values: &Value, binary: Pat
     let (args, env) = command_line(&deployment, ns)?;
     let is_on = |toggle: &&str| values.pointer(&format!("/{toggle}/enabled")) == Some(&Value::Bool(true));
     let calls_services = ["garageBuckets", "garageKeys", "tyk"].iter().any(is_on);
-    let (kubeconfig, workbench) = if calls_services && cluster.own_node().is_err() {
+    // Without Pods, Garage and Tyk listen on this machine's loopback.
+    let is_remote = cluster.own_node().is_err() && cluster.control_plane().is_none();
+    let (kubeconfig, workbench) = if calls_services && is_remote {
         let workbench = Workbench::start(cluster, ns, vec![binary.clone()]).await?;
         (workbench.write_kubeconfig(ns, RELEASE).await?, Some(workbench))
     } else {

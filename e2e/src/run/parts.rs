@@ -95,6 +95,8 @@ pub(super) static PARTS: [SuitePart; 15] = [
         scenarios("restore::"),
         scenarios("upgrade::"),
         scenarios("garage_nodes::"),
+        scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34")]),
+        scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
         scenarios("buckets:: cluster::garage"),
         scenarios("garage_operator::"),
     ]) },

@@ -2,6 +2,7 @@
 
 use super::{
     WantedBucket,
+    hazards::{is_fatal_document, is_fatal_rule},
     inputs::DEFAULT_INDEX,
     kept::{KeptSettings, Setting},
     values::compute_update,
@@ -9,13 +10,18 @@ use super::{
 use crate::admin::{BucketInfo, BucketQuotas, BucketUpdate};
 
 impl Setting {
+    /// A value that `hazards` is about to remove does not count.
     fn is_held(self, info: &BucketInfo) -> bool {
         let website = info.website_config.as_ref().filter(|_| info.website_access);
         match self {
             Self::Website => website.is_some(),
             Self::IndexDocument => website.is_some_and(|website| website.index_document != DEFAULT_INDEX),
-            Self::ErrorDocument => website.is_some_and(|website| website.error_document.is_some()),
-            Self::RoutingRules => website.is_some_and(|website| website.routing_rules.is_some()),
+            Self::ErrorDocument => website
+                .and_then(|website| website.error_document.as_deref())
+                .is_some_and(|name| !is_fatal_document(name)),
+            Self::RoutingRules => website
+                .and_then(|website| website.routing_rules.as_deref())
+                .is_some_and(|rules| !rules.iter().all(is_fatal_rule)),
             Self::MaxSize => info.quotas.max_size.is_some(),
             Self::MaxObjects => info.quotas.max_objects.is_some(),
             Self::Lifecycle => info.lifecycle_rules.is_some(),
@@ -68,12 +74,13 @@ impl KeptSettings {
         wanted: &WantedBucket,
         mut quotas: BucketQuotas,
     ) -> Option<BucketUpdate> {
-        if self.0.is_empty() {
+        let refused = (wanted.rules.document_fault.as_ref()).map(|_| &Setting::ErrorDocument);
+        if self.0.is_empty() && refused.is_none() {
             return compute_update(info, wanted.website.as_ref(), quotas);
         }
         let held = info.website_config.as_ref().filter(|_| info.website_access);
         let mut website = wanted.website.clone();
-        for setting in &self.0 {
+        for setting in self.0.iter().chain(refused) {
             match (setting, &mut website, held) {
                 (Setting::Website, website, _) => *website = held.cloned(),
                 (Setting::IndexDocument, Some(website), Some(held)) => {

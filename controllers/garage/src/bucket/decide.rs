@@ -3,6 +3,7 @@
 use super::{
     Creation, Deletion, Doubt, End, KeptSettings, Known, Phase, Refusal, RefusalReason, StatusProjection,
     Unsupported, Usage, WantedBucket,
+    hazards::plan_hazard_removal,
     rules::{RuleStep, pick_rule_step},
     step::{Lookup, Observed, Question, Step},
     values::{reservation_alias, wanted_alias, wanted_quotas, website_url},
@@ -13,11 +14,28 @@ use crate::{
 };
 
 pub(super) fn next_step(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Step {
+    if let Some(step) = pick_hazard_step(wanted, known, observed) {
+        return step;
+    }
     let step = match wanted.deletion {
         Some(deletion) => next_deleting(wanted, known, observed, deletion),
         None => next_living(wanted, known, observed),
     };
     step.unwrap_or_else(|refusal| Step::End(End::Refuse(refusal)))
+}
+
+/// Comes before all other steps: neither a refused spec nor a waiting deletion may leave Garage in danger.
+fn pick_hazard_step(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Option<Step> {
+    let is_own = known.claimed_by.is_none() && wanted.deletion != Some(Deletion::Retain);
+    let recorded = known.bucket_id.as_deref().filter(|_| is_own)?;
+    match &observed.by_id {
+        // A refused spec causes no lookup by itself.
+        Lookup::Unknown if known.shows_hazard => Some(Step::Look(Question::Id(BucketId::parse(recorded)?))),
+        Lookup::Found(info) if info.id.as_str() == recorded => {
+            plan_hazard_removal(info).map(|removal| Step::RemoveHazards(info.id.clone(), removal))
+        }
+        _ => None,
+    }
 }
 
 fn next_living(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Result<Step, Refusal> {

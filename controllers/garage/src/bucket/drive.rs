@@ -33,6 +33,8 @@ pub trait Recorder: Send + Sync {
     }
     /// Learns that Garage has deleted a bucket.
     fn note_deletion(&self) {}
+    /// Learns that the bucket has lost settings that would stop Garage. The message quotes them.
+    async fn note_hazard_removal(&self, _message: &str) {}
     /// Binds an alias. An implementation can keep the calls for one alias apart.
     async fn bind_alias(
         &self,
@@ -160,29 +162,44 @@ async fn perform_step(
         Step::Update(id, update) => {
             observed.by_id = classify_lookup(admin.update_bucket(&id, &update).await)?;
         }
+        Step::RemoveHazards(id, removal) => {
+            observed.by_id = classify_lookup(admin.update_bucket(&id, &removal.update).await)?;
+            owner.note_hazard_removal(&removal.message).await;
+        }
         Step::PersistRuleKinds(kinds) => persist_rule_kinds(owner, kinds, known).await?,
         Step::UpdateRules(id, update) => write_rules(admin, &id, &update, observed).await?,
         Step::DiscardReserved(id) => match admin.delete_bucket(&id).await {
             Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
             answer => observed.by_reservation = classify_deletion(answer)?,
         },
-        Step::Delete(id) => match admin.delete_bucket(&id).await {
-            Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
-            answer => {
-                if answer.is_ok() {
-                    observed.has_deleted = true;
-                    owner.note_deletion();
-                }
-                let absent = classify_deletion(answer)?;
-                if known.bucket_id.as_deref() == Some(id.as_str()) {
-                    observed.by_id = absent;
-                } else {
-                    observed.by_reservation = absent;
-                }
-            }
-        },
+        Step::Delete(id) => delete_bucket(admin, owner, &id, known, observed).await?,
     }
     Ok(None)
+}
+
+async fn delete_bucket(
+    admin: &dyn GarageAdmin,
+    owner: &dyn Recorder,
+    id: &BucketId,
+    known: &Known,
+    observed: &mut Observed,
+) -> Result<(), AdminError> {
+    match admin.delete_bucket(id).await {
+        Err(e) if e.class() == AdminErrorClass::NotEmpty => observed.not_empty = true,
+        answer => {
+            if answer.is_ok() {
+                observed.has_deleted = true;
+                owner.note_deletion();
+            }
+            let absent = classify_deletion(answer)?;
+            if known.bucket_id.as_deref() == Some(id.as_str()) {
+                observed.by_id = absent;
+            } else {
+                observed.by_reservation = absent;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// If the alias leads to the recorded bucket, the answer also shows that bucket.

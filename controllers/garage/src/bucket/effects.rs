@@ -31,7 +31,7 @@ pub struct BucketEffects {
     access: Arc<dyn Access>,
     last_access: LastAccess,
     rivals: Rivals,
-    /// For released objects, which get no report.
+    /// For released objects, which get no report, and for changes that no later run can see.
     events: Arc<dyn EventSink>,
     /// The time of the last change to the usage figures in the status.
     usage_changed: PerObject<Instant>,
@@ -157,13 +157,18 @@ impl BucketEffects {
             (None, Some(alias)) => format!("bucket with the alias {alias}"),
             (None, None) => return,
         };
+        let message = format!(
+            "{why}. The {left}, if it exists, stays in Garage: delete it with `garage bucket delete`, or adopt it with \
+             spec.bucketId"
+        );
+        self.warn(bucket, "LeftInGarage", message).await;
+    }
+
+    async fn warn(&self, bucket: &GarageBucket, reason: &'static str, message: String) {
         let note = Note {
             warning: true,
-            reason: "LeftInGarage".into(),
-            message: format!(
-                "{why}. The {left}, if it exists, stays in Garage: delete it with `garage bucket delete`, or adopt it with \
-                 spec.bucketId"
-            ),
+            reason: reason.into(),
+            message,
         };
         tracing::warn!(
             namespace = bucket.namespace(),
@@ -252,6 +257,12 @@ impl Recorder for ObjectRecorder<'_> {
     }
     fn note_deletion(&self) {
         self.effects.doubts.note_deletion(self.wanted);
+    }
+    async fn note_hazard_removal(&self, message: &str) {
+        (self
+            .effects
+            .warn(self.bucket, "UnsafeSettingsRemoved", message.to_owned()))
+        .await;
     }
     fn claim(&self, id: &BucketId) -> Option<String> {
         self.effects.rivals.reserve_id(self.bucket, id)

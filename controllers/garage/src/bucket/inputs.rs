@@ -4,6 +4,7 @@ use kube::ResourceExt as _;
 use routewright_crds::{DeletionPolicy, GarageBucket, GarageBucketSpec, Quantity};
 
 use super::{
+    hazards::is_fatal_document,
     kept::{KEPT_ANNOTATION, KeptSettings},
     rules::{RuleRecord, WantedRules},
 };
@@ -118,6 +119,8 @@ pub struct Known {
     pub has_held_objects: bool,
     /// The answers that do not end a deletion yet.
     pub doubts: Vec<Doubt>,
+    /// `status.websiteConfig` shows an error document that would stop Garage.
+    pub shows_hazard: bool,
 }
 
 /// An answer that a node of Garage also gives when it is behind.
@@ -193,7 +196,10 @@ impl Known {
     #[must_use]
     pub fn of(bucket: &GarageBucket) -> Self {
         let annotation = |key: &str| bucket.annotations().get(key);
+        let website = bucket.status.as_ref().and_then(|s| s.website_config.as_ref());
+        let document = website.and_then(|website| website.error_document.as_deref());
         Self {
+            shows_hazard: document.is_some_and(is_fatal_document),
             bucket_id: recorded_id(bucket).map(str::to_owned),
             reservation: annotation(RESERVATION_ANNOTATION).cloned(),
             aliases: annotation(ALIASES_ANNOTATION)
@@ -222,13 +228,14 @@ pub fn parse_aliases(annotation: &str) -> Vec<String> {
         .collect()
 }
 
-/// Documents in the form in which Garage stores them: an index document always, no empty error document.
+/// Documents in the form in which Garage stores them: an index document always, and no error document that is empty or
+/// would stop Garage.
 #[must_use]
 pub fn website_documents(index: Option<&str>, error: Option<&str>) -> WebsiteDocuments {
     let given = |text: Option<&str>| text.filter(|t| !t.is_empty()).map(str::to_owned);
     WebsiteDocuments {
         index_document: given(index).unwrap_or_else(|| DEFAULT_INDEX.to_owned()),
-        error_document: given(error),
+        error_document: given(error.filter(|name| !is_fatal_document(name))),
         routing_rules: None,
     }
 }

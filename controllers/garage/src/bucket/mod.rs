@@ -13,6 +13,7 @@ mod departure;
 mod doubts;
 mod drive;
 mod effects;
+mod hazards;
 mod inputs;
 mod kept;
 mod key_check;

@@ -170,7 +170,11 @@ pub fn find_own_fault(bucket: &Bucket) -> Option<Refusal> {
     let mut wanted = WantedBucket::of(bucket, None);
     // The installation decides whether the fields about keys are supported.
     wanted.unsupported = None;
-    if let Step::End(End::Refuse(refusal)) = next_step(&wanted, &Known::of(bucket), &Observed::default()) {
+    let known = Known {
+        shows_hazard: false,
+        ..Known::of(bucket)
+    };
+    if let Step::End(End::Refuse(refusal)) = next_step(&wanted, &known, &Observed::default()) {
         return Some(refusal);
     }
     wanted.rules.find_fault().map(|message| Refusal {

@@ -1,9 +1,12 @@
-//! Validates `spec.website.routingRules` and `fallbackDocument`, and converts them to the form that Garage returns. The
-//! steps belong to `rules`.
+//! Validates `spec.website.routingRules`, `fallbackDocument` and `errorDocument`, and converts them to the form that Garage
+//! returns. The steps belong to `rules`.
 
 use routewright_crds::{Open, site};
 
-use super::rule_values::{Checked, RuleList, read_list, require};
+use super::{
+    hazards::{LONGEST_KEY, SERVING_CODES, is_fatal_document},
+    rule_values::{Checked, RuleList, read_list, require},
+};
 use crate::{
     admin::{RoutingCondition, RoutingRedirect, RoutingRule},
     facts::dns_name::check_hostname,
@@ -12,13 +15,9 @@ use crate::{
 pub(super) const ROUTING_FIELD: &str = "spec.website.routingRules";
 pub(super) const FALLBACK_FIELD: &str = "spec.website.fallbackDocument";
 
-/// The longest key of an object in S3, in bytes.
-const LONGEST_KEY: usize = 1024;
 /// Browsers give up after this many redirects.
 const MOST_REDIRECTS: usize = 20;
 const REDIRECT_CODES: [i32; 5] = [301, 302, 303, 307, 308];
-/// With these codes, Garage serves the other object in place of a redirect.
-const SERVING_CODES: [i32; 2] = [200, 404];
 
 pub(super) fn read_routing(open: Option<&Open>) -> RuleList<RoutingRule> {
     let mut so_far = Vec::new();
@@ -66,6 +65,17 @@ pub(super) fn read_fallback(open: Option<&Open>) -> RuleList<RoutingRule> {
     read_list(FALLBACK_FIELD, open, select, |_, document| {
         check_key("", Some(&document))?;
         Ok(build_fallback(document))
+    })
+}
+
+/// Describes why the name of an error document is refused.
+pub(super) fn find_document_fault(name: &str) -> Option<String> {
+    is_fatal_document(name).then(|| {
+        format!(
+            "spec.website.errorDocument: with this name, one request can stop Garage for all buckets; rename the object, \
+             for example to not-found.html, with at most {LONGEST_KEY} bytes and no space, control character, <, >, ` or \". \
+             Until then Garage keeps the last valid error document"
+        )
     })
 }
 

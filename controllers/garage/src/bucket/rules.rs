@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use routewright_crds::{GarageBucket, rules::LifecycleRuleStatus};
 
 use super::{
-    routing::{FALLBACK_FIELD, ROUTING_FIELD, is_fallback, read_fallback, read_routing},
+    routing::{FALLBACK_FIELD, ROUTING_FIELD, find_document_fault, is_fallback, read_fallback, read_routing},
     rule_values::{CORS_FIELD, LIFECYCLE_FIELD, RuleList, read_cors, read_lifecycle},
 };
 use crate::{
@@ -27,13 +27,17 @@ pub struct WantedRules {
     pub(super) cors: RuleList<CorsRule>,
     pub(super) routing: RuleList<RoutingRule>,
     fallback: RuleList<RoutingRule>,
+    /// Why `spec.website.errorDocument` is refused. As with an unusable list, the value in Garage stays.
+    pub(super) document_fault: Option<String>,
 }
 
 impl WantedRules {
     /// Reads and validates all kinds of rules.
     #[must_use]
     pub fn of(bucket: &Bucket) -> Self {
+        let website = bucket.spec.website.as_ref().filter(|w| w.enabled == Some(true));
         Self {
+            document_fault: website.and_then(|w| find_document_fault(w.error_document.as_deref()?)),
             lifecycle: read_lifecycle(bucket.spec.lifecycle.as_ref()),
             cors: read_cors(bucket.spec.cors.as_ref()),
             routing: read_routing(bucket.additions().routing_rules.as_ref()),
@@ -45,6 +49,7 @@ impl WantedRules {
     pub(super) fn find_fault(&self) -> Option<&String> {
         let faults = [
             self.lifecycle.find_fault(),
+            self.document_fault.as_ref(),
             self.cors.find_fault(),
             self.find_routing_fault(),
         ];
@@ -268,6 +273,7 @@ pub(super) fn pick_rule_step(
         },
         is_lifecycle_pending: problem.is_some(),
         problem: problem
+            .or_else(|| wanted.document_fault.clone().map(RuleProblem::Invalid))
             .or_else(|| cors.find_problem())
             .or_else(|| routing.find_problem()),
     })

@@ -1,6 +1,6 @@
 //! The observations, steps and ends of the state machine. Data only.
 
-use super::{KeptSettings, StatusProjection, rules::RuleKinds};
+use super::{KeptSettings, StatusProjection, hazards::HazardRemoval, rules::RuleKinds};
 use crate::admin::{BucketId, BucketInfo, BucketUpdate};
 
 /// The answer to a [`Question`].
@@ -73,6 +73,8 @@ pub(super) enum Step {
     RemoveOldAlias(BucketId, String),
     /// Change the website and the quotas where they differ.
     Update(BucketId, BucketUpdate),
+    /// Remove the settings that would stop Garage.
+    RemoveHazards(BucketId, HazardRemoval),
     /// Write the managed kinds of rules into their annotation.
     PersistRuleKinds(RuleKinds),
     /// Replace the rules where they differ.
@@ -135,7 +137,7 @@ reconcile_kit::named_enum! {
         BucketClaimed,
         /// A quota that is no size or is negative.
         InvalidQuota,
-        /// A lifecycle, CORS or routing rule is unusable.
+        /// A lifecycle, CORS or routing rule, the fallback or the error document is unusable.
         InvalidRules,
         /// Garage accepts the rules and does not return them.
         RulesNotKept,

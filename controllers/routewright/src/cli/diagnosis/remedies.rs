@@ -63,7 +63,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("BucketLost", "", Plain, "Restore Garage from a backup. For a new, empty bucket, delete the GarageBucket and create it again."),
     ("BucketClaimed", "", Plain, "Delete this GarageBucket, which leaves the bucket in Garage to the other one."),
     ("InvalidQuota", "", Edit, "Set the quota to a size such as 10Gi, or remove it."),
-    ("InvalidRules", "", Edit, "Correct the lifecycle, CORS or routing rule that the message names."),
+    ("InvalidRules", "", Edit, "Correct the rule or the document that the message names."),
     ("RulesNotKept", "", Plain, "Upgrade Garage to 2.3 or newer, or remove spec.lifecycle and spec.cors."),
     ("KeyNotFound", "", Edit, "Create the GarageKey that the message names, or correct its entry."),
     ("KeyNotReady", "", Plain, "Make the GarageKey that the message names ready."),

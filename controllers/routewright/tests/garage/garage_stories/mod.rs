@@ -8,6 +8,7 @@ mod coexistence;
 mod crash;
 mod faults;
 mod handles;
+mod hazards;
 mod hosts;
 mod http;
 mod keys;

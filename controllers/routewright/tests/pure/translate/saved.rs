@@ -150,3 +150,21 @@ fn input_past_a_limit_is_refused_with_the_limit() {
             .contains("limit of 64 MiB")
     );
 }
+
+#[test]
+fn an_error_document_that_would_stop_garage_is_refused() {
+    let read = |name| fs::read_to_string(story("11-garage-bucket").join(name)).unwrap();
+    let site = read("site.yaml");
+    let first_bucket: Vec<_> = site.split("\n---\n").take(3).collect();
+    let text = format!("{}\n---\n{}", read("platform.yaml"), first_bucket.join("\n---\n"));
+    let [good, bad] = ["not-found.html", "not found.html"].map(|name| {
+        translate(text.replace(
+            "{enabled: true}",
+            &format!("{{enabled: true, errorDocument: {name}}}"),
+        ))
+    });
+    assert_eq!((good.0, bad.0), (0, 1), "{good:?}\n{bad:?}");
+    for words in ["InvalidRules", "spec.website.errorDocument", "blog-website"] {
+        assert!(bad.1.contains(words), "{words}: {}", bad.1);
+    }
+}

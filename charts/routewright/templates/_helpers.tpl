@@ -240,6 +240,15 @@ The release that is there may patch a resource (`.resource`): what only one of i
 {{- if $managed }}true{{ end }}
 {{- end }}
 
+{{/* The annotations of the live context of the managed class, during an upgrade of a release that had Tyk on. */}}
+{{- define "routewright.contextAnnotations" -}}
+{{- if and .Release.IsUpgrade (.Capabilities.APIVersions.Has "tyk.tyk.io/v1alpha1/OperatorContext") (include "routewright.managed" (dict "context" . "resource" "gatewayclasses/status")) }}
+{{- $name := printf "%s-managed" (include "routewright.fullname" .) }}
+{{- $live := lookup "tyk.tyk.io/v1alpha1" "OperatorContext" (include "routewright.namespace" .) $name }}
+{{- dig "metadata" "annotations" dict (default dict $live) | toYaml }}
+{{- end }}
+{{- end }}
+
 {{/* Helm renders for a cluster that it talks to: only then a list is an object, even an empty one. */}}
 {{- define "routewright.live" -}}
 {{- if lookup "batch/v1" "Job" (include "routewright.namespace" .) "" }}true{{ end }}

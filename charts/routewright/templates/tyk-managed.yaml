@@ -1,32 +1,41 @@
 {{- include "routewright.defaults" . }}
-{{- if and .Values.tyk.managed.enabled .Values.tyk.managed.className }}
 {{- $name := printf "%s-managed" (include "routewright.fullname" .) }}
 {{- $namespace := include "routewright.namespace" . }}
+{{- $isServed := .Capabilities.APIVersions.Has "tyk.tyk.io/v1alpha1/OperatorContext" }}
+{{- $live := include "routewright.contextAnnotations" . | fromYaml }}
+{{- $owner := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace }}
+{{- $metadata := dict "name" $name "namespace" $namespace "labels" (include "routewright.labels" . | fromYaml) }}
+{{- $context := dict "apiVersion" "tyk.tyk.io/v1alpha1" "kind" "OperatorContext" "metadata" $metadata "spec" (dict "managed" dict) }}
+{{- if and .Values.tyk.managed.enabled .Values.tyk.managed.className }}
+{{- $settings := deepCopy .Values.tyk.managed.settings }}
+{{- with .Values.tyk.managed.replicas }}
+{{- $_ := set $settings "replicas" . }}
+{{- end }}
+{{- $_ := set $context.spec "managed" $settings }}
 {{- $annotations := deepCopy .Values.commonAnnotations }}
+{{- /* A rendering without a cluster runs no hook, and has no revisions. */}}
+{{- $isLive := include "routewright.live" . }}
 {{- /*
 Helm cannot create an object together with its CRD. Until the CRD is served, the context is a hook that carries the release's
-ownership, so that the next upgrade adopts it. A rendering without a cluster runs no hook, and needs none.
+ownership, so that the next upgrade adopts it.
 */}}
-{{- if and (include "routewright.live" .) (not (.Capabilities.APIVersions.Has "tyk.tyk.io/v1alpha1/OperatorContext")) }}
-{{- $_ := set $annotations "helm.sh/hook" "post-install,post-upgrade" }}
-{{- $_ := set $annotations "meta.helm.sh/release-name" .Release.Name }}
-{{- $_ := set $annotations "meta.helm.sh/release-namespace" .Release.Namespace }}
+{{- if and $isLive (not $isServed) }}
+{{- $annotations = mergeOverwrite $annotations $owner (dict "helm.sh/hook" "post-install,post-upgrade") }}
 {{- end }}
-apiVersion: tyk.tyk.io/v1alpha1
-kind: OperatorContext
-metadata:
-  name: {{ $name }}
-  namespace: {{ $namespace | quote }}
-  labels: {{- include "routewright.labels" . | nindent 4 }}
-  {{- with $annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
-spec:
-  {{- $settings := deepCopy .Values.tyk.managed.settings }}
-  {{- with .Values.tyk.managed.replicas }}
-  {{- $_ := set $settings "replicas" . }}
-  {{- end }}
-  managed: {{- toYaml $settings | nindent 4 }}
+{{- /*
+A rollback to that revision deletes the context, unless the live object says `keep`. An uninstall looks for `keep` only at the
+top of each document, and so still deletes the item of a List.
+*/}}
+{{- if and $isLive (ne (get $annotations "helm.sh/resource-policy") "keep") }}
+{{- $annotations = mergeOverwrite $annotations (dict "helm.sh/resource-policy" "keep" "routewright.dev/kept-for-rollback" "true") }}
+{{- if $isServed }}
+{{- $context = dict "apiVersion" "v1" "kind" "List" "items" (list $context) }}
+{{- end }}
+{{- end }}
+{{- with $annotations }}
+{{- $_ := set $metadata "annotations" . }}
+{{- end }}
+{{ toYaml $context }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
@@ -47,4 +56,8 @@ spec:
     kind: OperatorContext
     name: {{ $name }}
     namespace: {{ $namespace | quote }}
+{{- else if and (hasKey $live "routewright.dev/kept-for-rollback") (deepEqual $owner (pick $live "meta.helm.sh/release-name" "meta.helm.sh/release-namespace")) }}
+{{- /* `keep` also protects the context from the upgrade that drops the class. A hook of the same name deletes it. */}}
+{{- $_ := set $metadata "annotations" (dict "helm.sh/hook" "post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") }}
+{{ toYaml $context }}
 {{- end }}

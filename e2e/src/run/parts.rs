@@ -113,6 +113,7 @@ pub(super) static PARTS: [SuitePart; 15] = [
         scenarios("chart::combinations"),
         scenarios("chart::life"),
         scenarios("chart::admission chart::pipelines chart::tyk chart::keys"),
+        scenarios("chart::rollback").with(&[(VERSION_VARIABLE, "1.34")]),
     ]) },
     SuitePart { name: "guides", about: "the quick starts, the samples and the kubectl plugin", members: Members::Rows(&[
         scenarios("samples::the_quick_starts"),

@@ -11,6 +11,7 @@ mod life;
 mod pipelines;
 mod queries;
 pub(crate) mod release;
+pub(crate) mod rollback;
 mod settings;
 mod signals;
 mod text;

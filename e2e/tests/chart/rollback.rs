@@ -1,0 +1,127 @@
+//! The context of the managed class through the revisions of a release, with both Helms. Needs no Pods.
+
+use std::path::{Path, PathBuf};
+
+use routewright_e2e::base::env::repository;
+use routewright_e2e::base::sh;
+use routewright_e2e::install::operator::chart;
+use routewright_e2e::tools::Part;
+use routewright_e2e::tools::prebuilt::{HELM_3, Prebuilt};
+use routewright_e2e::{Cluster, Result, Scenario, scenario};
+
+use crate::chart::TURN;
+use crate::chart::release::tyk_crds;
+
+/// Commits whose chart stores the context as a hook without `keep`.
+const EARLIER: [&str; 2] = ["54a45a7d", "af57f84b"];
+const INSTALL: &str = "--set tyk.managed.enabled=true,replicaCount=0,tyk.cleanupOnUninstall=false";
+
+/// Unpacks the chart of a commit from the history of this checkout.
+pub(crate) fn unpack_chart(cluster: &Cluster, commit: &str) -> Result<PathBuf> {
+    let folder = cluster.scratch().join(commit);
+    let script = r#"mkdir -p "$1" && git archive "$2" charts/routewright | tar -x -C "$1""#;
+    let mut unpack = sh::command("sh", ["-c", script, "sh", folder.to_str().unwrap(), commit]);
+    unpack.current_dir(repository());
+    sh::run(unpack).map(|_| folder.join("charts/routewright"))
+}
+
+struct Helm<'a> {
+    scenario: &'a Scenario,
+    program: PathBuf,
+}
+
+impl Helm<'_> {
+    fn run(&self, words: &str) -> Result<String> {
+        let words = words.split(' ').chain(["-n", self.scenario.ns()]);
+        let mut command = sh::command(&self.program, words);
+        command.env("KUBECONFIG", self.scenario.cluster.kubeconfig());
+        sh::run(command)
+    }
+
+    fn kubectl(&self, words: &str) -> Result<String> {
+        let words = words.split(' ').chain(["-n", self.scenario.ns()]);
+        self.scenario.cluster.kubectl(words)
+    }
+
+    /// Installs a chart together with Tyk's CRDs, and upgrades the release once. Takes the step that the notes name, if any.
+    /// Returns whether they named one.
+    fn install_and_upgrade(&self, first: &Path) -> Result<bool> {
+        for crd in tyk_crds() {
+            let name = crd["metadata"]["name"].as_str().unwrap();
+            self.kubectl(&format!("delete crd {name} --ignore-not-found"))?;
+        }
+        self.run(&format!("install routewright {} {INSTALL}", first.display()))?;
+        let notes = self.upgrade("logLevel=debug")?;
+        let step = notes.lines().find(|line| line.contains("kubectl annotate"));
+        if let Some(step) = step {
+            self.kubectl(step.trim().trim_start_matches("kubectl "))?;
+        }
+        Ok(step.is_some())
+    }
+
+    fn upgrade(&self, values: &str) -> Result<String> {
+        let chart = chart();
+        self.run(&format!(
+            "upgrade routewright {} --reset-then-reuse-values --set {values}",
+            chart.display()
+        ))
+    }
+
+    fn read_context(&self, field: &str) -> Result<String> {
+        self.kubectl(&format!("get operatorcontexts -o jsonpath={{.items[*].{field}}}"))
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn the_context_outlasts_a_rollback_and_goes_with_its_class() {
+    scenario(
+        "the_context_outlasts_a_rollback_and_goes_with_its_class",
+        async |s| {
+            let _turn = TURN.lock().await;
+            s.cluster.require_disposable()?;
+            s.cluster.gateway_crds("standard").await?;
+            let programs = [
+                (true, Prebuilt::open()?.program(HELM_3, "helm")?),
+                (false, s.cluster.tools().program(Part::Helm, "helm")?),
+            ];
+            let mut charts = vec![chart()];
+            for commit in EARLIER {
+                charts.push(unpack_chart(s.cluster, commit)?);
+            }
+            for (is_helm_3, program) in programs {
+                let helm = Helm {
+                    scenario: &s,
+                    program,
+                };
+                for first in &charts {
+                    let case = format!("{} from {}", helm.program.display(), first.display());
+                    // Given a release whose first revision has the context as a hook
+                    let has_step = helm.install_and_upgrade(first)?;
+                    assert_eq!(has_step, is_helm_3 && *first != chart(), "{case}");
+                    // When it is rolled back to that revision, then the context is there
+                    helm.run("rollback routewright 1")?;
+                    assert_eq!(helm.read_context("spec.managed.replicas")?, "2", "{case}");
+                    // And later upgrades change it
+                    helm.upgrade("logLevel=info")?;
+                    helm.upgrade("tyk.managed.replicas=3")?;
+                    assert_eq!(helm.read_context("spec.managed.replicas")?, "3", "{case}");
+                    // When an upgrade drops the class, then the context goes
+                    helm.upgrade("tyk.managed.className=")?;
+                    assert_eq!(helm.read_context("metadata.name")?, "", "{case}");
+                    // When the release has it again and is uninstalled, then it goes too
+                    helm.upgrade("tyk.managed.className=again")?;
+                    assert_eq!(
+                        helm.read_context("metadata.name")?,
+                        "routewright-managed",
+                        "{case}"
+                    );
+                    helm.run("uninstall routewright --no-hooks")?;
+                    assert_eq!(helm.read_context("metadata.name")?, "", "{case}");
+                }
+            }
+            Ok(())
+        },
+    )
+    .await;
+}

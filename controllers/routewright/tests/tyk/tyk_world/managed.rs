@@ -331,3 +331,44 @@ async fn a_gateway_changes_its_service_and_annotations_but_not_its_image_and_kee
     );
     assert_eq!(programmed(&story), "True ");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_upgrade_takes_the_annotations_of_the_load_balancer_off_the_inner_services() {
+    const SCHEME: &str = "service.beta.kubernetes.io/aws-load-balancer-scheme";
+    let names = ["public-tyk", "public-tyk-control", "public-tyk-redis"];
+    let read = |story: &Story| names.map(|name| story.get("Service", name)["metadata"].take());
+    // Given Services as an earlier version applied them, each with the Gateway's annotation
+    let mut story = serving().await;
+    let infrastructure = json!({"annotations": {SCHEME: "internet-facing"}});
+    story.edit(
+        "Gateway",
+        "public",
+        json!({"spec": {"infrastructure": infrastructure}}),
+    );
+    story.settle().await;
+    let before = read(&story);
+    for name in names {
+        let mut service = story.get("Service", name);
+        let manager = service["metadata"]["managedFields"][0]["manager"].take();
+        let metadata = service["metadata"].as_object_mut().unwrap();
+        metadata.retain(|key, _| {
+            ["name", "namespace", "labels", "annotations", "ownerReferences"].contains(&key.as_str())
+        });
+        metadata["annotations"][SCHEME] = json!("internet-facing");
+        metadata["annotations"]["routewright.dev/applied-hash"] = json!("0".repeat(32));
+        service.as_object_mut().unwrap().remove("status");
+        story.server.apply_as(manager.as_str().unwrap(), service);
+    }
+    // When today's operator starts, then only the public Service has it, and none is replaced
+    story.restart().await;
+    story.settle().await;
+    let after = read(&story);
+    assert_eq!(
+        after.each_ref().map(|one| one["annotations"][SCHEME].is_string()),
+        [true, false, false]
+    );
+    assert_eq!(
+        after.map(|mut one| one["uid"].take()),
+        before.map(|mut one| one["uid"].take())
+    );
+}

@@ -45,7 +45,7 @@ impl Blueprint<'_> {
         let mut plan = plan
             .with(keep_whole(context, &["/spec"]))
             .then()
-            .with(shared.build_child(SERVICES, &names.control, control))
+            .with(shared.build_private_child(SERVICES, &names.control, control))
             .then()
             .with(keep_whole(
                 of_tyk(SECRETS, self.credentials.build_body()),
@@ -59,8 +59,9 @@ impl Blueprint<'_> {
             plan = plan
                 .with(of_redis(POLICIES, build_redis_policy(names)))
                 .then()
-                .with(of_redis(
+                .with(shared.build_private_child(
                     SERVICES,
+                    &names.redis,
                     build_inner_service(&names.redis, "redis", REDIS_PORT),
                 ))
                 .then()

@@ -94,6 +94,14 @@ impl SharedMetadata {
         }
     }
 
+    /// Returns a child without the Gateway's annotations. Controllers of load balancers, DNS and tunnels act on those even on
+    /// a Service of type ClusterIP, and would publish it.
+    pub(super) fn build_private_child(&self, kind: ApiKind, name: &str, body: Value) -> Desired {
+        let mut child = self.build_child(kind, name, body);
+        child.annotations.retain(|key, _| key.starts_with(OWN_PREFIX));
+        child
+    }
+
     /// Returns the metadata of a Deployment's Pods. A new `revision` replaces them.
     pub(super) fn build_pod_metadata(&self, workload: &str, revision: &str) -> Value {
         let (mut labels, mut annotations) = (self.labels.clone(), self.annotations.clone());

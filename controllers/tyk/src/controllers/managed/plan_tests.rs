@@ -181,7 +181,7 @@ fn a_redis_of_the_user_replaces_the_generated_one() {
 }
 
 #[test]
-fn infrastructure_reaches_every_object_but_chooses_no_selector_or_confinement() {
+fn infrastructure_annotates_no_inner_service_and_chooses_no_selector_or_confinement() {
     let map = |pairs: [(&str, &str); 2]| {
         pairs
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -197,11 +197,11 @@ fn infrastructure_reaches_every_object_but_chooses_no_selector_or_confinement() 
     };
     let plan = plan(&plane);
     for child in &plan {
-        let child = find(&plan, &label(child));
-        assert_eq!(
-            (&*child.labels["team"], &*child.annotations["lb"]),
-            ("red", "inner")
-        );
+        let name = label(child);
+        let is_inner = ["Service public-tyk-control", "Service public-tyk-redis"].contains(&name.as_str());
+        let child = find(&plan, &name);
+        assert_eq!(child.labels["team"], "red");
+        assert_eq!(child.annotations.contains_key("lb"), !is_inner, "{name}");
     }
     let pod = &find(&plan, "Deployment public-tyk").body["spec"]["template"]["metadata"];
     let name = "gateway.networking.k8s.io/gateway-name";

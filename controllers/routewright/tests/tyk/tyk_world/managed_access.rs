@@ -1,12 +1,21 @@
-//! Keys, policies, rate limits, uploads and logs on real gateways that have the variables and volumes of a managed Pod.
+//! Keys, policies, rate limits, uploads, logs and TLS on real gateways that have the variables and volumes of a managed Pod.
 
-use std::{cell::RefCell, collections::BTreeMap, fs, path::Path, thread::sleep, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    fs,
+    io::{Read as _, Write as _},
+    net::TcpStream,
+    path::Path,
+    thread::sleep,
+    time::Duration,
+};
 
 use serde_json::{Value, json};
 
 use super::managed::serving;
 use crate::tyk_gateway::{
-    Given, Switches, TykGateway, skip,
+    Given, Switches, TykGateway, allowed_port, skip,
     wire::{self, Echo},
 };
 
@@ -181,4 +190,81 @@ async fn a_managed_pod_refuses_a_large_body_and_logs_requests_without_their_key(
         "{log}"
     );
     assert!(!log.contains(key));
+}
+
+/// Whether a port answers a hello of TLS 1.2 that offers one suite with a hello of its own.
+fn accepts_suite(port: u16, suite: u16) -> bool {
+    let sized = |body: &[u8]| [&u16::try_from(body.len()).unwrap().to_be_bytes(), body].concat();
+    // The curve P-256, uncompressed points, and signatures by RSA with SHA-256.
+    let extensions = [
+        0, 10, 0, 4, 0, 2, 0, 23, 0, 11, 0, 2, 1, 0, 0, 13, 0, 4, 0, 2, 4, 1,
+    ];
+    let hello = [
+        &[3, 3][..],
+        &[7; 32],
+        &[0],
+        &sized(&suite.to_be_bytes()),
+        &[1, 0],
+        &sized(&extensions),
+    ]
+    .concat();
+    let handshake = [&[1, 0][..], &sized(&hello)].concat();
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    socket
+        .write_all(&[&[22, 3, 3][..], &sized(&handshake)].concat())
+        .unwrap();
+    let mut record_type = [0];
+    socket.read_exact(&mut record_type).unwrap();
+    record_type == [22]
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "needs a Tyk Gateway"]
+async fn a_managed_pod_demands_forward_secrecy_and_refuses_3des_unless_env_undoes_that() {
+    // With ECDHE: AES-GCM, AES-CBC and 3DES. With the key exchange by RSA: AES-GCM, AES-CBC and 3DES.
+    const SUITES: [u16; 6] = [0xc02f, 0xc013, 0xc012, 0x009c, 0x002f, 0x000a];
+    let Ok(given) = Given::to_start().inspect_err(|why| skip::report(why)) else {
+        return;
+    };
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("suites-{}", std::process::id()));
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap();
+    let certificate = rcgen::CertificateParams::new(["shop.test".to_owned()])
+        .unwrap()
+        .self_signed(&key);
+    let file = root.join("server.pem");
+    fs::create_dir_all(&root).unwrap();
+    fs::write(&file, certificate.unwrap().pem() + &key.serialize_pem()).unwrap();
+    let mut story = serving().await;
+    let mut found = Vec::new();
+    for env in [
+        json!([]),
+        json!([{"name": "TYK_GW_HTTPSERVEROPTIONS_CIPHERS", "value": ""}]),
+    ] {
+        story.edit(
+            "OperatorContext",
+            "tyk",
+            json!({"spec": {"managed": {"env": env}}}),
+        );
+        story.settle().await;
+        let template = story.get("Deployment", "public-tyk")["spec"]["template"].take();
+        let variables = read_variables(&template["spec"], &root.join(found.len().to_string()));
+        let adjust = |config: &mut Value| {
+            config["http_server_options"]["certificates"] =
+                json!([{"domain_name": "*", "cert_file": file, "key_file": file}]);
+        };
+        let pod = TykGateway::start_with_variables(&given, Switches::Off, SECRET, &adjust, &variables);
+        let port = allowed_port();
+        pod.post(&json!({
+            "openapi": "3.0.3", "info": {"title": "shop", "version": "1"}, "paths": {},
+            "x-tyk-api-gateway": {
+                "info": {"id": "shop", "name": "shop", "state": {"active": true}},
+                "upstream": {"url": "http://127.0.0.1:1"},
+                "server": {"listenPath": {"value": "/"}, "protocol": "https", "port": port},
+            },
+        }));
+        pod.reload();
+        found.push(SUITES.map(|suite| accepts_suite(port, suite)));
+    }
+    fs::remove_dir_all(root).unwrap();
+    assert_eq!(found, [[true, true, false, false, false, false], [true; 6]]);
 }

@@ -20,13 +20,22 @@ pub(super) const AUTHORITIES_PATH: &str = "/etc/tyk-ca";
 const PORT_WHITELIST: &str =
     r#"{"http":{"ranges":[{"from":1024,"to":65535}]},"https":{"ranges":[{"from":1024,"to":65535}]}}"#;
 
+/// Go's default suites of TLS 1.2, which all have forward secrecy. Tyk's build adds 3DES and the key exchange by RSA to them.
+const CIPHERS: &str = "\
+    TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,\
+    TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,\
+    TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,\
+    TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA,TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA,\
+    TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA,TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA";
+
 /// The settings that replace the configuration file of Tyk's image, without the prefix `TYK_GW_`.
-const BASE_SETTINGS: [(&str, &str); 8] = [
+const BASE_SETTINGS: [(&str, &str); 9] = [
     ("APPPATH", APPS_PATH),
     ("TEMPLATEPATH", "/opt/tyk-gateway/templates"),
     ("PIDFILELOCATION", "/tmp/tyk.pid"),
     ("PORTWHITELIST", PORT_WHITELIST),
     ("HTTPSERVEROPTIONS_MINVERSION", "771"),
+    ("HTTPSERVEROPTIONS_CIPHERS", CIPHERS),
     ("HASHKEYS", "true"),
     ("MAXIDLECONNSPERHOST", "500"),
     ("STORAGE_TYPE", "redis"),

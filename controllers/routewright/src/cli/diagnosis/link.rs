@@ -61,6 +61,9 @@ pub struct Link {
     /// Whether the finding is about a request that this command sent, and that failed.
     #[serde(rename = "requestFailed", skip_serializing_if = "std::ops::Not::not")]
     pub is_failed_request: bool,
+    /// Whether that request failed only because this machine is no client: it lacks the trust, the certificate or the network.
+    #[serde(skip)]
+    pub is_beyond_this_machine: bool,
     /// Whether a later link usually holds the cause of this one.
     #[serde(skip)]
     pub is_symptom: bool,
@@ -78,6 +81,7 @@ impl Link {
             message: flatten(message.to_string()),
             remedy: None,
             is_failed_request: false,
+            is_beyond_this_machine: false,
             is_symptom: false,
         }
     }
@@ -133,6 +137,13 @@ impl Link {
     pub fn into_failed_request(mut self) -> Self {
         self.is_failed_request = true;
         self
+    }
+
+    /// Marks the finding as the outcome of a request that this machine cannot make, however healthy the gateway is.
+    #[must_use]
+    pub fn into_impossible_request(mut self) -> Self {
+        self.is_beyond_this_machine = true;
+        self.into_failed_request()
     }
 
     /// Rewrites the command, for example to name the user's context.

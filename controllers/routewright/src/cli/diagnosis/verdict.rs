@@ -173,7 +173,10 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
             deleting.or(Some(outdated))
         })
         .or_else(|| with(Health::Broken).next_back())
-        .or_else(|| links.iter().find(|link| link.is_failed_request))
+        .or_else(|| {
+            let failed = links.iter().filter(|link| link.is_failed_request);
+            failed.min_by_key(|link| link.is_beyond_this_machine)
+        })
         .or_else(|| with(Health::Warning).next())
         .or_else(|| with(Health::Unknown).next())
 }
@@ -211,6 +214,10 @@ impl Diagnosis {
         };
         text += &match cause.state {
             Health::Broken => format!("Cause: {}\n", cause.headline()),
+            _ if cause.is_beyond_this_machine => format!(
+                "No link that was checked is broken. Not checked from this machine: {}.\n",
+                cause.subject
+            ),
             _ if cause.is_failed_request => {
                 "A request failed, and no link is known to be broken.\n".to_owned()
             }

@@ -180,7 +180,7 @@ impl<'a> NamedVisit<'a> {
                     format!("the port demands a client certificate, and this command has none: {gap}");
                 Link::warning(subject, "ClientCertificateRequired", message)
                     .with_remedy("Repeat the request with --cert and --key.")
-                    .into_failed_request()
+                    .into_impossible_request()
             }
             Err(gap) => self.excuse_guess(judge_failure(&subject, gap)),
         };
@@ -267,19 +267,20 @@ fn judge_status(subject: &str, status: u64, content: Content) -> Link {
 
 /// Judges a handshake or request that got no HTTP status. Only an answer of the address proves that a link is broken.
 fn judge_failure(subject: &str, gap: Gap) -> Link {
-    let link = match gap {
+    match gap {
         Gap::Refused { reason: reason @ "CertificateNotTrusted", message } => Link::warning(subject, reason, message)
-            .with_remedy("Use a certificate for this hostname that clients trust. For a private CA, let this machine trust that CA."),
+            .with_remedy("Use a certificate for this hostname that clients trust. For a private CA, let this machine trust that CA.")
+            .into_impossible_request(),
         Gap::Refused { reason, message } => Link::broken(subject, reason, message).with_remedy(match reason {
             "TlsAlert" => "Read the gateway's log. The gateway has no certificate for this hostname, or demands one from the client. Tyk needs Redis for the certificates in its store.",
             "ConnectionRefused" => "Check that the gateway runs and listens on this port, and that no firewall rejects this machine.",
             _ => "Read the logs of the gateway and of the backend, and check that the port speaks this protocol.",
-        }),
+        }).into_failed_request(),
         Gap::Unanswered(why) => Link::unknown(subject, format!("this machine cannot connect: {why}"))
-            .with_remedy("Send the request from a machine that reaches the address, or add --no-probe."),
-        unsent => return Link::unknown(subject, unsent),
-    };
-    link.into_failed_request()
+            .with_remedy("Send the request from a machine that reaches the address, or add --no-probe.")
+            .into_impossible_request(),
+        unsent => Link::unknown(subject, unsent),
+    }
 }
 
 #[cfg(test)]

@@ -32,6 +32,11 @@ pub struct WhyArgs {
     #[arg(long)]
     pub no_probe: bool,
 
+    /// Exit with 3 also if this machine cannot make a request: it does not trust the issuer, has no client certificate, or does
+    /// not reach the address.
+    #[arg(long, conflicts_with = "no_probe")]
+    pub strict: bool,
+
     /// The format.
     #[command(flatten)]
     pub output: OutputFlags,
@@ -50,7 +55,7 @@ the context, and a URL is searched in all namespaces.
 Marks: ✓ holds, ✗ broken, ! warning, ? not checked
 
 Exit codes:
-  0  no link is broken, and no request failed
+  0  no link is broken, and no request failed that this machine can make
   1  a link is broken
   2  wrong usage, or a kubeconfig that cannot be used
   3  the API server cannot be reached, you may not read the object, or a request failed without a broken link
@@ -66,14 +71,15 @@ pub async fn run(args: &WhyArgs) -> Result<u8, Failure> {
     .await??;
     diagnosis.adapt_commands(|command| session.adapt_command(command));
     print(&args.output.format(&diagnosis, |diagnosis| diagnosis.render())?);
-    Ok(choose_exit_code(&diagnosis))
+    Ok(choose_exit_code(&diagnosis, args.strict))
 }
 
 /// A request can fail on the way from this machine while every link holds, so such a failure is neither 0 nor 1.
-fn choose_exit_code(diagnosis: &Diagnosis) -> u8 {
+fn choose_exit_code(diagnosis: &Diagnosis, is_strict: bool) -> u8 {
+    let mut failed = diagnosis.links.iter().filter(|link| link.is_failed_request);
     match diagnosis.state {
         Health::Broken => 1,
-        _ if diagnosis.links.iter().any(|link| link.is_failed_request) => 3,
+        _ if failed.any(|link| is_strict || !link.is_beyond_this_machine) => 3,
         _ => 0,
     }
 }

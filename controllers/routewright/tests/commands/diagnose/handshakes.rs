@@ -263,7 +263,7 @@ async fn an_unusable_certificate_in_the_secret_explains_an_alert() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_certificate_that_this_machine_does_not_trust_breaks_no_link_and_is_no_success() {
+async fn a_certificate_that_this_machine_does_not_trust_breaks_no_link_and_fails_only_a_strict_run() {
     let identity = Identity::new(HOST);
     let terminal = build_gateway(&identity, Port::Serves(&identity)).await;
     let parts = [
@@ -271,7 +271,9 @@ async fn a_certificate_that_this_machine_does_not_trust_breaks_no_link_and_is_no
         "CertificateNotTrusted",
         "Next step: Use a certificate for this hostname",
     ];
-    run_trusting(&terminal, ROUTE, &Identity::new("ca.test"))
+    let authority = Identity::new("ca.test");
+    run_trusting(&terminal, ROUTE, &authority).await.has(0, &parts);
+    run_trusting(&terminal, &format!("{ROUTE} --strict"), &authority)
         .await
         .has(3, &parts);
 }
@@ -292,7 +294,10 @@ async fn a_port_may_demand_a_client_certificate_only_if_the_gateway_says_so() {
         "ClientCertificateRequired",
         "Next step: Repeat the request with --cert",
     ];
-    run_trusting(&terminal, ROUTE, &identity).await.has(3, &parts);
+    run_trusting(&terminal, ROUTE, &identity).await.has(0, &parts);
+    run_trusting(&terminal, &format!("{ROUTE} --strict"), &identity)
+        .await
+        .has(3, &parts);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -207,7 +207,7 @@ async fn an_address_that_refuses_or_drops_the_request_is_broken() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_out_of_reach_breaks_no_link_and_is_no_success() {
+async fn an_address_out_of_reach_breaks_no_link_and_fails_only_a_strict_run() {
     // Given a port whose queue is full, so that it drops packets as a cluster IP does for a laptop
     let terminal = build_healthy_cluster().await;
     let (socket, port) = reserve_port();
@@ -220,10 +220,14 @@ async fn an_address_out_of_reach_breaks_no_link_and_is_no_success() {
     listen_on(&terminal, port);
     let parts = [
         "not checked: this machine cannot connect",
-        "A request failed, and no link is known to be broken.",
+        "No link that was checked is broken. Not checked from this machine: GET http://",
     ];
-    terminal.run(ROUTE).await.has(3, &parts);
-    let diagnosis = terminal.run(&format!("{ROUTE} -o json")).await.has(3, &[]).json();
+    terminal.run(ROUTE).await.has(0, &parts);
+    let diagnosis = terminal
+        .run(&format!("{ROUTE} --strict -o json"))
+        .await
+        .has(3, &[])
+        .json();
     assert_eq!(diagnosis["state"], "unknown");
     assert_eq!(diagnosis["cause"]["requestFailed"], true);
     terminal.run(&format!("{ROUTE} --no-probe")).await.has(0, &[]);

@@ -2,6 +2,7 @@
 //! program prints, tables and documents, what it says on standard error, and its exit code.
 //! `UPDATE_GOLDEN=1 cargo test -p routewright --test pure translate` writes them anew.
 
+mod recommended;
 mod saved;
 
 use std::{
@@ -58,16 +59,17 @@ fn sources(story: &Path, pair: &Pair) -> Vec<Source> {
         .filter(|path| path.extension().is_some_and(|end| end == "yaml" || end == "json"))
         .collect();
     files.sort();
-    files
-        .iter()
-        .map(|path| Source {
-            name: path.file_name().unwrap().to_string_lossy().into_owned(),
-            text: fs::read_to_string(path)
-                .unwrap()
-                .replace("@CERTIFICATE@", &pair.certificate)
-                .replace("@KEY@", &pair.key),
-        })
-        .collect()
+    files.iter().map(|path| read_source(path, pair)).collect()
+}
+
+fn read_source(path: &Path, pair: &Pair) -> Source {
+    Source {
+        name: path.file_name().unwrap().to_string_lossy().into_owned(),
+        text: fs::read_to_string(path)
+            .unwrap()
+            .replace("@CERTIFICATE@", &pair.certificate)
+            .replace("@KEY@", &pair.key),
+    }
 }
 
 /// Renders the exit code and the output of a story.

@@ -1,10 +1,9 @@
-# A ListenerSet takes one host, so a guard keeps the route for the wildcard away from it. The Gateway asks for an address.
+# A ListenerSet takes one host, so a guard keeps the route for the wildcard away from it.
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {name: public, namespace: tyk}
 spec:
   gatewayClassName: tyk
-  addresses: [{value: 192.0.2.10}]
   allowedListeners: {namespaces: {from: All}}
   listeners:
     - {name: http, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}

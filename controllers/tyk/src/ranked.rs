@@ -32,6 +32,11 @@ pub(crate) fn count_segments(path: &str) -> usize {
     path.split('/').filter(|segment| !segment.is_empty()).count()
 }
 
+/// Whether a listen path can express the rank of a path.
+pub(crate) fn is_rankable(path: &str) -> bool {
+    path.len() <= MAX_PATH && count_segments(path) <= MAX_SEGMENTS
+}
+
 /// How an API is reached, and what it does with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RankedApi {

@@ -116,6 +116,13 @@ fn tyk_model() -> String {
     let mut text = String::new();
     for folder in [
         "model",
+        "model/common",
+        "model/engine",
+        "model/gateway",
+        "model/plain",
+        "model/precedence",
+        "model/ranked",
+        "model/route",
         "controllers",
         "controllers/connectivity",
         "controllers/httproute",
@@ -123,7 +130,7 @@ fn tyk_model() -> String {
         for entry in fs::read_dir(file("controllers/tyk/src").join(folder)).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            let helper = name.ends_with("_tests.rs") || matches!(name.as_str(), "fixtures.rs" | "random.rs");
+            let helper = name.ends_with("_tests.rs");
             // The words of features.rs are names of Gateway API's features, and status_gauges.rs reports nothing.
             if name.ends_with(".rs") && !helper && name != "features.rs" && name != "status_gauges.rs" {
                 let source = fs::read_to_string(&path).unwrap();

@@ -3,9 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use super::{
-    facts::{ClassFacts, Unusable},
+    engine::{
+        facts::{ClassFacts, Unusable},
+        store::is_context_ref,
+    },
     recompute::Model,
-    store::is_context_ref,
 };
 use crate::{
     extension::Extension,

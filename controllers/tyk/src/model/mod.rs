@@ -4,118 +4,51 @@
 //! Take the route `shop/cart`, which sends `shop.example.com/cart` through the Gateway `infra/edge` to the Service `cart`:
 //!
 //! ```text
-//!  OperatorContext, Secret ──▶ class ──▶ gateway ──▶ route ──▶ claims ──▶ finish ──▶ RouteVerdict
-//!                              which     which       a draft   who has    status,
-//!                              Tyk?      listeners?    ▲       the path?  one ApiPlan
-//!                                                      │
-//!                                   Service, ReferenceGrant, attached definition
+//!  OperatorContext, Secret ──▶ gateway ──▶ planning ──▶ precedence ──▶ acceptance ──▶ RouteVerdict
+//!                              which Tyk?  a draft      who has        status,
+//!                              listeners?     ▲         the path?      one ApiPlan
+//!                                             │
+//!                           Service, ReferenceGrant, attached definition
 //! ```
 //!
-//! The route's stage finds the listener that admits it, resolves `cart` to an address, and drafts one API. `claims` gives the
-//! host and path to the oldest route that wants them. `finish` then writes the verdict: `Accepted`, `ResolvedRefs` and the plan
+//! `planning` finds the listener that admits the route, resolves `cart` to an address, and drafts one API. `precedence` gives the
+//! host and path to the oldest route that wants them. `acceptance` then writes the verdict: `Accepted`, `ResolvedRefs` and the plan
 //! from which `translate` builds the document. If the Service is deleted, only this route is drafted again, because only its
 //! stage has read that Service.
 //!
-//! Verdicts are computed in stages: `class`, `gateway`, `neighbours`, the attached `definition`, `route`, `rivals`, `claims`,
-//! `finish`, and the verdicts of each `definition` and `backend_tls` policy. A stage reads the `store` and the `facts` of earlier stages through a `view`, which
-//! records the reads in the `graph`. After a change, `recompute` runs only the stages that read the changed cell.
+//! Each folder imports only from those above it:
 //!
-//! With extensions, `matching` plans the route from its `doors` and `actions`: `sharing` groups the matches of a path, and
-//! `leaves` plans each group. After `finish`, `decisions` indexes the matches of all routes, and `fronts` adds the selectors,
-//! unless `direct` can do without. `limited` names what Tyk still does differently.
+//! | folder | decides |
+//! |---|---|
+//! | `common` | nothing; hostnames and words |
+//! | `precedence` | which route gets a request that several want |
+//! | `engine` | which results an event invalidates |
+//! | `gateway` | classes, Gateways and listeners |
+//! | `route` | the parents, backends and definition of a route |
+//! | `plain` | the APIs of a route without extensions |
+//! | `ranked` | the APIs of a route with extensions |
+//!
+//! The files beside this one join the folders. `recompute` runs the stages, `queries` and `context_use` read their results, and
+//! `declared_limits` names what Tyk still does differently.
 
-mod actions;
-mod addresses;
-mod backend;
-mod backend_tls;
-mod choice;
-mod claims;
-mod class;
-mod client_certificates;
-mod closing;
-mod connection;
+mod acceptance;
+mod common;
 mod context_use;
-mod data_planes;
-mod decisions;
-mod definition;
-mod direct;
-mod doors;
-mod draft;
-mod facts;
-mod features;
-mod finish;
-mod fronts;
+mod declared_limits;
+mod engine;
 mod gateway;
-mod grants;
-mod graph;
-mod group;
-mod guards;
-mod host;
-mod kept;
-mod leaves;
-mod limited;
-mod limits;
-mod listener;
-mod listener_sets;
-mod managed;
-mod matching;
-mod mirrors;
-mod neighbours;
-mod parent;
-mod place;
-mod ports;
+mod plain;
+mod planning;
+mod precedence;
 mod queries;
+mod ranked;
 mod recompute;
-mod redirect;
-mod rivals;
 mod route;
-mod rules;
-mod selector;
-mod sessions;
-mod sharing;
-mod store;
-mod text;
-mod view;
-mod weights;
+#[cfg(test)]
+mod tests;
 
-#[cfg(test)]
-mod catalogue_tests;
-#[cfg(test)]
-mod class_tests;
-#[cfg(test)]
-mod data_plane_tests;
-#[cfg(test)]
-mod definition_tests;
-#[cfg(test)]
-mod fixtures;
-#[cfg(test)]
-mod gateway_tests;
-#[cfg(test)]
-mod incremental_tests;
-#[cfg(test)]
-mod keep_tests;
-#[cfg(test)]
-mod listener_set_tests;
-#[cfg(test)]
-mod managed_tests;
-#[cfg(test)]
-mod parent_tests;
-#[cfg(test)]
-mod random;
-#[cfg(test)]
-mod random_protocols;
-#[cfg(test)]
-mod route_tests;
-#[cfg(test)]
-mod size_tests;
-#[cfg(test)]
-mod snapshot;
-#[cfg(test)]
-mod tenancy_tests;
-
-pub use client_certificates::INSECURE_MODE;
-pub use connection::connection_of;
-pub use definition::unavailable;
-pub use host::intersect as intersect_hosts;
-pub use limited::LIMITED;
+pub use common::hostname::intersect as intersect_hosts;
+pub use declared_limits::LIMITED;
+pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};
 pub use recompute::{Input, Model};
+pub use route::definition::unavailable;

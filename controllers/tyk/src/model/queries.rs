@@ -3,9 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
-    graph::{Cell, CellKind, TargetKind},
+    engine::{
+        graph::{Cell, CellKind, TargetKind},
+        store::is_context_ref,
+    },
     recompute::Model,
-    store::is_context_ref,
 };
 use crate::{
     extension::Extension,

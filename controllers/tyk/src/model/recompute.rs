@@ -7,18 +7,20 @@ use std::{
 };
 
 use super::{
-    backend_tls,
-    claims::Claims,
-    class,
-    decisions::Decisions,
-    definition,
-    draft::Draft,
-    facts::{Answers, GatewayFacts},
-    finish, fronts, gateway,
-    graph::{Cell, CellKind, Graph, TargetKind},
-    limited, listener_sets, neighbours, route,
-    store::{Store, regroup, set_entry},
-    view::View,
+    acceptance,
+    common::maps::{regroup, set_entry},
+    declared_limits,
+    engine::{
+        facts::{Answers, GatewayFacts},
+        graph::{Cell, CellKind, Graph, TargetKind},
+        store::Store,
+        view::View,
+    },
+    gateway::{class, conditions, listener_sets, shared_hosts},
+    planning,
+    precedence::{claims::Claims, decision_lists::Decisions},
+    ranked::selectors,
+    route::{backend_tls, definition, draft::Draft},
 };
 use crate::{
     Settings,
@@ -214,7 +216,7 @@ impl Model {
     fn recompute_gateway(&mut self, key: &Key, pass: &mut Pass) {
         let mut new = self.run_stage(CellKind::Gateway, key, |view, store| {
             let gateway = store.gateways.get(key)?;
-            Some(gateway::evaluate(view, gateway, view.class(&gateway.class)?))
+            Some(conditions::evaluate(view, gateway, view.class(&gateway.class)?))
         });
         let old = self.answers.gateways.get(key);
         pass.remember_gateway(key, old.map(|old| &old.verdict));
@@ -241,7 +243,7 @@ impl Model {
         let keys = self.sites.get(site).cloned().unwrap_or_default();
         let facts = keys.iter().filter_map(|key| self.answers.gateways.get(key));
         let facts: Vec<&GatewayFacts> = facts.map(|answer| &answer.facts).collect();
-        let mut shared = neighbours::find_shared_hosts(&facts, self.settings.extensions);
+        let mut shared = shared_hosts::find_shared_hosts(&facts, self.settings.extensions);
         for key in keys {
             let new = shared.remove(&key);
             if self.shared.get(&key) == new.as_ref() {
@@ -279,7 +281,7 @@ impl Model {
         }
         let mut finished = BTreeMap::new();
         for (key, draft) in drafts {
-            let new = draft.map(|draft| finish::finish(draft, &self.claims));
+            let new = draft.map(|draft| acceptance::finish(draft, &self.claims));
             let old = self
                 .answers
                 .routes
@@ -290,15 +292,15 @@ impl Model {
             finished.insert(key, new);
         }
         for key in self.decisions.settle() {
-            let finish = |key: &Key| Some(finish::finish(self.draft(key)?, &self.claims));
+            let finish = |key: &Key| Some(acceptance::finish(self.draft(key)?, &self.claims));
             finished.entry(key).or_insert_with_key(finish);
         }
         for (key, new) in finished {
             let mut new = new.map(|(mut answer, offers)| {
-                let passing = limited::find_passing(&offers, &self.decisions);
+                let passing = declared_limits::find_passing(&offers, &self.decisions);
                 let verdict = Arc::make_mut(&mut answer.verdict);
-                fronts::add_fronts(verdict, offers, &self.decisions);
-                limited::declare(verdict, &passing);
+                selectors::add_fronts(verdict, offers, &self.decisions);
+                declared_limits::declare(verdict, &passing);
                 answer
             });
             let old = self.answers.routes.remove(&key);
@@ -345,7 +347,7 @@ impl Model {
 
     fn draft(&mut self, key: &Key) -> Option<Draft> {
         self.run_stage(CellKind::Route, key, |view, store| {
-            route::draft(view, store.routes.get(key)?)
+            planning::draft(view, store.routes.get(key)?)
         })
     }
 

@@ -1,0 +1,5 @@
+//! Small functions that every room uses: how hostnames meet, the words of messages, and edits of maps. Reads no objects.
+
+pub(super) mod hostname;
+pub(super) mod maps;
+pub(super) mod messages;

@@ -1,0 +1,485 @@
+//! Listeners of one Gateway or ListenerSet: protocol, port, conflicts, kinds, certificates. Routes come later.
+
+use std::collections::BTreeSet;
+
+use reconcile_kit::Condition;
+
+use super::{
+    client_certificates::{self, ClientCheck},
+    data_planes, reference_grants,
+};
+use crate::{
+    extension::Extension,
+    model::{
+        common::{hostname, messages},
+        engine::{
+            facts::{Abilities, Fault, ListenerFacts, PlaneEntry},
+            view::View,
+        },
+    },
+    objects::{GATEWAY_GROUP, Gateway, Key, Kind, Service, gateway::Listener, gateway_tls::CertificateRef},
+    verdict::{CertificateUse, ListenerVerdict},
+};
+
+/// Why an HTTPS listener admits no GRPCRoute.
+pub(in crate::model) const NO_GRPC_OVER_TLS: &str = "a GRPCRoute on HTTPS needs HTTP/2 in Tyk, and spec.gateway.http2 in the OperatorContext of the GatewayClass";
+
+/// A listener with its conditions.
+pub(in crate::model) struct JudgedListener {
+    pub(in crate::model) verdict: ListenerVerdict,
+    pub(in crate::model) facts: ListenerFacts,
+    /// The listener is accepted and its references are resolved.
+    clean: bool,
+}
+
+/// The Gateway or ListenerSet whose spec has the listeners.
+pub(in crate::model) struct ListenerOwner<'a> {
+    pub(in crate::model) key: &'a Key,
+    pub(in crate::model) listeners: &'a [Listener],
+    /// For a ListenerSet, the listeners that win a conflict with its own. `None` for a Gateway.
+    pub(in crate::model) earlier: Option<&'a [&'a Listener]>,
+}
+
+impl<'a> ListenerOwner<'a> {
+    pub(in crate::model) fn of_gateway(gateway: &'a Gateway) -> Self {
+        Self {
+            key: &gateway.meta.key,
+            listeners: &gateway.listeners,
+            earlier: None,
+        }
+    }
+
+    fn kind(&self) -> Kind {
+        self.earlier.map_or(Kind::Gateway, |_| Kind::ListenerSet)
+    }
+}
+
+/// Checks the protocol and TLS mode of a listener.
+fn protocol_fault(listener: &Listener) -> Option<Fault> {
+    let wrong = match listener.protocol.as_str() {
+        "HTTP" => return None,
+        "HTTPS" => {
+            let mode = listener.tls.as_ref().map_or("Terminate", |tls| tls.mode.as_str());
+            if mode == "Terminate" {
+                return None;
+            }
+            format!("tls.mode {mode} is not supported; use Terminate")
+        }
+        other => format!("protocol {other} is not supported; use HTTP or HTTPS"),
+    };
+    Some(("UnsupportedProtocol", wrong))
+}
+
+/// Whether a listener takes part in conflicts. An invalid one does not: an unreadable hostname would look like "any host".
+fn can_conflict(listener: &Listener) -> bool {
+    listener.problems.is_empty() && protocol_fault(listener).is_none()
+}
+
+/// Finds a conflict with a listener of the Gateway or of an older ListenerSet. The earlier listener keeps serving.
+fn conflict_with_earlier(this: &Listener, earlier: &[&Listener]) -> Option<Fault> {
+    let on_port = earlier
+        .iter()
+        .filter(|other| other.port == this.port && can_conflict(other));
+    let mut on_port = on_port.filter(|_| this.problems.is_empty());
+    let (reason, taken, remedy) = if on_port.clone().any(|other| other.protocol != this.protocol) {
+        ("ProtocolConflict", "another protocol", "port")
+    } else if on_port.any(|other| other.hostname == this.hostname) {
+        ("HostnameConflict", "the same hostname", "hostname or port")
+    } else {
+        return None;
+    };
+    let message = format!(
+        "port {} has {taken} on a listener of the Gateway or of an older ListenerSet; choose another {remedy}",
+        this.port
+    );
+    Some((reason, message))
+}
+
+/// Finds the hostname of a ListenerSet's listener on any port of another owner. Tyk's main port serves all of them, so the set's
+/// routes would get that owner's requests.
+fn conflict_on_main_port(this: &Listener, earlier: &[&Listener]) -> Option<Fault> {
+    let is_same = |other: &&&Listener| {
+        can_conflict(other) && this.hostname.is_some() && other.hostname == this.hostname
+    };
+    let other = earlier.iter().find(is_same).filter(|_| can_conflict(this))?;
+    let message = format!(
+        "port {} has the same hostname on a listener of the Gateway or of an older ListenerSet, and one port of Tyk serves \
+         both; choose another hostname, or give the listeners ports of their own (extension data-planes)",
+        other.port
+    );
+    Some(("HostnameConflict", message))
+}
+
+/// Conflicts on one port: every listener that has one is refused.
+fn conflict_within(index: usize, listeners: &[Listener]) -> Option<Fault> {
+    let this = listeners.get(index).filter(|this| can_conflict(this))?;
+    let others: Vec<&Listener> = listeners
+        .iter()
+        .enumerate()
+        .filter(|(i, other)| *i != index && other.port == this.port && can_conflict(other))
+        .map(|(_, other)| other)
+        .collect();
+    let named = |found: Vec<&Listener>| messages::list(found.iter().map(|l| l.name.clone()));
+    let by_protocol: Vec<_> = others
+        .iter()
+        .copied()
+        .filter(|other| other.protocol != this.protocol)
+        .collect();
+    if !by_protocol.is_empty() {
+        let message = format!(
+            "port {} has another protocol on listener {}; one of them needs another port",
+            this.port,
+            named(by_protocol)
+        );
+        return Some(("ProtocolConflict", message));
+    }
+    let by_host: Vec<_> = others
+        .into_iter()
+        .filter(|other| other.hostname == this.hostname)
+        .collect();
+    (!by_host.is_empty()).then(|| {
+        let message = format!(
+            "port {} has the same hostname on listener {}; one of them needs another hostname or port",
+            this.port,
+            named(by_host)
+        );
+        ("HostnameConflict", message)
+    })
+}
+
+/// The certificates of an HTTPS listener; or what is wrong with them, the denied reference first.
+fn certificates(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+) -> Result<Vec<CertificateUse>, Fault> {
+    let refs = listener
+        .tls
+        .as_ref()
+        .map_or(&[][..], |tls| tls.certificates.as_slice());
+    if refs.is_empty() {
+        return Err((
+            "InvalidCertificateRef",
+            "tls.certificateRefs: an HTTPS listener needs a certificate".to_owned(),
+        ));
+    }
+    let mut found = BTreeSet::new();
+    let (mut denied, mut invalid) = (Vec::new(), Vec::new());
+    for (index, reference) in refs.iter().enumerate() {
+        let place = format!("tls.certificateRefs[{index}]");
+        match resolve_certificate(view, (owner.kind(), owner.key), reference) {
+            Ok(use_) => {
+                found.insert(use_);
+            }
+            Err(("RefNotPermitted", why)) => denied.push(format!("{place}: {why}")),
+            Err((_, why)) => invalid.push(format!("{place}: {why}")),
+        }
+    }
+    if !denied.is_empty() {
+        return Err(("RefNotPermitted", messages::list(denied)));
+    }
+    if !invalid.is_empty() {
+        return Err(("InvalidCertificateRef", messages::list(invalid)));
+    }
+    Ok(found.into_iter().collect())
+}
+
+/// Resolves a reference of a Gateway or ListenerSet to a TLS Secret.
+pub(in crate::model) fn resolve_certificate(
+    view: &View<'_>,
+    (kind, owner): (Kind, &Key),
+    reference: &CertificateRef,
+) -> Result<CertificateUse, Fault> {
+    let invalid = |why: String| ("InvalidCertificateRef", why);
+    if !reference.group.is_empty() || reference.kind != "Secret" {
+        return Err(invalid("must refer to a Secret of the core group".to_owned()));
+    }
+    let key = Key::new(
+        reference.namespace.as_ref().unwrap_or(&owner.namespace),
+        &reference.name,
+    );
+    reference_grants::require_grant(view, (kind.as_str(), &owner.namespace), ("", "Secret", &key))?;
+    let secret = view.secret(&key).ok_or_else(|| {
+        let why = view.absence(Kind::Secret, &key);
+        invalid(format!("Secret {key} {why}"))
+    })?;
+    if secret.type_ != "kubernetes.io/tls" {
+        return Err(invalid(format!("Secret {key} is not of type kubernetes.io/tls")));
+    }
+    match &secret.tls {
+        Some(Ok(certificate)) => Ok(CertificateUse {
+            certificate: certificate.clone(),
+            secret: key,
+        }),
+        Some(Err(why)) => Err(invalid(format!("Secret {key}: {why}"))),
+        None => Err(invalid(format!("Secret {key} holds no certificate"))),
+    }
+}
+
+/// Reports mismatches between hostnames and certificate names: Tyk chooses a certificate by its names alone.
+fn check_certificate_names(
+    listener: &Listener,
+    owner: &ListenerOwner<'_>,
+    certificates: &[CertificateUse],
+) -> Vec<String> {
+    let mut messages = Vec::new();
+    if let Some(host) = listener.hostname.as_deref()
+        && !certificates.is_empty()
+        && !certificates.iter().any(|used| used.certificate.is_for(host))
+    {
+        messages.push(format!(
+            "no certificate is for {host}: Tyk answers it with another one; name a Secret whose certificate has the hostname"
+        ));
+    }
+    let known = |name: &str| {
+        let mut listeners = owner.listeners.iter().filter(|listener| can_conflict(listener));
+        listeners.any(|listener| {
+            let of = |host: &str| hostname::intersect(host, name).is_some();
+            listener.hostname.as_deref().is_none_or(of)
+        })
+    };
+    for used in certificates {
+        let foreign: Vec<String> = used
+            .certificate
+            .names
+            .iter()
+            .filter(|name| !known(name))
+            .cloned()
+            .collect();
+        if !foreign.is_empty() {
+            messages.push(format!(
+                "the certificate of Secret {} is also for {}, which no listener of this {} has: Tyk uses it for every \
+                 API of these names; take them out of the certificate unless they are meant",
+                used.secret,
+                messages::list(foreign),
+                owner.kind()
+            ));
+        }
+    }
+    messages
+}
+
+/// The kinds that may attach, and what is wrong with the list of kinds.
+fn kinds(view: &View<'_>, listener: &Listener, abilities: Abilities) -> (Vec<&'static str>, Option<Fault>) {
+    if protocol_fault(listener).is_some() {
+        return (Vec::new(), None);
+    }
+    let (possible, hint) = match view.settings.extensions.has(Extension::GrpcRoutes) {
+        false => (&["HTTPRoute"][..], "only HTTPRoute is"),
+        true if listener.protocol == "HTTP" || abilities.has_http2 => (
+            &["HTTPRoute", "GRPCRoute"][..],
+            "only HTTPRoute and GRPCRoute are",
+        ),
+        true => (&["HTTPRoute"][..], NO_GRPC_OVER_TLS),
+    };
+    let is = |(group, kind): &(String, String), name: &str| group == GATEWAY_GROUP && kind == name;
+    let other: Vec<String> = listener
+        .kinds
+        .iter()
+        .filter(|kind| !possible.iter().any(|name| is(kind, name)))
+        .map(|(group, kind)| {
+            if group.is_empty() {
+                kind.clone()
+            } else {
+                format!("{group}/{kind}")
+            }
+        })
+        .collect();
+    let is_wanted =
+        |name: &&str| listener.kinds.is_empty() || listener.kinds.iter().any(|kind| is(kind, name));
+    let fault = (!other.is_empty()).then(|| {
+        let message = format!(
+            "allowedRoutes.kinds: not supported: {}; {hint}",
+            messages::list(other)
+        );
+        ("InvalidRouteKinds", message)
+    });
+    (possible.iter().copied().filter(is_wanted).collect(), fault)
+}
+
+/// Whether another HTTPS listener of the port can be meant by the same name.
+fn overlapping(index: usize, listeners: &[Listener]) -> Option<Condition> {
+    let this = listeners.get(index).filter(|this| this.problems.is_empty())?;
+    if this.protocol != "HTTPS" {
+        return None;
+    }
+    let others: Vec<String> = listeners
+        .iter()
+        .enumerate()
+        .filter(|(i, other)| {
+            *i != index
+                && other.problems.is_empty()
+                && other.protocol == "HTTPS"
+                && other.port == this.port
+                && hostname::overlap(this.hostname.as_deref(), other.hostname.as_deref())
+        })
+        .map(|(_, other)| other.name.clone())
+        .collect();
+    (!others.is_empty()).then(|| {
+        let message = format!(
+            "the hostname overlaps with that of listener {}",
+            messages::list(others)
+        );
+        Condition::new("OverlappingTLSConfig", true, "OverlappingHostnames", message)
+    })
+}
+
+/// The facts about a Gateway that all its listeners share.
+pub(in crate::model) struct Surroundings<'a> {
+    pub(in crate::model) gateway: &'a Gateway,
+    pub(in crate::model) abilities: Abilities,
+    /// The Service of the data plane, if it is known and exists.
+    pub(in crate::model) service: Option<&'a Service>,
+    pub(in crate::model) entry: Option<&'a PlaneEntry>,
+    /// Why the Gateway as a whole serves nothing, as reason of Programmed and message.
+    pub(in crate::model) unusable: Option<(&'static str, &'a str)>,
+}
+
+/// Judges the listeners of a Gateway or ListenerSet, in order.
+pub(in crate::model) fn judge_all(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    surroundings: &Surroundings<'_>,
+) -> Vec<JudgedListener> {
+    let indexes = 0..owner.listeners.len();
+    indexes
+        .filter_map(|index| judge(view, owner, index, surroundings))
+        .collect()
+}
+
+/// Returns Accepted of a Gateway or ListenerSet that is valid apart from its listeners. `serves`: it has a valid listener.
+pub(in crate::model) fn summarise(listeners: &[JudgedListener], serves: bool) -> Condition {
+    let describe = |listener: &JudgedListener| {
+        let mut conditions = listener.verdict.conditions.iter();
+        let why = conditions.find(|c| c.status == false.into() && c.type_ != "Programmed");
+        format!("{}: {}", listener.verdict.name, why.map_or("", |c| c.reason))
+    };
+    let broken: Vec<String> = listeners.iter().filter(|l| !l.clean).map(describe).collect();
+    let message = match (serves, broken.is_empty()) {
+        (true, true) => return Condition::new("Accepted", true, "Accepted", ""),
+        (true, false) => format!("some listeners are not valid: {}", messages::list(broken)),
+        (false, true) => "spec.listeners: no listener".to_owned(),
+        (false, false) => format!("no listener is valid: {}", messages::list(broken)),
+    };
+    Condition::new("Accepted", serves, "ListenersNotValid", message)
+}
+
+fn judge(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    index: usize,
+    surroundings: &Surroundings<'_>,
+) -> Option<JudgedListener> {
+    let listener = owner.listeners.get(index)?;
+    let conflict = conflict_with_earlier(listener, owner.earlier.unwrap_or_default());
+    let conflict = conflict.or_else(|| conflict_within(index, owner.listeners));
+    let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
+    let earlier = owner.earlier.filter(|_| matches!(tyk_port, Ok(None)));
+    let conflict = conflict.or_else(|| conflict_on_main_port(listener, earlier?));
+    let clients = judge_clients(view, owner, listener, surroundings);
+    let refused = if let Some(problem) = listener.problems.first() {
+        Some(("UnsupportedValue", problem.to_string()))
+    } else {
+        conflict
+            .clone()
+            .or_else(|| protocol_fault(listener))
+            .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
+            .or_else(|| port_fault(listener, surroundings.service))
+            .or(clients.refused)
+    };
+    let (supported_kinds, wrong_kinds) = kinds(view, listener, surroundings.abilities);
+    let secured = listener.protocol == "HTTPS" && protocol_fault(listener).is_none();
+    let (certificates, bad_certificates) = match secured.then(|| certificates(view, owner, listener)) {
+        Some(Ok(certificates)) => (certificates, None),
+        other => (Vec::new(), other.and_then(Result::err)),
+    };
+    let only_wrong_kinds = wrong_kinds.clone().filter(|_| supported_kinds.is_empty());
+    let broken = refused
+        .clone()
+        .or_else(|| bad_certificates.clone())
+        .or(only_wrong_kinds);
+    let unresolved = bad_certificates.or(clients.unresolved).or(wrong_kinds);
+    let clean = refused.is_none() && unresolved.is_none();
+
+    let names = messages::list(check_certificate_names(listener, owner, &certificates));
+    let accepted = report_fault("Accepted", refused.clone(), String::new());
+    let resolved = report_fault("ResolvedRefs", unresolved, names);
+    let programmed = match (surroundings.unusable, &conflict, &broken) {
+        (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
+        (None, Some((reason, message)), _) => Condition::new("Programmed", false, reason, message.clone()),
+        (None, None, Some((_, message))) => Condition::new("Programmed", false, "Invalid", message.clone()),
+        (None, None, None) => Condition::new("Programmed", true, "Programmed", ""),
+    };
+    let mut conditions = vec![accepted, resolved, programmed];
+    conditions.extend(conflict.map(|(reason, message)| Condition::new("Conflicted", true, reason, message)));
+    conditions.extend(overlapping(index, owner.listeners));
+    Some(JudgedListener {
+        facts: ListenerFacts {
+            name: listener.name.clone(),
+            set: owner.earlier.map(|_| owner.key.clone()),
+            port: listener.port,
+            tyk_port: tyk_port.unwrap_or_default(),
+            secure: listener.protocol == "HTTPS",
+            hostname: listener.hostname.clone(),
+            has_bad_hostname: has_bad_hostname(listener),
+            namespaces: listener.namespaces.clone(),
+            kinds: supported_kinds.clone(),
+            is_accepted: refused.is_none(),
+            broken,
+            certificates: certificates.clone(),
+            authorities: clients.authorities,
+            asks_clients: clients.is_asked,
+        },
+        verdict: ListenerVerdict {
+            name: listener.name.clone(),
+            supported_kinds: supported_kinds
+                .iter()
+                .map(|kind| (GATEWAY_GROUP, *kind))
+                .collect(),
+            attached_routes: 0,
+            conditions,
+            certificates,
+        },
+        clean,
+    })
+}
+
+/// Returns a condition whose reason is its type while nothing is wrong.
+pub(in crate::model) fn report_fault(type_: &'static str, fault: Option<Fault>, remark: String) -> Condition {
+    match fault {
+        None => Condition::new(type_, true, type_, remark),
+        Some((reason, message)) => Condition::new(type_, false, reason, message),
+    }
+}
+
+fn judge_clients(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+    around: &Surroundings<'_>,
+) -> ClientCheck {
+    let others = owner
+        .listeners
+        .iter()
+        .chain(owner.earlier.into_iter().flatten().copied());
+    client_certificates::judge_clients(view, (around.gateway, around.entry), listener, others)
+}
+
+fn has_bad_hostname(listener: &Listener) -> bool {
+    let mut problems = listener.problems.iter();
+    listener.hostname.is_none() && problems.any(|problem| problem.path.ends_with(".hostname"))
+}
+
+fn port_fault(listener: &Listener, service: Option<&Service>) -> Option<Fault> {
+    let service = service.filter(|service| !service.ports.is_empty() || service.other_ports)?;
+    let exposed = service.ports.iter().any(|port| port.port == listener.port);
+    (!exposed).then(|| {
+        let ports = messages::list(service.ports.iter().map(|port| port.port.to_string()));
+        let ports = if ports.is_empty() { "none of TCP" } else { &ports };
+        let message = format!(
+            "port {} is not a port of Service {} of the data plane; it has: {ports}",
+            listener.port, service.key
+        );
+        ("PortUnavailable", message)
+    })
+}

@@ -1,0 +1,193 @@
+//! Plans the APIs of a route on one Gateway without extensions: one for each host and each path that `rules` has grouped.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::rules::{self, Rules};
+use crate::{
+    model::{
+        common::hostname,
+        engine::facts::GatewayFacts,
+        precedence::claims::{ApiAddress, Claim},
+        route::{
+            backend::Resolved,
+            closed_rules::Closing,
+            draft::{Base, DraftGateway, build_claimant, certificates},
+            parent::{DraftParent, Parents, attached_parents},
+            redirect::Entrances,
+            size::RouteSize,
+            weights,
+        },
+    },
+    objects::{HttpRoute, Key},
+    translate::identity_of,
+    verdict::{ApiPlan, Target},
+};
+
+/// Plans the APIs of one route on one Gateway.
+pub(in crate::model) struct PlainPlanner<'a, 'g> {
+    pub(in crate::model) route: &'a HttpRoute,
+    pub(in crate::model) gateway: &'g GatewayFacts,
+    pub(in crate::model) parents: &'a [DraftParent],
+    pub(in crate::model) resolved: &'a [Vec<Resolved>],
+}
+
+impl<'a> PlainPlanner<'a, '_> {
+    /// Returns the hosts that the route has through the Gateway, whether or not their listeners are valid.
+    fn find_reach(&self) -> BTreeSet<&Option<String>> {
+        let parents = attached_parents(self.parents, &self.gateway.key);
+        parents.flat_map(|(_, parent)| &parent.reach).collect()
+    }
+
+    /// Decides which rules are served.
+    pub(in crate::model) fn group_rules(&self, closing: Closing) -> Rules<'a> {
+        // Whether a rule is served must not depend on which of its listeners happen to be valid.
+        let attached =
+            attached_parents(self.parents, &self.gateway.key).flat_map(|(_, parent)| &parent.listeners);
+        let listeners = attached.filter_map(|index| self.gateway.listeners.get(*index));
+        let entrances: Entrances = listeners.map(|l| (l.secure, l.port)).collect();
+        let reach = self.find_reach();
+        let back = |destination: rules::Destination<'_>| redirects_back(self.gateway, &reach, destination);
+        rules::group(self.route, &entrances, &back, closing)
+    }
+
+    /// Adds the APIs to the route's size, before any plan is built.
+    pub(in crate::model) fn add_size(&self, size: &mut RouteSize, rules: &Rules<'_>, base: &Base) {
+        let (hosts, base) = (
+            self.find_reach().len(),
+            base.as_ref().ok().and_then(Option::as_ref),
+        );
+        for (path, group) in &rules.groups {
+            let targets = group.backends.and_then(|rule| self.resolved.get(rule));
+            let targets = targets.map_or(0, |targets| bytes_of_targets(path, group, targets));
+            size.add_apis(hosts, group.bytes(path).saturating_add(targets), base);
+        }
+    }
+
+    pub(in crate::model) fn plan_gateway(&self, rules: Rules<'_>, base: Base) -> DraftGateway {
+        let Self { route, gateway, .. } = *self;
+        let mut draft = DraftGateway::default();
+        let Rules { groups, dropped, .. } = rules;
+        draft.dropped = dropped;
+        let hosts = list_hosts(self.parents, &gateway.key);
+        let listeners: BTreeSet<usize> = attached_parents(self.parents, &gateway.key)
+            .flat_map(|(_, parent)| parent.listeners.iter().copied())
+            .collect();
+        let (Ok(connection), Some(site)) = (&gateway.connection, &gateway.site) else {
+            let identify = |host: &Option<String>, path| {
+                identity_of(&route.meta.key, &gateway.key, host.as_deref(), path)
+            };
+            draft.unplanned = hosts
+                .iter()
+                .flat_map(|(host, parents)| {
+                    groups
+                        .keys()
+                        .map(|path| (Arc::clone(parents), identify(host, path), None))
+                })
+                .collect();
+            return draft;
+        };
+        let valid = listeners
+            .iter()
+            .filter_map(|i| gateway.listeners.get(*i))
+            .filter(|l| l.broken.is_none());
+        let certificates = certificates(route, valid);
+        draft.refusal = base.as_ref().err().cloned();
+        let base = base.unwrap_or_default();
+        let claimant = |(host, parents): &(&Option<String>, Parents)| {
+            build_claimant(route, gateway, connection.mode, host.as_deref(), parents)
+        };
+        let claimants: Vec<_> = hosts.iter().map(claimant).collect();
+        for (path, group) in &groups {
+            let plan = ApiPlan {
+                route: route.meta.key.clone(),
+                gateway: gateway.key.clone(),
+                connection: Arc::clone(connection),
+                host: None,
+                path: (*path).to_owned(),
+                tags: gateway.tags.to_vec(),
+                certificates: Vec::new(),
+                client_certificate: None,
+                targets: targets(route, group.backends, self.resolved),
+                prefix: group.prefix.clone(),
+                operations: group.operations.clone().into(),
+                base: base.clone(),
+                ranked: None,
+            };
+            if draft.refusal.is_none() {
+                draft.check_translation(&plan, path);
+            }
+            for ((host, parents), claimant) in hosts.iter().zip(&claimants) {
+                let mut plan = plan.clone();
+                plan.host = (*host).clone();
+                plan.certificates = host
+                    .as_ref()
+                    .and_then(|host| certificates.get(host).cloned())
+                    .unwrap_or_default();
+                let place = Arc::new(ApiAddress {
+                    site: Arc::clone(site),
+                    host: host.as_deref().map(Into::into),
+                    path: (*path).into(),
+                });
+                let claimant = Arc::clone(claimant);
+                draft
+                    .plans
+                    .push((plan, Claim { place, claimant }, Arc::clone(parents)));
+            }
+            draft.rules.insert(plan.path, group.rules.clone());
+        }
+        draft
+            .plans
+            .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
+        draft
+    }
+}
+
+/// Lists the hosts that the valid listeners of a Gateway yield without isolation, each with its parents.
+fn list_hosts<'a>(parents: &'a [DraftParent], gateway: &'a Key) -> Vec<(&'a Option<String>, Parents)> {
+    let mut hosts: BTreeMap<&Option<String>, Vec<usize>> = BTreeMap::new();
+    for (position, parent) in attached_parents(parents, gateway) {
+        for host in &parent.hosts {
+            hosts.entry(host).or_default().push(position);
+        }
+    }
+    let hosts = hosts.into_iter();
+    hosts.map(|(host, parents)| (host, parents.into())).collect()
+}
+
+/// Whether a redirect leads to a host that the route has on the Gateway, through a listener that takes it: of any route,
+/// since listeners do not isolate.
+fn redirects_back(
+    gateway: &GatewayFacts,
+    reach: &BTreeSet<&Option<String>>,
+    (secure, port, name): rules::Destination<'_>,
+) -> bool {
+    let covers = |host: Option<&str>| hostname::covers(host, name);
+    let mut listeners = gateway.listeners.iter();
+    reach.iter().any(|host| covers(host.as_deref()))
+        && listeners.any(|listener| {
+            (listener.secure, listener.port) == (secure, port)
+                && !listener.has_bad_hostname
+                && covers(listener.hostname.as_deref())
+        })
+}
+
+fn targets(route: &HttpRoute, rule: Option<usize>, resolved: &[Vec<Resolved>]) -> Vec<Target> {
+    let Some((rule, resolved)) = rule.and_then(|i| Some((route.rules.get(i)?, resolved.get(i)?))) else {
+        return Vec::new();
+    };
+    weights::targets_of(rule.backends.iter().zip(resolved))
+}
+
+/// About how many bytes the targets of a path take in its document.
+fn bytes_of_targets(path: &str, group: &rules::Group<'_>, backends: &[Resolved]) -> usize {
+    /// Braces, keys and the weight.
+    const FRAME: usize = 40;
+    let path = group.prefix.as_deref().unwrap_or(path).len();
+    let targets = backends.iter().flatten().flatten();
+    targets
+        .map(|authority| authority.as_ref().map_or(0, String::len) + path + FRAME)
+        .sum()
+}

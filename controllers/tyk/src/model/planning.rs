@@ -1,0 +1,370 @@
+//! Drafts one route by itself: its parents, API plans, claims and notices. `acceptance` applies the outcome of the claims.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    common::{hostname, messages},
+    engine::{
+        facts::{Attached, DocumentFault, GatewayFacts},
+        graph::TargetKind,
+        view::View,
+    },
+    plain::{apis::PlainPlanner, rules::Rules},
+    precedence::claims::Claim,
+    ranked::{isolation, matches::Matching},
+    route::{
+        backend::{self, Resolved},
+        closed_rules::{self, Closing},
+        draft::{Base, Draft, DraftGateway, read_record},
+        parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
+        size::RouteSize,
+    },
+};
+use crate::{
+    annotation::RecordedIds,
+    extension::Extension,
+    markers,
+    objects::{HttpRoute, Key},
+    verdict::{ApiPlan, Disposition, Notice},
+};
+
+/// The rules of a route on one Gateway, before any plan is built.
+enum Arranged<'a> {
+    /// Without extensions.
+    ByPath(Rules<'a>),
+    ByMatch(Matching<'a>),
+}
+
+impl Arranged<'_> {
+    fn has_apis(&self) -> bool {
+        match self {
+            Self::ByPath(rules) => !rules.groups.is_empty(),
+            Self::ByMatch(matching) => matching.has_rules(),
+        }
+    }
+}
+
+/// A Gateway that the route attaches to, with the route's rules there.
+struct Arrangement<'a> {
+    gateway: &'a GatewayFacts,
+    rules: Arranged<'a>,
+    base: Base,
+}
+
+/// Drafts the answer for a route; `None` if no parent is ours.
+pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
+    let own = &route.meta.key;
+    if own.is_grpc && !view.settings.extensions.has(Extension::GrpcRoutes) {
+        return None;
+    }
+    let (mut parents, mut bids) = (Vec::<DraftParent>::new(), Vec::new());
+    let mut facts: BTreeMap<Key, &GatewayFacts> = BTreeMap::new();
+    for parent in &route.parents {
+        let Some(key) = parent::find_gateway(view, parent, own) else {
+            continue;
+        };
+        // The same reference twice is one entry.
+        if parents.iter().any(|known| known.parent == *parent) {
+            continue;
+        }
+        let Some(gateway) = view.gateway(&key) else {
+            continue;
+        };
+        let mut attached = parent::attach(view, route, parent, gateway);
+        let entry = (parents.len(), &mut attached);
+        bids.extend(parent::contest(view, route, entry, gateway));
+        parents.push(attached);
+        facts.insert(key, gateway);
+    }
+    if parents.is_empty() {
+        return None;
+    }
+    let resolved = backend::resolve_all(view, route);
+    let new_planner = || RoutePlanner {
+        view,
+        route,
+        parents: &parents,
+        resolved: &resolved,
+        size: RouteSize::default(),
+        room_for_guards: isolation::MAX_GUARDS,
+        notices: BTreeSet::new(),
+    };
+    // Arrange the rules by Gateway and check the route's size before any plan is built.
+    let mut planner = new_planner();
+    let mut wanted = planner.arrange_gateways(&facts, true);
+    if planner.size.excess().is_some() {
+        // The APIs for dropped rules must not take the served rules offline.
+        planner = new_planner();
+        wanted = planner.arrange_gateways(&facts, false);
+    }
+    let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
+    let mut notices = std::mem::take(&mut planner.notices);
+    let mut closer = new_planner();
+    for Arrangement { gateway, rules, base } in wanted {
+        let mut draft = planner.draft_gateway(gateway, rules, base);
+        draft.forbid_keeping(policies.first());
+        let draft = closer.close_gateway(gateway, &draft).unwrap_or(draft);
+        add_warnings(gateway, &draft, &mut notices);
+        gateways.insert(gateway.key.clone(), draft);
+    }
+    let warn = |(reason, message)| Notice::warning(reason, message);
+    Some(Draft {
+        parents,
+        gateways,
+        resolved: backend::condition(route, &resolved),
+        bids,
+        policies,
+        notices: notices.into_iter().map(warn).collect(),
+        deleting: route.meta.deleting,
+        remembers: route.meta.deleting.then(|| remembered(view, route)).flatten(),
+    })
+}
+
+fn add_warnings(facts: &GatewayFacts, draft: &DraftGateway, notices: &mut BTreeSet<(&'static str, String)>) {
+    // Tyk answers none of its own paths on a port that it opens for a listener.
+    if facts
+        .claiming_listeners()
+        .any(|(_, listener)| listener.tyk_port.is_none())
+    {
+        for (plan, ..) in &draft.plans {
+            warn_of_reserved_path(&plan.path, notices);
+        }
+    }
+    if !draft.is_ranked {
+        warn_of_overlapping_hosts(&draft.plans, notices);
+    }
+}
+
+/// The APIs of a route that is being deleted which may still be in a Tyk; `None`: not known.
+fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<RecordedIds> {
+    let controller = &view.settings.controller_name;
+    let finalizer = markers::finalizer(controller);
+    if !route.held_by.iter().any(|held| *held == finalizer) {
+        return Some(RecordedIds::default());
+    }
+    read_record(view.settings, route)
+}
+
+fn base(attached: Option<&Attached>) -> Base {
+    let Some(attached) = attached else {
+        return Ok(None);
+    };
+    attached.document.clone().map(Some).map_err(|fault| {
+        let message = |why| format!("TykOasApiDefinition {}: {why}", attached.definition);
+        match fault {
+            DocumentFault::Unresolved(why) => ParentRefusal::keep("BaseDocumentUnresolved", message(why)),
+            DocumentFault::Invalid(why) => ParentRefusal::keep("BaseDocumentInvalid", message(why)),
+        }
+    })
+}
+
+/// Plans the APIs of one route, Gateway by Gateway.
+struct RoutePlanner<'a> {
+    view: &'a View<'a>,
+    route: &'a HttpRoute,
+    parents: &'a [DraftParent],
+    resolved: &'a [Vec<Resolved>],
+    size: RouteSize,
+    room_for_guards: usize,
+    notices: BTreeSet<(&'static str, String)>,
+}
+
+impl<'a> RoutePlanner<'a> {
+    /// Whether the route pauses on a Gateway. Adds a notice if the route asks for a pause that does not apply.
+    fn decide_pause(&mut self, gateway: &GatewayFacts) -> bool {
+        let why = if !self.route.is_paused {
+            return false;
+        } else if !gateway.allows_pause {
+            let (key, (name, value)) = (&gateway.key, markers::ALLOW_PAUSE);
+            format!("Gateway {key} does not allow a pause; ask its owner to annotate it with {name}={value}")
+        } else if backend::has_denied(self.resolved) {
+            "a backend has no ReferenceGrant; see the condition ResolvedRefs".to_owned()
+        } else if !backend::list_policies(self.view, self.route).is_empty() {
+            // The kept APIs may be older than the policy, and send plain text.
+            "a backend has a BackendTLSPolicy".to_owned()
+        } else {
+            return true;
+        };
+        let message = format!("the annotation {} has no effect: {why}", markers::PAUSE.0);
+        self.notices.insert(("PauseIgnored", message));
+        false
+    }
+
+    fn find_definition(&self, gateway: &GatewayFacts) -> Option<&'a Attached> {
+        let own = self.view.attached(TargetKind::Route, &self.route.meta.key);
+        own.or_else(|| self.view.attached(TargetKind::Gateway, &gateway.key))
+    }
+
+    /// Arranges the rules on each Gateway that admits the route. `heeds_definitions`: a definition closes dropped rules.
+    fn arrange_gateways(
+        &mut self,
+        gateways: &BTreeMap<Key, &'a GatewayFacts>,
+        heeds_definitions: bool,
+    ) -> Vec<Arrangement<'a>> {
+        let mut wanted = Vec::new();
+        for gateway in gateways.values().copied() {
+            if attached_parents(self.parents, &gateway.key).next().is_none() {
+                continue;
+            }
+            let definition = self.find_definition(gateway);
+            let base = match self.decide_pause(gateway) {
+                true => Err(ParentRefusal::pause()),
+                false => base(definition),
+            };
+            let closing = Closing {
+                has_definition: heeds_definitions && definition.is_some(),
+                is_route_refused: false,
+            };
+            let rules = self.arrange_rules(gateway, &base, definition, closing);
+            wanted.push(Arrangement { gateway, rules, base });
+        }
+        wanted
+    }
+
+    /// Replaces a draft that removes the route's APIs by one whose protected matches answer 500. These APIs need no definition.
+    fn close_gateway(&mut self, gateway: &'a GatewayFacts, refused: &DraftGateway) -> Option<DraftGateway> {
+        let refusal = refused.refusal.as_ref();
+        let mut refusal = refusal
+            .filter(|one| one.disposition == Disposition::Remove)?
+            .clone();
+        // Without its refused hostnames, the route would take every host.
+        let mut problems = self.route.problems.iter();
+        if self.route.hostnames.is_empty() && problems.any(|one| one.path.starts_with("spec.hostnames")) {
+            return None;
+        }
+        let closing = Closing {
+            has_definition: self.find_definition(gateway).is_some(),
+            is_route_refused: true,
+        };
+        let rules = self.arrange_rules(gateway, &Ok(None), None, closing);
+        if !rules.has_apis() || self.size.excess().is_some() {
+            return None;
+        }
+        let draft = self.plan_rules(gateway, rules, Ok(None));
+        refusal.disposition = Disposition::Serve;
+        closed_rules::note_route(&mut refusal.message);
+        draft.failed.is_empty().then_some(DraftGateway {
+            refusal: Some(refusal),
+            ..draft
+        })
+    }
+
+    /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.
+    fn arrange_rules(
+        &mut self,
+        gateway: &'a GatewayFacts,
+        base: &Base,
+        definition: Option<&Attached>,
+        closing: Closing,
+    ) -> Arranged<'a> {
+        if self.view.settings.extensions.has(Extension::Precedence) {
+            let parents = attached_parents(self.parents, &gateway.key);
+            let attached =
+                parents.flat_map(|(at, parent)| parent.listeners.iter().map(move |index| (at, *index)));
+            let mut doors = isolation::find_doors(self.route, gateway, &attached.collect());
+            if isolation::limit_guards(&mut doors, &mut self.room_for_guards) {
+                let message = format!(
+                    "spec.hostnames: the route covers the hostnames of more than {} other listeners, so it serves the \
+                     unmatched requests for the youngest of them; name its hosts",
+                    isolation::MAX_GUARDS
+                );
+                self.notices.insert(("IsolationIncomplete", message));
+            }
+            let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved, closing)
+                .with_definition(definition);
+            matching.add_size(&mut self.size, base);
+            return Arranged::ByMatch(matching);
+        }
+        let planner = self.build_plain_planner(gateway);
+        let rules = planner.group_rules(closing);
+        planner.add_size(&mut self.size, &rules, base);
+        Arranged::ByPath(rules)
+    }
+
+    fn build_plain_planner<'g>(&self, gateway: &'g GatewayFacts) -> PlainPlanner<'a, 'g> {
+        PlainPlanner {
+            route: self.route,
+            gateway,
+            parents: self.parents,
+            resolved: self.resolved,
+        }
+    }
+
+    fn draft_gateway(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+        if let Some(why) = self.unsupported(&rules) {
+            return DraftGateway {
+                refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
+                ..DraftGateway::default()
+            };
+        }
+        self.plan_rules(gateway, rules, base)
+    }
+
+    fn plan_rules(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+        match rules {
+            Arranged::ByPath(rules) => self.build_plain_planner(gateway).plan_gateway(rules, base),
+            Arranged::ByMatch(matching) => matching.plan_gateway(base),
+        }
+    }
+
+    /// Why nothing of the route can be served.
+    fn unsupported(&self, rules: &Arranged<'_>) -> Option<String> {
+        if !self.route.problems.is_empty() {
+            return Some(messages::list(
+                self.route.problems.iter().map(ToString::to_string),
+            ));
+        }
+        if let Some(excess) = self.size.excess().filter(|_| rules.has_apis()) {
+            return Some(excess);
+        }
+        let (is_serving, dropped) = match rules {
+            Arranged::ByPath(rules) => (rules.is_serving(), &rules.dropped),
+            Arranged::ByMatch(matching) => (matching.is_serving(), &matching.dropped),
+        };
+        match (is_serving, dropped.is_empty()) {
+            (true, _) => None,
+            (false, true) => Some("spec.rules: there is no rule".to_owned()),
+            (false, false) => Some(messages::list(dropped.iter().map(|(_, why)| why.clone()))),
+        }
+    }
+}
+
+/// Paths that a Tyk Gateway answers itself, unless it has a control port of its own.
+fn warn_of_reserved_path(path: &str, notices: &mut BTreeSet<(&'static str, String)>) {
+    if matches!(path, "/hello" | "/ready" | "/tyk") || path.starts_with("/tyk/") {
+        notices.insert((
+            "ReservedPath",
+            format!("path {path}: Tyk Gateway answers this itself, unless control_api_port is set"),
+        ));
+    }
+}
+
+/// A wildcard host and one that it covers: Tyk looks at the path first, and does not rank hosts.
+fn warn_of_overlapping_hosts(
+    plans: &[(ApiPlan, Claim, Parents)],
+    notices: &mut BTreeSet<(&'static str, String)>,
+) {
+    let hosts: BTreeSet<&str> = plans
+        .iter()
+        .filter_map(|(plan, ..)| plan.host.as_deref())
+        .collect();
+    for wild in hosts.iter().filter(|host| host.starts_with('*')) {
+        let covered: Vec<String> = hosts
+            .iter()
+            .filter(|host| {
+                hostname::overlap(Some(wild), Some(host)) && hostname::intersect(wild, host) == Some(**host)
+            })
+            .map(|host| (*host).to_owned())
+            .collect();
+        if !covered.is_empty() {
+            notices.insert((
+                "OverlappingHosts",
+                format!(
+                    "host {wild} covers {}: Tyk Gateway does not prefer the more specific host; give them different paths, or \
+                     different data planes",
+                    messages::list(covered)
+                ),
+            ));
+        }
+    }
+}

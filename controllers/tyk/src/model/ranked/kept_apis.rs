@@ -1,0 +1,145 @@
+//! Finds the APIs that a match has in Tyk while they are only kept: the route is paused, or its definition is broken. Used with
+//! extensions only.
+//!
+//! Which APIs were written depends on the definition and on the operator's version, so the route's annotation decides.
+
+use std::sync::Arc;
+
+use super::{
+    actions::{label_slice, list_slices},
+    mirrors,
+    rule_match::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
+    sessions::NEW_SESSIONS,
+};
+use crate::{
+    ranked::{Branch, Forwarder, Preflights, RequestCheck},
+    translate::needs::DefinitionNeeds,
+};
+
+/// Begins the labels of the leaves that format 2 has for an allowed origin.
+const FOR_ORIGIN: &str = "cors";
+
+/// The APIs of one match.
+pub(in crate::model) struct Kept<'a> {
+    pub(in crate::model) choice: Choice<'a>,
+    /// The key of its leaf.
+    pub(in crate::model) key: String,
+    /// The label and the checks of each leaf for actual requests, without regard to origins.
+    slices: Vec<(String, Vec<RequestCheck>)>,
+    has_preflight: bool,
+    /// The origins that have leaves of their own.
+    origins: Option<RequestCheck>,
+}
+
+impl<'a> Kept<'a> {
+    /// `is_recorded` tells by its key whether the route has an API.
+    pub(in crate::model) fn recall(choice: Choice<'a>, is_recorded: impl Fn(&str) -> bool) -> Self {
+        let (is_regex, ..) = choice.specificity();
+        let key = Some(choice.name_match()).filter(|own| is_regex || is_recorded(own));
+        let key = key.unwrap_or_else(|| choice.name_place());
+        let has = |word: &str| is_recorded(&append(&key, word));
+        let cors = choice.find_cors();
+        Self {
+            slices: match has(&label_slice(0)) {
+                true => list_slices(choice.rule),
+                false => vec![Default::default()],
+            },
+            has_preflight: cors.is_some() && has(PREFLIGHT),
+            origins: cors
+                .filter(|_| has(FOR_ORIGIN))
+                .map(|cors| RequestCheck::Origin(cors.origins.clone())),
+            choice,
+            key,
+        }
+    }
+
+    pub(in crate::model) fn is_conditional(&self) -> bool {
+        self.choice.has_conditions() || self.slices.len() > 1 || self.origins.is_some()
+    }
+
+    /// Lists the label and the checks of each leaf for actual requests.
+    fn list_leaves(&self) -> Vec<(String, Vec<RequestCheck>)> {
+        let for_origin = |origins: &RequestCheck| {
+            let origins = origins.clone();
+            let slices = self.slices.iter();
+            slices.map(move |(label, checks)| {
+                (
+                    format!("{FOR_ORIGIN}{label}"),
+                    [&checks[..], std::slice::from_ref(&origins)].concat(),
+                )
+            })
+        };
+        self.origins
+            .iter()
+            .flat_map(for_origin)
+            .chain(self.slices.clone())
+            .collect()
+    }
+
+    /// Lists the keys of all APIs that the match may have.
+    pub(in crate::model) fn list_keys(&self) -> Vec<String> {
+        let mut keys = Vec::new();
+        keys.extend(self.has_preflight.then(|| append(&self.key, PREFLIGHT)));
+        keys.extend(
+            self.origins
+                .iter()
+                .map(|_| append(&self.key, &format!("{FOR_ORIGIN}{PREFLIGHT}"))),
+        );
+        for (label, _) in self.list_leaves() {
+            let key = append(&self.key, &label);
+            keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
+            let backends = (0..self.choice.rule.backends.len()).map(Some).chain([None]);
+            keys.extend(backends.map(|backend| self.choice.name_hop(&label, backend)));
+            let mut words = mirrors::list_words(self.choice.rule);
+            words.extend(self.choice.rule.session.iter().map(|_| NEW_SESSIONS.to_owned()));
+            words.extend(
+                self.choice
+                    .rule
+                    .filters
+                    .mirrors
+                    .first()
+                    .map(|_| mirrors::SAMPLE.to_owned()),
+            );
+            keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
+        }
+        keys
+    }
+
+    /// Lists the branches of the match. `identify` gives the id for a key.
+    pub(in crate::model) fn list_branches(
+        &self,
+        needs: &DefinitionNeeds,
+        identify: impl Fn(&str) -> Arc<str>,
+    ) -> Vec<Branch> {
+        let (choice, identify) = (&self.choice, |word: &str| identify(&append(&self.key, word)));
+        let mut branches = Vec::new();
+        if let Some(origins) = self.origins.as_ref().filter(|_| self.has_preflight) {
+            let allowed = identify(&format!("{FOR_ORIGIN}{PREFLIGHT}"));
+            branches.push(choice.build_preflight(std::slice::from_ref(origins), allowed));
+        }
+        branches.extend(match self.has_preflight {
+            true => Some(choice.build_preflight(&[], identify(PREFLIGHT))),
+            false => choice.find_own_preflight(needs, identify("")),
+        });
+        let scopes = needs.scopes_at(&choice.matched.path);
+        let leaves = self.list_leaves().into_iter();
+        branches.extend(leaves.map(|(label, checks)| choice.build_branch(&checks, identify(&label), scopes)));
+        branches
+    }
+
+    /// Builds the forwarder of a match without conditions.
+    pub(in crate::model) fn build_forwarder(
+        &self,
+        needs: &DefinitionNeeds,
+        identify: impl Fn(&str) -> String,
+    ) -> Forwarder {
+        Forwarder {
+            leaf: identify(&self.key),
+            preflight: self.has_preflight.then(|| Preflights {
+                id: identify(&append(&self.key, PREFLIGHT)),
+                methods: Vec::new(),
+            }),
+            versioning: needs.versioning.clone(),
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! Plans the APIs of a group of matches on one host: their leaf, and the APIs in front of it or behind it. Used with extensions
+//! only. The plans depend on no other route.
+
+use std::sync::Arc;
+
+use super::{
+    actions::Hop,
+    leaf_group::{GroupMember, LeafGroup},
+    mirrors::{self, MirrorHop},
+    rule_match::{ANSWER, Choice, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
+    sessions::{self, NEW_SESSIONS},
+};
+use crate::{
+    digest::hash_fields,
+    model::route::weights,
+    objects::{route::Method, text::trim_path},
+    ranked::{
+        Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
+    },
+    translate::{identity, identity_of, needs::DefinitionNeeds},
+    verdict::{ApiPlan, OperationPlan, Target},
+};
+
+/// Plans the leaves of a route on one Gateway.
+#[derive(Clone, Copy)]
+pub(in crate::model) struct LeafPlanner<'a> {
+    pub(in crate::model) needs: &'a DefinitionNeeds,
+    pub(in crate::model) hop_port: Option<u16>,
+    pub(in crate::model) is_any_case: bool,
+}
+
+impl LeafPlanner<'_> {
+    /// Whether a rewrite to an absolute URL can lead to a backend of this member.
+    pub(in crate::model) fn can_rewrite(&self, member: &GroupMember<'_>) -> bool {
+        // Tyk would take a `$` for a captured group.
+        let has_sign = |prefix: &String| prefix.contains('$') || member.choice.matched.path.contains('$');
+        !self.needs.rewrites
+            && member.action.operation.full_path.is_none()
+            && !member.choice.find_prefix().is_some_and(has_sign)
+    }
+
+    /// Plans the APIs that all members of a group need. `frame` has the route, host, certificates and attached definition.
+    pub(in crate::model) fn plan_apis(&self, group: &LeafGroup<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
+        let Some(main) = group.find_main() else {
+            return Vec::new();
+        };
+        let (choice, key) = (&main.choice, append(&group.key, &main.action.label));
+        let (mut plan, mut leaf) = self.plan_leaf(group, main, frame);
+        let has_carrier = leaf
+            .location
+            .as_ref()
+            .is_some_and(|location| !location.is_scripted);
+        let mut plans = Vec::new();
+        if let Some(cors) = choice.find_cors().filter(|_| main.action.label.is_empty()) {
+            // The way back would hide a request from the check of scopes, and a carrier would divert it again.
+            let can_return = !has_carrier && self.needs.scopes == Scopes::None;
+            let back =
+                can_return.then(|| identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &key));
+            let role = Role::Preflight(Arc::clone(cors), back);
+            let answer = derive_plan(frame, &append(&key, PREFLIGHT), Entrance::Internal, role);
+            let methods = plan.operations.keys().copied().filter(|_| leaf.cors.is_some());
+            leaf.preflight = Some(Preflights {
+                id: identity(&answer),
+                methods: methods.collect(),
+            });
+            plans.push(answer);
+        }
+        let own = Entrance::Public(PublicEntrance {
+            path: choice.kind(),
+            port: choice.port,
+            is_any_case: self.is_any_case,
+        });
+        let own = if group.is_unconditional() {
+            own
+        } else {
+            Entrance::Internal
+        };
+        let preflight = if has_carrier { leaf.preflight.take() } else { None };
+        plan.ranked = Some(Box::new(RankedApi {
+            key: if has_carrier {
+                append(&key, ANSWER)
+            } else {
+                key.clone()
+            }
+            .into(),
+            entrance: Entrance::Internal,
+            role: Role::Leaf(Arc::new(leaf)),
+        }));
+        plan.certificates.clear();
+        let path = choice.matched.path.clone();
+        if has_carrier {
+            let role = Role::QueryCarrier(identity(&plan), preflight);
+            plans.push(derive_plan(frame, &key, own, role));
+        } else if own != Entrance::Internal {
+            plans.extend(publish(&mut plan, frame, own, self.needs));
+        }
+        for label in main.action.spare_labels.iter().filter(|_| plan.base.is_some()) {
+            plans.push(plan_spare(&plan, &append(&group.key, label)));
+        }
+        let others = plans.into_iter().map(|other| ApiPlan {
+            path: if other.base.is_some() {
+                other.path
+            } else {
+                path.clone()
+            },
+            ..other
+        });
+        std::iter::once(plan).chain(others).collect()
+    }
+
+    fn plan_leaf(&self, group: &LeafGroup<'_>, main: &GroupMember<'_>, frame: &ApiPlan) -> (ApiPlan, Leaf) {
+        let (mut plan, mut leaf) = (frame.clone(), main.action.leaf.clone());
+        let operation = |method: Method| {
+            let taker = group.members.iter().find(|one| one.takes(method))?;
+            Some((method, taker.action.operation.clone()))
+        };
+        plan.operations = Method::ALL.into_iter().filter_map(operation).collect();
+        plan.targets = self.list_targets(main, frame);
+        // A redirect without conditions has neither settings nor targets.
+        if let Some(proxied) = group.members.iter().rfind(|one| one.is_proxied()) {
+            leaf = proxied.action.leaf.clone();
+            plan.prefix = proxied.choice.find_prefix().cloned();
+            leaf.protocol = main
+                .choice
+                .port
+                .map(|port| if port.is_secure { "https" } else { "http" });
+            // Go's client for HTTP/2 refuses a request with an upgrade.
+            leaf.has_websockets =
+                leaf.transport != Transport::H2c && group.members.iter().any(|one| one.action.has_websockets);
+            leaf.has_verified_clients = main.choice.port.is_some_and(|port| port.verifies_clients);
+        }
+        if leaf
+            .location
+            .as_ref()
+            .is_some_and(|location| location.is_scripted)
+        {
+            // An API has one kind of plugins, and a redirect needs no authentication.
+            plan.base = None;
+        }
+        let is_whole = plan.operations.values().any(|one| one.full_path.is_some());
+        leaf.keeps_path = plan.prefix.is_none() && !is_whole && !(self.needs.rewrites && plan.base.is_some());
+        plan.path = match leaf.keeps_path && plan.base.is_none() {
+            true => main.choice.matched.path.clone(),
+            false => trim_path(&main.choice.matched.path),
+        };
+        leaf.ways = self.list_ways(group, main, &plan);
+        (plan, leaf)
+    }
+
+    fn list_ways(&self, group: &LeafGroup<'_>, main: &GroupMember<'_>, plan: &ApiPlan) -> Vec<Way> {
+        // Stripping a prefix loses the slash of `/prefix/`. An absolute URL keeps it, but can name one backend only.
+        let loses_slash = plan.path != "/" && plan.prefix.as_ref().is_some_and(|prefix| prefix != "/");
+        let is_absolute = loses_slash && plan.targets.len() == 1 && self.can_rewrite(main);
+        let (is_regex, ..) = main.choice.specificity();
+        // A selector alone decides by regular expressions and by chance.
+        let is_selected = is_regex || main.choice.actions.len() > 1;
+        if (group.is_unconditional() || is_selected) && !is_absolute {
+            return Vec::new();
+        }
+        let way = |one: &GroupMember<'_>| Way {
+            method: one.choice.matched.method,
+            checks: if is_selected {
+                Vec::new()
+            } else {
+                one.choice.list_checks()
+            },
+            target: (one.is_proxied() && (is_absolute || !one.has_targets_of(main))).then(|| {
+                self.list_targets(one, plan)
+                    .pop()
+                    .unwrap_or_else(Target::unresolved)
+            }),
+        };
+        group.members.iter().map(way).collect()
+    }
+
+    fn list_targets(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<Target> {
+        let (Some(port), false) = (self.hop_port, member.action.hops.is_empty()) else {
+            return member.action.targets.clone();
+        };
+        let host = member.choice.rule.filters.host.as_deref();
+        let host = host.map_or_else(|| format!("127.0.0.1:{port}"), str::to_owned);
+        let weigh = |hop: &Hop| {
+            let path = locate_hop(&name_hop(member, hop), frame);
+            (hop.weight, vec![Some(format!("{host}{path}"))])
+        };
+        weights::targets(&member.action.hops.iter().map(weigh).collect::<Vec<_>>())
+    }
+
+    /// Plans the APIs on the hop port that one member needs.
+    pub(in crate::model) fn plan_hops(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
+        let Some(port) = self.hop_port else {
+            return Vec::new();
+        };
+        let plan = |key: String, operation: &OperationPlan, targets: Vec<Target>, leaf: Leaf| {
+            let entrance = Entrance::Hop(port, locate_hop(&key, frame).into());
+            ApiPlan {
+                path: member.choice.matched.path.clone(),
+                targets,
+                operations: Method::ALL
+                    .into_iter()
+                    .map(|method| (method, operation.clone()))
+                    .collect(),
+                ..derive_plan(frame, &key, entrance, Role::Leaf(Arc::new(leaf)))
+            }
+        };
+        let name = |word: &str| member.choice.name_helper(&member.action.label, word);
+        // The hop's load balancer draws the sample. It speaks one protocol, and would serve several targets in long runs.
+        let period = match &member.action.hops[..] {
+            [hop] if hop.targets.len() == 1 && hop.leaf.transport == Transport::Http => {
+                mirrors::find_period(&member.action.mirrors)
+            }
+            _ => 1,
+        };
+        let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, period, port, |word| {
+            locate_hop(&name(word), frame)
+        });
+        let mut plans = Vec::new();
+        for hop in &member.action.hops {
+            let (mut targets, mut leaf) = (hop.targets.clone(), hop.leaf.clone());
+            leaf.mirroring.clone_from(&source);
+            if period > 1 {
+                let key = name(mirrors::SAMPLE);
+                let sample = Some(format!("127.0.0.1:{port}{}", locate_hop(&key, frame)));
+                let backends = hop
+                    .targets
+                    .iter()
+                    .map(|target| target.authority.clone())
+                    .collect();
+                plans.push(plan(key, &OperationPlan::default(), targets, leaf));
+                targets = weights::targets(&[(period - 1, backends), (1, vec![sample])]);
+                leaf = Leaf {
+                    interleaves: false,
+                    ..hop.leaf.clone()
+                };
+            }
+            if let Some((pods, cookie)) = hop.sessions.as_ref().zip(describe_cookie(&member.choice, frame)) {
+                let key = name(NEW_SESSIONS);
+                let second;
+                let address = format!("127.0.0.1:{port}{}", locate_hop(&key, frame));
+                (targets, [leaf, second]) = pods.plan_hops((&hop.targets, &hop.leaf), cookie, &address);
+                plans.push(plan(key, &OperationPlan::default(), Vec::new(), second));
+            }
+            plans.push(plan(name_hop(member, hop), &hop.operation, targets, leaf));
+        }
+        let carry =
+            |MirrorHop { word, targets, leaf }| plan(name(&word), &OperationPlan::default(), targets, leaf);
+        plans.extend(carriers.into_iter().map(carry));
+        plans
+    }
+}
+
+/// Returns a copy of a plan in another role, without the filters and backends of any rule.
+pub(in crate::model) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
+    // An API that only answers 404 needs one method, so that it gets an allow list.
+    let methods = match role {
+        Role::Dispatcher(_) | Role::Forwarder(_) | Role::Guard | Role::ClientGuard(_) => &[Method::Get][..],
+        _ => &Method::ALL,
+    };
+    let is_public = matches!(entrance, Entrance::Public(_));
+    ApiPlan {
+        certificates: if is_public {
+            plan.certificates.clone()
+        } else {
+            Vec::new()
+        },
+        targets: Vec::new(),
+        prefix: None,
+        operations: methods
+            .iter()
+            .map(|method| (*method, OperationPlan::default()))
+            .collect(),
+        base: None,
+        ranked: Some(Box::new(RankedApi {
+            key: key.into(),
+            entrance,
+            role,
+        })),
+        ..plan.clone()
+    }
+}
+
+/// Returns the cookie of a match's rule. Its default name follows from the rule's first match, and not from its position.
+fn describe_cookie(choice: &Choice<'_>, frame: &ApiPlan) -> Option<(String, String)> {
+    let (cookie, route) = (choice.rule.session.as_ref()?, &frame.route);
+    let first = Choice {
+        matched: choice.rule.matches.first()?,
+        port: None,
+        ..*choice
+    };
+    let is_secure = choice.port.is_some_and(|port| port.is_secure);
+    Some(sessions::describe_cookie(
+        cookie,
+        [&route.namespace, &route.name, &first.name_match()],
+        is_secure,
+    ))
+}
+
+fn name_hop(member: &GroupMember<'_>, hop: &Hop) -> String {
+    member.choice.name_hop(&member.action.label, hop.backend)
+}
+
+/// Returns the path of the hop with this key. A hop skips authentication, so its path depends on the credential for Tyk.
+fn locate_hop(key: &str, frame: &ApiPlan) -> String {
+    let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), key);
+    let digest = hash_fields([frame.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES);
+    format!("/rw-{digest}")
+}
+
+/// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.
+fn plan_spare(leaf: &ApiPlan, key: &str) -> ApiPlan {
+    ApiPlan {
+        base: leaf.base.clone(),
+        operations: leaf.operations.clone(),
+        ..derive_plan(leaf, key, Entrance::Internal, Role::Leaf(Arc::default()))
+    }
+}
+
+/// Gives an internal leaf a public entrance, and returns the forwarder if it needs one. `front` has the certificates.
+///
+/// Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's keys name the id
+/// of the API that authenticates, so the leaf keeps its id.
+pub(in crate::model) fn publish(
+    plan: &mut ApiPlan,
+    front: &ApiPlan,
+    entrance: Entrance,
+    needs: &DefinitionNeeds,
+) -> Option<ApiPlan> {
+    let (has_base, leaf_id) = (plan.base.is_some(), || identity(plan));
+    let RankedApi {
+        key,
+        role: Role::Leaf(leaf),
+        ..
+    } = plan.ranked.as_deref()?
+    else {
+        return None;
+    };
+    // The public copy for preflights would authenticate under another id.
+    let is_rankable = !has_base || (needs.can_be_public && leaf.preflight.is_none());
+    if !is_rankable || !leaf.keeps_path {
+        let forwarder = Forwarder {
+            leaf: leaf_id(),
+            preflight: leaf.preflight.clone(),
+            versioning: needs.versioning.clone(),
+        };
+        return Some(derive_plan(
+            front,
+            &append(key, FORWARDER),
+            entrance,
+            Role::Forwarder(forwarder.into()),
+        ));
+    }
+    if leaf.preflight.is_some() {
+        // A public API diverts every request with a preflight's header, each time. So a copy is public, and the way back ends here.
+        let (key, role) = (append(key, FORWARDER).into(), Role::Leaf(Arc::clone(leaf)));
+        return Some(ApiPlan {
+            certificates: front.certificates.clone(),
+            ranked: Some(Box::new(RankedApi { key, entrance, role })),
+            ..plan.clone()
+        });
+    }
+    plan.ranked.as_mut()?.entrance = entrance;
+    plan.certificates.clone_from(&front.certificates);
+    None
+}

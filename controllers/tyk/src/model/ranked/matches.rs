@@ -1,0 +1,581 @@
+//! Plans the APIs of a route on one Gateway with extensions: every match of every rule on every host, each with a claim of its
+//! own. Without extensions, `plain` groups the rules by path instead.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{
+    actions::{Action, ActionPlanner},
+    guards::{name_client_guard, name_guard, offer_guard, plan_client_guard},
+    isolation::{Door, Doors},
+    kept_apis::Kept,
+    leaf_group::LeafGroup,
+    leaf_sharing,
+    leaves::{LeafPlanner, derive_plan},
+    mirrors,
+    rule_match::{Choice, FORWARDER, append},
+    selectors::name_fronts,
+    sessions::SessionPods,
+};
+use crate::{
+    annotation::RecordedIds,
+    extension::Extension,
+    model::{
+        engine::{
+            facts::{Attached, GatewayFacts},
+            view::View,
+        },
+        plain::rules,
+        precedence::{
+            claims::{ApiAddress, Claim, Claimant},
+            decision_lists::{Contribution, Load, PLACE_LIMIT},
+            place::Place,
+        },
+        route::{
+            backend::Resolved,
+            closed_rules::{self, Closing},
+            draft::{Base, DraftGateway, Offer, build_claimant, certificates, read_record},
+            parent::Parents,
+            size::RouteSize,
+        },
+    },
+    objects::{
+        HttpRoute,
+        route::{Match, Method, Rule},
+    },
+    ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
+    translate::{identity_of, needs::DefinitionNeeds},
+    verdict::{ApiPlan, Connection},
+};
+
+type ActionsByPort = BTreeMap<Option<TykPort>, Vec<Action>>;
+
+/// The rules of a route as they apply on one Gateway.
+pub(in crate::model) struct Matching<'a> {
+    view: &'a View<'a>,
+    route: &'a HttpRoute,
+    gateway: &'a GatewayFacts,
+    doors: Doors<'a>,
+    /// The actions of each rule that gets APIs.
+    actions: BTreeMap<usize, ActionsByPort>,
+    /// The rules that answer 500 in place of dropped ones.
+    stand_ins: BTreeMap<usize, Rule>,
+    /// The index of each dropped rule, and why.
+    pub(in crate::model) dropped: Vec<(usize, String)>,
+    needs: DefinitionNeeds,
+    /// The APIs that the route has in Tyk.
+    record: RecordedIds,
+}
+
+/// One host of a door.
+struct HostPlan<'a> {
+    frame: ApiPlan,
+    site: &'a Arc<str>,
+    parents: Parents,
+    claimant: Arc<Claimant>,
+    /// Whether a plan can be translated does not depend on its host, so only the first host's plans are tried.
+    is_first: bool,
+}
+
+impl HostPlan<'_> {
+    fn claim(&self, choice: &Choice<'_>) -> Claim {
+        let place = ApiAddress {
+            site: Arc::clone(self.site),
+            host: self.frame.host.as_deref().map(Into::into),
+            path: choice.name_match().into(),
+        };
+        Claim {
+            place: Arc::new(place),
+            claimant: Arc::clone(&self.claimant),
+        }
+    }
+}
+
+impl<'a> Matching<'a> {
+    pub(in crate::model) fn new(
+        view: &'a View<'a>,
+        route: &'a HttpRoute,
+        gateway: &'a GatewayFacts,
+        doors: Doors<'a>,
+        resolved: &[Vec<Resolved>],
+        closing: Closing,
+    ) -> Self {
+        let mut matching = Self {
+            view,
+            route,
+            gateway,
+            doors,
+            actions: BTreeMap::new(),
+            stand_ins: BTreeMap::new(),
+            dropped: Vec::new(),
+            needs: DefinitionNeeds::default(),
+            record: read_record(view.settings, route).unwrap_or_default(),
+        };
+        if !closing.is_route_refused {
+            matching.serve_rules(resolved);
+        }
+        matching.close_rules(closing);
+        matching
+    }
+
+    fn serve_rules(&mut self, resolved: &[Vec<Resolved>]) {
+        for (index, (rule, resolved)) in self.route.rules.iter().zip(resolved).enumerate() {
+            let refusals = rule.list_refusals(self.view.settings.extensions);
+            if !refusals.is_empty() {
+                self.dropped
+                    .push((index, closed_rules::describe_refusals(&refusals)));
+                continue;
+            }
+            match self.plan_rule(index, rule, resolved) {
+                Ok(by_port) => _ = self.actions.insert(index, by_port),
+                Err(why) => self.dropped.push((index, format!("spec.rules[{index}].{why}"))),
+            }
+        }
+    }
+
+    fn close_rules(&mut self, closing: Closing) {
+        let rules = self.route.rules.iter().enumerate();
+        let (served, others): (Vec<_>, Vec<_>) =
+            rules.partition(|(index, _)| self.actions.contains_key(index));
+        let served: Vec<&Match> = served.iter().flat_map(|(_, rule)| &rule.matches).collect();
+        for (index, rule) in others {
+            let mut stand_ins = closing.list_stand_ins(rule, &served).into_iter();
+            let planned = stand_ins.find_map(|one| Some((self.plan_rule(index, &one, &[]).ok()?, one)));
+            if let Some((by_port, stand_in)) = planned {
+                self.actions.insert(index, by_port);
+                self.stand_ins.insert(index, stand_in);
+                closed_rules::note_rule(&mut self.dropped, index);
+            }
+        }
+    }
+
+    /// Returns the actions of a rule, or why it is dropped, beginning with a field path inside the rule.
+    fn plan_rule(&self, index: usize, rule: &Rule, resolved: &[Resolved]) -> Result<ActionsByPort, String> {
+        let Self {
+            view, route, gateway, ..
+        } = *self;
+        let mut by_port = ActionsByPort::new();
+        for (port, door) in &self.doors {
+            let port = *port;
+            let actions = ActionPlanner {
+                view,
+                route,
+                gateway,
+                port,
+                door,
+            }
+            .plan_actions(rule, resolved)?;
+            for (at, matched) in rule.matches.iter().enumerate() {
+                let choice = Choice {
+                    position: (index, at),
+                    rule,
+                    matched,
+                    actions: &actions,
+                    port,
+                };
+                if !Load::default().try_add(&list_nameless_branches(&choice), PLACE_LIMIT) {
+                    let limit = PLACE_LIMIT.bytes >> 10;
+                    return Err(format!(
+                        "matches[{at}]: its conditions exceed {limit} KiB in Tyk; use fewer or shorter ones"
+                    ));
+                }
+            }
+            by_port.insert(port, actions);
+        }
+        Ok(by_port)
+    }
+
+    /// Takes the attached definition into account, also for a route that is paused.
+    pub(in crate::model) fn with_definition(mut self, attached: Option<&Attached>) -> Self {
+        self.needs = match attached.map(|attached| &attached.document) {
+            None => DefinitionNeeds::default(),
+            Some(Ok(base)) => DefinitionNeeds::of(&base.document.value()),
+            Some(Err(_)) => DefinitionNeeds::of_unknown(),
+        };
+        self
+    }
+
+    pub(in crate::model) fn has_rules(&self) -> bool {
+        !self.actions.is_empty()
+    }
+
+    /// Whether some API does more than answer 500 in place of a dropped rule.
+    pub(in crate::model) fn is_serving(&self) -> bool {
+        self.actions.len() > self.stand_ins.len()
+    }
+
+    /// Lists the matches on one port. Of two equal matches, the first one counts.
+    fn list_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
+        let (mut choices, mut seen) = (Vec::new(), BTreeSet::new());
+        for (index, by_port) in &self.actions {
+            let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
+                continue;
+            };
+            let rule = self.stand_ins.get(index).unwrap_or(rule);
+            for (at, matched) in rule.matches.iter().enumerate() {
+                let choice = Choice {
+                    position: (*index, at),
+                    rule,
+                    matched,
+                    actions,
+                    port,
+                };
+                if seen.insert(choice.name_match()) {
+                    choices.push(choice);
+                }
+            }
+        }
+        choices
+    }
+
+    /// Adds the leaves and their checks to the route's size, before any plan is built.
+    pub(in crate::model) fn add_size(&self, size: &mut RouteSize, base: &Base) {
+        for (port, door) in &self.doors {
+            let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
+            if port.is_some_and(TykPort::has_client_guard) {
+                let authorities = door.find_authorities().into_iter().flat_map(|all| all.iter());
+                size.add_apis(1, authorities.map(String::len).sum(), None);
+            }
+            for choice in self.list_choices(*port) {
+                let checks = list_nameless_branches(&choice)
+                    .into_iter()
+                    .flat_map(|branch| branch.checks);
+                let checks: usize = checks.map(|check| check.estimate_bytes()).sum();
+                size.add_bytes(checks * Method::ALL.len() * hosts);
+                let estimate =
+                    |operation, targets| rules::estimate_leaf(&choice.matched.path, operation, targets);
+                for action in choice.actions {
+                    let copies = hosts * (1 + usize::from(choice.rule.filters.redirect.is_some()));
+                    size.add_apis(copies, estimate(&action.operation, &action.targets), document);
+                    for hop in &action.hops {
+                        size.add_bytes(estimate(&hop.operation, &hop.targets) * hosts);
+                        if let Some(bytes) = hop.sessions.as_ref().map(SessionPods::estimate_bytes) {
+                            size.add_apis(hosts, bytes, None);
+                        }
+                    }
+                    // One API for each backend, or one more for a changed Host.
+                    let more = action
+                        .hops
+                        .len()
+                        .saturating_sub(usize::from(choice.rule.filters.host.is_none()));
+                    size.add_apis(more * hosts, 0, None);
+                    // By the spec, so that a mirror's Service cannot take the route over its limit by appearing.
+                    let carriers = mirrors::list_words(choice.rule).len();
+                    size.add_apis(carriers * hosts, mirrors::SCRIPT_BYTES, None);
+                    for mirror in &action.mirrors {
+                        let scripts = action.hops.len() * mirrors::SCRIPT_BYTES / action.mirrors.len();
+                        size.add_bytes((scripts + estimate(&action.operation, &mirror.targets)) * hosts);
+                    }
+                }
+            }
+        }
+    }
+
+    pub(in crate::model) fn plan_gateway(&self, base: Base) -> DraftGateway {
+        let mut draft = DraftGateway {
+            dropped: self.dropped.clone(),
+            taken: self
+                .doors
+                .values()
+                .flat_map(|door| &door.taken)
+                .cloned()
+                .collect(),
+            is_ranked: true,
+            ..DraftGateway::default()
+        };
+        let reachable = self
+            .gateway
+            .connection
+            .as_ref()
+            .ok()
+            .zip(self.gateway.site.as_ref());
+        if reachable.is_some() {
+            draft.refusal = base.as_ref().err().cloned();
+        }
+        for (port, door) in &self.doors {
+            let Some((connection, site)) = reachable else {
+                self.list_unplanned(&mut draft, *port, door);
+                continue;
+            };
+            let site = port.map_or_else(
+                || Arc::clone(site),
+                |port| format!("{site}\n{}", port.number).into(),
+            );
+            let frame = ApiPlan {
+                base: base.clone().unwrap_or_default(),
+                ..self.build_frame(connection)
+            };
+            draft
+                .client_guards
+                .extend(plan_client_guard(self.route, (*port, door), &frame));
+            self.plan_door(&mut draft, (*port, door), &site, &frame);
+        }
+        if let (Ok(_), Some(refusal)) = (&base, draft.refusal.clone()) {
+            // A conflict shows only in a plan, and changes what all matches keep.
+            return self.plan_gateway(Err(refusal));
+        }
+        draft
+            .plans
+            .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
+        draft
+    }
+
+    /// Lists the APIs that may have been written earlier, and must stay while the connection is missing.
+    fn list_unplanned(&self, draft: &mut DraftGateway, port: Option<TykPort>, door: &Door<'_>) {
+        let mut keys = Vec::new();
+        for choice in self.list_choices(port) {
+            keys.extend(self.recall(choice, door).list_keys());
+            keys.extend(name_fronts(&choice.name_front()));
+        }
+        for (host, parents) in &door.hosts {
+            let parents = Parents::from(parents.as_slice());
+            let ids = keys.iter().map(|key| self.identify(host.as_deref(), key));
+            draft
+                .unplanned
+                .extend(ids.map(|id| (Arc::clone(&parents), id, None)));
+        }
+        if let Some((key, parents)) = name_client_guard(port, door) {
+            draft.unplanned.push((parents, self.identify(None, &key), None));
+        }
+        for (name, guard) in &door.guards {
+            let id = self.identify(Some(name), &name_guard(port));
+            draft
+                .unplanned
+                .push((guard.parents.iter().copied().collect(), id, None));
+        }
+    }
+
+    fn identify(&self, host: Option<&str>, key: &str) -> String {
+        identity_of(&self.route.meta.key, &self.gateway.key, host, key)
+    }
+
+    /// Whether the route has the API with this key on some host of a door.
+    fn is_recorded(&self, door: &Door<'_>, key: &str) -> bool {
+        let has = |id: String| self.record.places().any(|(_, ids)| ids.contains(&id));
+        !self.record.is_empty()
+            && door
+                .reach
+                .iter()
+                .any(|host| has(self.identify(host.as_deref(), key)))
+    }
+
+    fn recall<'c>(&self, choice: Choice<'c>, door: &Door<'_>) -> Kept<'c> {
+        Kept::recall(choice, |key| self.is_recorded(door, key))
+    }
+
+    fn build_frame(&self, connection: &Arc<Connection>) -> ApiPlan {
+        ApiPlan {
+            route: self.route.meta.key.clone(),
+            gateway: self.gateway.key.clone(),
+            connection: Arc::clone(connection),
+            host: None,
+            path: "/".to_owned(),
+            tags: self.gateway.tags.to_vec(),
+            certificates: Vec::new(),
+            client_certificate: self.gateway.client_certificate.clone(),
+            targets: Vec::new(),
+            prefix: None,
+            operations: Default::default(),
+            base: None,
+            ranked: None,
+        }
+    }
+
+    fn build_entrance(&self, path: PathKind, port: Option<TykPort>) -> PublicEntrance {
+        let is_any_case = self.view.settings.extensions.has(Extension::HostCase);
+        PublicEntrance {
+            path,
+            port,
+            is_any_case,
+        }
+    }
+
+    fn plan_door(
+        &self,
+        draft: &mut DraftGateway,
+        (port, door): (Option<TykPort>, &Door<'_>),
+        site: &Arc<str>,
+        frame: &ApiPlan,
+    ) {
+        // On a port that demands client certificates, only the guard has those of the listeners.
+        let open = door
+            .listeners
+            .iter()
+            .filter(|listener| listener.authorities.is_none());
+        let certificates = certificates(self.route, open.copied());
+        let choices = self.list_choices(port);
+        let planner = LeafPlanner {
+            needs: &self.needs,
+            hop_port: self.gateway.abilities.hop_port,
+            is_any_case: self.view.settings.extensions.has(Extension::HostCase),
+        };
+        // Keys name the ids that a route with a definition has, and a route that is being deleted holds the places of its ids.
+        let keeps_ids = frame.base.is_some() || self.route.meta.deleting;
+        let (groups, kept) = match draft.refusal {
+            None => {
+                let has_own_leaf = |key: &str| keeps_ids && self.is_recorded(door, key);
+                (
+                    leaf_sharing::group(&choices, frame, planner, has_own_leaf),
+                    Vec::new(),
+                )
+            }
+            Some(_) => (
+                Vec::new(),
+                choices.iter().map(|choice| self.recall(*choice, door)).collect(),
+            ),
+        };
+        for (number, (host, parents)) in door.hosts.iter().enumerate() {
+            let mut frame = ApiPlan {
+                host: host.clone(),
+                ..frame.clone()
+            };
+            frame.certificates = host
+                .as_ref()
+                .and_then(|host| certificates.get(host).cloned())
+                .unwrap_or_default();
+            let on_host = HostPlan {
+                claimant: build_claimant(
+                    self.route,
+                    self.gateway,
+                    frame.connection.mode,
+                    host.as_deref(),
+                    parents,
+                ),
+                frame,
+                site,
+                parents: parents.as_slice().into(),
+                is_first: number == 0,
+            };
+            for group in &groups {
+                self.plan_group(draft, group, &on_host, planner);
+            }
+            for kept in &kept {
+                self.plan_kept(draft, kept, &on_host);
+            }
+            for guard in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
+                let offer = offer_guard((guard.0, guard.1), &on_host.frame, port, site, &on_host.claimant);
+                draft.offers.push(offer);
+            }
+        }
+    }
+
+    fn plan_group(
+        &self,
+        draft: &mut DraftGateway,
+        group: &LeafGroup<'_>,
+        host: &HostPlan<'_>,
+        planner: LeafPlanner<'_>,
+    ) {
+        let shared = planner.plan_apis(group, &host.frame);
+        for (index, member) in group.members.iter().enumerate() {
+            let (choice, hops) = (&member.choice, planner.plan_hops(member, &host.frame));
+            let claim = host.claim(choice);
+            for plan in shared.iter().filter(|_| index == 0).chain(&hops) {
+                if host.is_first && draft.refusal.is_none() {
+                    draft.check_translation(plan, &claim.place.path);
+                }
+            }
+            let plans = shared.iter().cloned().chain(hops);
+            draft
+                .plans
+                .extend(plans.map(|plan| (plan, claim.clone(), Arc::clone(&host.parents))));
+            if member.action.label.is_empty() {
+                let identify = |key: &str| self.identify(host.frame.host.as_deref(), key).into();
+                let branches = choice.list_branches(&group.key, &self.needs, identify);
+                let is_conditional = choice.has_conditions() || choice.actions.len() > 1;
+                let front = (!group.is_unconditional()).then_some(Front::Selector);
+                self.offer(draft, host, (choice, claim), (branches, is_conditional), front);
+            }
+        }
+    }
+
+    /// Keeps the APIs of a match, and plans the public API that is written even so.
+    fn plan_kept(&self, draft: &mut DraftGateway, kept: &Kept<'_>, host: &HostPlan<'_>) {
+        let identify = |key: &str| self.identify(host.frame.host.as_deref(), key);
+        let (choice, claim) = (&kept.choice, host.claim(&kept.choice));
+        let keep = |key: String| (Arc::clone(&host.parents), identify(&key), Some(claim.clone()));
+        draft.unplanned.extend(kept.list_keys().into_iter().map(keep));
+        // This plan is never written. It makes the claim.
+        let mut leaf = derive_plan(
+            &host.frame,
+            &kept.key,
+            Entrance::Internal,
+            Role::Leaf(Arc::default()),
+        );
+        leaf.path.clone_from(&choice.matched.path);
+        draft.plans.push((leaf, claim.clone(), Arc::clone(&host.parents)));
+        let branches = kept.list_branches(&self.needs, |key| identify(key).into());
+        let front = match kept.is_conditional() {
+            true => Front::Selector,
+            // The kept leaf may be missing, or have no rank yet. Its requests must not fall through to an open route.
+            false => Front::Forwarder(Role::Forwarder(
+                kept.build_forwarder(&self.needs, identify).into(),
+            )),
+        };
+        self.offer(
+            draft,
+            host,
+            (choice, claim),
+            (branches, kept.is_conditional()),
+            Some(front),
+        );
+    }
+
+    fn offer(
+        &self,
+        draft: &mut DraftGateway,
+        host: &HostPlan<'_>,
+        (choice, claim): (&Choice<'_>, Claim),
+        (branches, is_conditional): (Vec<Branch>, bool),
+        front: Option<Front>,
+    ) {
+        let contribution = Contribution {
+            place: Place::new(
+                host.site,
+                host.frame.host.as_deref(),
+                &choice.matched.path,
+                choice.kind(),
+            ),
+            claimant: Arc::clone(&host.claimant),
+            position: choice.position,
+            specificity: choice.specificity(),
+            branches,
+            is_conditional,
+            has_selector: matches!(front, Some(Front::Selector)),
+            pattern: choice.find_pattern().map(Box::new),
+        };
+        let plan_front = |front: Front| {
+            let (key, role) = match front {
+                Front::Selector => (choice.name_front(), Role::Selector(Arc::default())),
+                Front::Forwarder(role) => (append(&choice.name_place(), FORWARDER), role),
+            };
+            let entrance = Entrance::Public(self.build_entrance(choice.kind(), choice.port));
+            ApiPlan {
+                path: choice.matched.path.clone(),
+                ..derive_plan(&host.frame, &key, entrance, role)
+            }
+        };
+        draft
+            .rules
+            .insert(claim.place.path.to_string(), vec![choice.position.0]);
+        draft.offers.push(Offer {
+            contribution: Arc::new(contribution),
+            parents: Arc::clone(&host.parents),
+            claim: Some(claim),
+            front: front.map(plan_front),
+        });
+    }
+}
+
+/// The public API that a match needs besides those of its leaf.
+enum Front {
+    Selector,
+    Forwarder(Role),
+}
+
+/// Lists the branches of a match, to measure them.
+fn list_nameless_branches(choice: &Choice<'_>) -> Vec<Branch> {
+    choice.list_branches("", &DefinitionNeeds::default(), |_| Arc::default())
+}

@@ -1,0 +1,151 @@
+//! Completes the verdict of a route with the APIs in front of its leaves: selectors, dispatchers and guards.
+//!
+//! Each route with conditions at a place has its own copy of that place's selector. So every document has one owner, and no
+//! route's traffic waits for another route's reconcile. The copies are equal, and it does not matter which one Tyk picks.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use reconcile_kit::Condition;
+
+use super::{leaves::derive_plan, public_leaf};
+use crate::{
+    model::{
+        common::messages,
+        precedence::decision_lists::{Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
+        route::draft::Offer,
+    },
+    ranked::{Branch, Entrance, Role, Selector},
+    translate::{identity, identity_of},
+    verdict::{ApiPlan, Notice, RouteVerdict},
+};
+
+/// The bytes of checks from other places that all selectors of a route share. A document has each check once per method, and
+/// without this limit another team could inflate every selector of the route with one wide match.
+const FALL_THROUGH_BYTES: usize = 256 << 10;
+
+/// Returns the keys of the selector and the dispatcher of a place.
+pub(in crate::model) fn name_fronts(place: &str) -> [String; 2] {
+    ["selector", "dispatcher"].map(|role| format!("{place} {role}"))
+}
+
+/// Adds the fronts of the offers that a route makes, once all contributions are settled.
+pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
+    let (mut seen, mut crowded, mut leaves) = (BTreeSet::new(), BTreeSet::new(), None);
+    let conditional = offers
+        .iter()
+        .map(|offer| &offer.contribution)
+        .filter(|one| one.has_selector);
+    let room = FALL_THROUGH_BYTES
+        / conditional
+            .map(|one| (&one.place, one.find_confinement().map(|pattern| &pattern.regex)))
+            .collect::<BTreeSet<_>>()
+            .len()
+            .max(1);
+    for Offer {
+        contribution,
+        parents,
+        front,
+        ..
+    } in offers
+    {
+        let Some(front) = front else { continue };
+        let label = format!("{}, path {}", messages::host(front.host.as_deref()), front.path);
+        if !decisions.is_admitted(&contribution) {
+            // Other routes write a guard that is not admitted.
+            if contribution.is_conditional {
+                let rule = contribution.position.0;
+                crowded.extend(parents.iter().map(|parent| (*parent, rule, label.clone())));
+            }
+            continue;
+        }
+        if !seen.insert(identity(&front)) {
+            continue;
+        }
+        if !contribution.has_selector {
+            verdict.apis.push(front);
+            continue;
+        }
+        let list = decisions.build_list(&contribution, room);
+        if list.is_cut {
+            verdict.notices.push(warn_of_cut_list(&label));
+        }
+        let leaves = leaves.get_or_insert_with(|| public_leaf::index_leaves(&verdict.apis));
+        let paths = contribution
+            .find_confinement()
+            .and_then(|pattern| pattern.listen.clone());
+        if paths.is_some() || !public_leaf::try_publish(&mut verdict.apis, leaves, &front, &list.branches) {
+            verdict.apis.extend(plan_selector(front, list.branches, paths));
+        }
+    }
+    if !seen.is_empty() {
+        verdict
+            .apis
+            .sort_by(|a, b| (&a.gateway, &a.host, &a.path).cmp(&(&b.gateway, &b.host, &b.path)));
+    }
+    report_crowded(verdict, &crowded);
+}
+
+/// Completes the selector of a place, and plans its dispatcher.
+fn plan_selector(mut front: ApiPlan, branches: Vec<Branch>, paths: Option<String>) -> [ApiPlan; 2] {
+    let [selector_key, dispatcher_key] = name_fronts(front.ranked.as_ref().map_or("", |ranked| &ranked.key));
+    let selector = Arc::new(Selector {
+        dispatcher: identity_of(
+            &front.route,
+            &front.gateway,
+            front.host.as_deref(),
+            &dispatcher_key,
+        ),
+        branches,
+        paths,
+    });
+    let role = Role::Dispatcher(Arc::clone(&selector));
+    let dispatcher = derive_plan(&front, &dispatcher_key, Entrance::Internal, role);
+    if let Some(ranked) = &mut front.ranked {
+        (ranked.key, ranked.role) = (selector_key.into(), Role::Selector(selector));
+    }
+    [front, dispatcher]
+}
+
+fn warn_of_cut_list(label: &str) -> Notice {
+    let message = format!(
+        "{label}: the matches of shorter paths and wider hosts exceed {} branches or the room for their conditions, so some \
+         requests that miss this route's conditions get 404; add a rule without conditions for this host and path",
+        FALL_THROUGH_LIMIT.branches
+    );
+    Notice::warning("TooManyMatches", message)
+}
+
+/// Reports the matches that did not fit at their place: (position of the parent, rule, host and path).
+fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(usize, usize, String)>) {
+    for (position, parent) in verdict.parents.iter_mut().enumerate() {
+        let own = crowded.iter().filter(|(at, ..)| *at == position);
+        let message = messages::list(own.map(|(_, rule, label)| {
+            format!(
+                "Dropped Rule {rule}: spec.rules[{rule}]: {label}: older matches with conditions use up the limit of {} \
+                 branches or {} KiB; take another host or path",
+                PLACE_LIMIT.branches,
+                PLACE_LIMIT.bytes >> 10
+            )
+        }));
+        let is_accepted = parent
+            .conditions
+            .first()
+            .is_some_and(|accepted| accepted.reason == "Accepted");
+        if message.is_empty() || !is_accepted {
+            continue;
+        }
+        match parent
+            .conditions
+            .iter_mut()
+            .find(|condition| condition.type_ == "PartiallyInvalid")
+        {
+            Some(condition) => condition.message = format!("{}; {message}", condition.message),
+            None => parent.conditions.push(Condition::new(
+                "PartiallyInvalid",
+                true,
+                "UnsupportedValue",
+                message,
+            )),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Decides which matches of an unserved rule answer 500, so that no wider rule serves a path that might be protected. The two
+//! planners build the APIs.
+
+use crate::{
+    model::common::messages,
+    objects::{
+        Problem,
+        route::{Match, Refinement, Rule},
+    },
+    ranked::is_rankable,
+};
+
+/// Ends the message about a rule whose matches answer 500.
+const RULE_NOTE: &str = "; until then, requests for the rule's valid matches get an error";
+/// The same for a route that is refused as a whole.
+const ROUTE_NOTE: &str = "; until then, requests for the route's protected matches get an error";
+
+/// The facts about a route on one Gateway that decide which matches are closed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::model) struct Closing {
+    /// A definition is attached, so every rule might be protected.
+    pub(in crate::model) has_definition: bool,
+    /// No rule is served.
+    pub(in crate::model) is_route_refused: bool,
+}
+
+impl Closing {
+    /// Lists the matches to close. `is_spared` exempts a match that only a definition protects.
+    pub(in crate::model) fn list_matches(
+        self,
+        rule: &Rule,
+        is_spared: impl Fn(&Match) -> bool,
+    ) -> Vec<&Match> {
+        // A client that leaves out a header or a parameter reaches the wider rule anyway.
+        let has_values = |one: &Match| {
+            let refinement = one.refinement.as_deref();
+            refinement.is_some_and(|found| !found.headers.is_empty() || !found.query.is_empty())
+        };
+        let needs_definition = |one: &Match| self.has_definition && !has_values(one) && !is_spared(one);
+        let all = rule.matches.iter();
+        all.filter(|one| rule.has_custom_filter || needs_definition(one))
+            .collect()
+    }
+
+    /// Lists the rules without a backend that can take the place of a rule with extensions, the most exact first. `served`
+    /// has the matches of the route's other rules.
+    pub(in crate::model) fn list_stand_ins(self, rule: &Rule, served: &[&Match]) -> Vec<Rule> {
+        let is_spared = |one: &Match| served.iter().any(|other| takes_over(other, one));
+        let matches = self.list_matches(rule, is_spared).into_iter();
+        let exact: Vec<Match> = matches.map(|one| one.shorten(is_rankable)).collect();
+        let wider = exact.iter().map(remove_values).collect();
+        let lists = [exact, wider].into_iter().filter(|list| !list.is_empty());
+        let build_rule = |matches| Rule {
+            matches,
+            ..Rule::default()
+        };
+        lists.map(build_rule).collect()
+    }
+}
+
+/// Whether a served match takes every request of a dropped one on the same path, and so applies the definition alike.
+fn takes_over(served: &Match, dropped: &Match) -> bool {
+    served.path == dropped.path
+        && (served.method.is_none() || served.method == dropped.method)
+        && (served.refinement.is_none() || served.refinement == dropped.refinement)
+}
+
+fn remove_values(matched: &Match) -> Match {
+    let of_path = matched.refinement.as_deref().map(|all| Refinement {
+        is_exact: all.is_exact,
+        regex: all.regex.clone(),
+        ..Refinement::default()
+    });
+    Match {
+        refinement: of_path
+            .filter(|one| *one != Refinement::default())
+            .map(Into::into),
+        ..matched.clone()
+    }
+}
+
+/// Says in the refusal of a route that its matches answer 500, unless the part about a rule says so.
+pub(in crate::model) fn note_route(message: &mut String) {
+    if !message.contains(RULE_NOTE) {
+        message.push_str(ROUTE_NOTE);
+    }
+}
+
+/// Says the same in the message about one dropped rule.
+pub(in crate::model) fn note_rule(dropped: &mut [(usize, String)], index: usize) {
+    if let Some((_, why)) = dropped.iter_mut().find(|(rule, _)| *rule == index)
+        && !why.ends_with(RULE_NOTE)
+    {
+        why.push_str(RULE_NOTE);
+    }
+}
+
+/// Explains why a rule is dropped.
+pub(in crate::model) fn describe_refusals(refusals: &[Problem]) -> String {
+    messages::list(refusals.iter().map(ToString::to_string))
+}

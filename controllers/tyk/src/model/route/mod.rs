@@ -1,0 +1,20 @@
+//! The steps of a route that are the same with and without extensions.
+//!
+//! ```text
+//!  parentRefs   ──▶ parent     ──▶ the listeners and hosts ─┐
+//!  backendRefs  ──▶ backend    ──▶ addresses, by `weights` ─┼──▶ a planner, `plain` or `ranked` ──▶ draft
+//!  targetRefs   ──▶ definition ──▶ the attached document  ──┘
+//! ```
+//!
+//! Both planners ask `closed_rules` which matches answer 500, and `size` whether the route is too large. `model::planning` runs
+//! these steps for one route.
+
+pub(super) mod backend;
+pub(super) mod backend_tls;
+pub(super) mod closed_rules;
+pub(super) mod definition;
+pub(super) mod draft;
+pub(super) mod parent;
+pub(super) mod redirect;
+pub(super) mod size;
+pub(super) mod weights;

@@ -1,0 +1,305 @@
+//! Managed data planes in the model: the class, and each Gateway's own connection, ports, address and demand.
+
+use serde_json::{Value, json};
+
+use super::fixtures::*;
+use crate::{
+    Settings,
+    extension::Extensions,
+    model::Model,
+    objects::{Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness},
+    verdict::{ManagedPlane, PlaneDemand},
+};
+
+fn context_with(name: &str, spec: Value) -> OperatorContext {
+    OperatorContext::decode(&json!({"metadata": {"namespace": "infra", "name": name}, "spec": spec})).unwrap()
+}
+
+fn credential(name: &str, data: Value) -> Secret {
+    Secret::decode(&json!({"metadata": {"namespace": "infra", "name": name}, "stringData": data})).unwrap()
+}
+
+fn world_of(manages_data_planes: bool, spec: Value) -> World {
+    let settings = Settings {
+        extensions: Extensions::all(),
+        manages_data_planes,
+        ..Settings::default()
+    };
+    World(Model::new(settings))
+        .with(class())
+        .with(context_with("class", spec))
+        .with(gateway("infra", "edge", vec![http("web", 80)]))
+        .with(service("shop", "web", &[80]))
+}
+
+fn reported(is_ready: bool, message: &str) -> Gateway {
+    let message = message.to_owned();
+    Gateway {
+        readiness: Some(Box::new(ReportedReadiness { is_ready, message })),
+        ..gateway("infra", "edge", vec![http("web", 80)])
+    }
+}
+
+fn deployed() -> World {
+    world_of(true, json!({"managed": {}}))
+        .with(context_with("edge-tyk", json!({})))
+        .with(credential("edge-tyk", json!({"TYK_AUTH": "x"})))
+        .with(service("infra", "edge-tyk", &[80]))
+        .with(reported(true, ""))
+}
+
+fn urls(world: &World) -> Vec<&str> {
+    world.0.connections().map(|one| one.url.as_str()).collect()
+}
+
+fn claims_infrastructure(world: &World) -> bool {
+    let features = &world.0.class("tyk").unwrap().supported_features;
+    features.contains(&"GatewayInfrastructure")
+}
+
+fn find_plane(world: &World) -> &ManagedPlane {
+    let PlaneDemand::Deploy(plane) = &world.edge().demand else {
+        panic!("{:?}", world.edge().demand);
+    };
+    plane
+}
+
+fn ports(world: &World) -> Vec<(u16, u16)> {
+    find_plane(world)
+        .ports
+        .iter()
+        .map(|(port, (target, _))| (*port, *target))
+        .collect()
+}
+
+const EDGE_URL: &str = "http://edge-tyk-control.infra.svc:63096";
+
+#[test]
+fn each_gateway_has_its_own_tyk_and_address() {
+    let world = deployed()
+        .with(gateway("infra", "inner", vec![http("web", 80)]))
+        .with(context_with("inner-tyk", json!({})))
+        .with(credential("inner-tyk", json!({"TYK_AUTH": "y"})))
+        .with(route("shop", &["shop.example.com"]));
+    assert_eq!(
+        urls(&world),
+        [EDGE_URL, "http://inner-tyk-control.infra.svc:63096"]
+    );
+    assert_eq!(world.edge().addresses, [("IPAddress", "10.0.0.1".to_owned())]);
+    assert!(world.edge().conditions.iter().all(|c| c.status == true.into()));
+    assert_eq!(world.edge().notices, []);
+    let apis = &world.route("shop").apis;
+    assert!(!apis.is_empty() && apis.iter().all(|api| api.connection.url == EDGE_URL));
+    assert!(world.0.connections().all(|one| one.fleet.has_marker));
+    assert!(claims_infrastructure(&world));
+}
+
+#[test]
+fn a_new_listener_gets_a_port_before_the_service_has_it() {
+    let listeners = vec![http("web", 80), http("high", 8080), http("reserved", 63096)];
+    let world = deployed().with(gateway("infra", "edge", listeners));
+    assert_eq!(ports(&world), [(80, 62080), (8080, 8080)]);
+    assert!(said(&world.listener("reserved").conditions, "Accepted").contains("PortUnavailable"));
+}
+
+#[test]
+fn a_fault_of_the_pods_is_in_programmed_and_keeps_the_connection() {
+    let world = deployed().with(reported(false, "no image"));
+    for conditions in [&world.edge().conditions, &world.listener("web").conditions] {
+        assert!(said(conditions, "Programmed").contains("Pending"));
+        assert_eq!(message(conditions, "Programmed"), "no image");
+    }
+    assert_eq!(urls(&world), [EDGE_URL]);
+}
+
+#[test]
+fn an_edited_context_or_secret_leads_to_no_other_tyk() {
+    let elsewhere =
+        json!({"env": {"url": "http://other.test"}, "secretRef": {"name": "a", "namespace": "b"}});
+    let mut world = deployed().with(context_with("edge-tyk", elsewhere));
+    assert_eq!(urls(&world), [EDGE_URL]);
+    world.put(credential(
+        "edge-tyk",
+        json!({"TYK_AUTH": "x", "TYK_URL": "http://other.test"}),
+    ));
+    assert_eq!(urls(&world), [""; 0]);
+    assert!(message(&world.edge().conditions, "Programmed").contains("delete the Secret"));
+}
+
+#[test]
+fn an_invalid_class_names_the_field_and_keeps_the_data_plane() {
+    let cases = [
+        (json!({"managed": {"replicas": 0}}), "spec.managed.replicas"),
+        (
+            json!({"managed": {"pod": {"hostNetwork": true}}}),
+            "spec.managed.pod.hostNetwork",
+        ),
+        (
+            json!({"managed": {"serviceType": "ExternalName"}}),
+            "spec.managed.serviceType",
+        ),
+        (
+            json!({"managed": {"env": [{"name": "TYK_GW_SECRET", "value": "a"}]}}),
+            "sets TYK_GW_SECRET itself",
+        ),
+        (
+            json!({"managed": {"env": [{"name": "A"}, {"name": "A"}]}}),
+            "spec.managed.env[1].name",
+        ),
+        (
+            json!({"managed": {}, "secretRef": {"name": "a"}}),
+            "spec.managed excludes",
+        ),
+    ];
+    for (spec, part) in cases {
+        let world = deployed().with(context_with("class", spec));
+        let why = message(&world.0.class("tyk").unwrap().conditions, "Accepted");
+        assert!(why.contains(part), "{why}");
+        assert_eq!(world.edge().demand, PlaneDemand::Keep);
+    }
+}
+
+#[test]
+fn a_data_plane_is_gone_only_without_its_gateway() {
+    let mut world = deployed();
+    let (context, tyk) = (
+        key("infra", "edge-tyk"),
+        world.0.connections().next().unwrap().digest(),
+    );
+    world.gone(Kind::OperatorContext, "infra", "class");
+    assert!(!world.0.is_plane_gone(&context, &tyk));
+    world.gone(Kind::Gateway, "infra", "edge");
+    assert!(world.0.is_plane_gone(&context, &tyk));
+    assert!(!world.0.is_plane_gone(&context, "00000000"), "another Tyk");
+}
+
+#[test]
+fn without_the_flag_the_field_deploys_nothing() {
+    let env = json!({"mode": "ce", "url": "http://tyk", "auth": "x"});
+    let world = world_of(false, json!({"managed": {"replicas": 0}, "env": env}));
+    assert_eq!(
+        (urls(&world), &world.edge().demand),
+        (vec!["http://tyk"], &PlaneDemand::None)
+    );
+    assert!(!claims_infrastructure(&world));
+    let world = world_of(false, json!({"managed": {}}));
+    assert!(message(&world.0.class("tyk").unwrap().conditions, "Accepted").contains("--enable-tyk-managed"));
+    assert_eq!(world.edge().demand, PlaneDemand::None);
+}
+
+/// A deployed Gateway whose `parametersRef` names the context `name`, beside a context `own`.
+fn with_contexts(class: &Value, own: Value, name: &str) -> World {
+    let edge = Gateway {
+        parameters: Some(context_ref(None, name)),
+        ..reported(true, "")
+    };
+    deployed()
+        .with(context_with("class", json!({"managed": class})))
+        .with(context_with("own", json!({"managed": own})))
+        .with(edge)
+}
+
+#[test]
+fn the_context_of_a_gateway_overrides_the_class_field_by_field() {
+    let class = json!({"replicas": 2, "drainSeconds": 20, "accessLogs": true, "maxRequestBytes": 1000,
+        "resources": {"limits": {"memory": "1Gi"}},
+        "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local"}});
+    let own = json!({"replicas": 5, "accessLogs": false, "maxRequestBytes": 0, "redis": {"persistent": true},
+        "resources": {"requests": {"cpu": "1"}}, "service": {"type": "NodePort"}});
+    let world = with_contexts(&class, own.clone(), "own");
+    let mut wanted = own;
+    wanted["drainSeconds"] = json!(20);
+    wanted["service"]["externalTrafficPolicy"] = json!("Local");
+    let wanted = context_with("wanted", json!({"managed": wanted}));
+    assert_eq!(find_plane(&world).settings, wanted.managed.unwrap());
+    assert_eq!(find_plane(&world).ignored, None);
+}
+
+#[test]
+fn the_other_fields_of_a_gateway_change_nothing_and_are_named() {
+    let class = json!({"replicas": 2, "image": "tyk:5"});
+    let unchanged = with_contexts(&class, json!({}), "class");
+    assert_eq!(find_plane(&unchanged).ignored, None, "the class's own context");
+    for (own, part) in [
+        (
+            json!({"image": "mine"}),
+            "image: set it in the context of the GatewayClass",
+        ),
+        (
+            json!({"env": [{"name": "A", "value": "a secret"}]}),
+            "env: set it",
+        ),
+        (json!({"pod": {"nodeSelector": {"a": "b"}}}), "pod: set it"),
+        (
+            json!({"pod": {"serviceAccountName": "admin"}}),
+            "pod.serviceAccountName: is not supported",
+        ),
+        (json!({"javascript": false}), "javascript: set it"),
+        (json!({"caConfigMapName": "mine"}), "caConfigMapName: set it"),
+        (
+            json!({"platformAssignsUser": true}),
+            "platformAssignsUser: set it",
+        ),
+        (json!({"redis": {"image": "mine"}}), "redis.image: set it"),
+        (
+            json!({"redis": {"secretName": "mine"}}),
+            "redis.secretName: set it",
+        ),
+        (json!({"redis": {"resources": {}}}), "redis.resources: set it"),
+        (
+            json!({"serviceType": "ClusterIP"}),
+            "serviceType: use spec.managed.service.type",
+        ),
+        (
+            json!({"serviceType": "Other"}),
+            "serviceType: use spec.managed.service.type",
+        ),
+        (json!({"replicas": 0}), "replicas: must be a whole number"),
+        (
+            json!({"resources": {"claims": []}}),
+            "resources.claims: is not supported",
+        ),
+    ] {
+        let world = with_contexts(&class, own, "own");
+        let plane = find_plane(&world);
+        assert_eq!(plane.settings, find_plane(&unchanged).settings, "{part}");
+        let ignored = plane.ignored.as_deref().unwrap();
+        assert!(ignored.starts_with("OperatorContext infra/own"), "{ignored}");
+        assert!(ignored.contains(&format!("spec.managed.{part}")), "{ignored}");
+        assert!(!ignored.contains("a secret"));
+        assert!(world.edge().conditions.iter().all(|c| c.status == true.into()));
+    }
+}
+
+#[test]
+fn a_mistake_in_the_service_of_a_gateway_never_gives_it_that_of_the_class() {
+    let port = json!({"port": 80, "nodePort": 30080});
+    for (service, part) in [
+        (json!({"type": "Internal"}), "type: "),
+        (
+            json!({"loadBalancerSourceRanges": "10.0.0.0/8"}),
+            "loadBalancerSourceRanges: must be a list",
+        ),
+        (
+            json!({"externalIPs": ["192.0.2.1"]}),
+            "externalIPs: is not supported",
+        ),
+        (
+            json!({"nodePorts": [port, port]}),
+            "nodePorts[1].port: is listed twice",
+        ),
+        (
+            json!({"nodePorts": [{"port": 80}]}),
+            "nodePorts[0].nodePort: must be",
+        ),
+    ] {
+        let world = with_contexts(&json!({}), json!({"service": service}), "own");
+        assert_eq!(world.edge().demand, PlaneDemand::Keep);
+        assert!(said(&world.edge().conditions, "Accepted").contains("InvalidParameters"));
+        let why = message(&world.edge().conditions, "Accepted");
+        assert!(
+            why.contains(&format!("infra/own is not valid: spec.managed.service.{part}")),
+            "{why}"
+        );
+    }
+}

@@ -25,9 +25,12 @@ pub struct InvalidField {
 /// Why nothing can be exposed: one variant for each row of the table of conditions that needs no flag and no live child.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Blocked {
-    /// The bucket is being deleted. Garbage collection takes the object.
+    /// The bucket is being deleted. Its objects may hold that up, so the child does not wait for garbage collection.
     #[error("the bucket is being deleted")]
     Deleting,
+    /// The bucket is being deleted with `--cascade=orphan`, which asks for the child to stay.
+    #[error("the bucket is being deleted without its children")]
+    Orphaning,
     /// `status.bucketId` is empty: there is no bucket yet.
     #[error("status.bucketId is empty: waiting for the bucket to be created in Garage")]
     NoBucket,
@@ -126,9 +129,9 @@ impl Blocked {
         use {ChildEffect as Child, ConditionEffect as Condition, StatusEffect as Status};
         let failed = Condition::False(Reason::ReconcileFailed);
         let (condition, child, status, retry) = match self {
-            Self::Deleting | Self::NoBucket => (Condition::Untouched, Child::Untouched, Status::Kept, None),
+            Self::Orphaning | Self::NoBucket => (Condition::Untouched, Child::Untouched, Status::Kept, None),
             Self::Paused => (Condition::MessageOnly, Child::Untouched, Status::Kept, None),
-            Self::Unset => (Condition::Removed, Child::Removed, Status::Cleared, None),
+            Self::Unset | Self::Deleting => (Condition::Removed, Child::Removed, Status::Cleared, None),
             Self::ClusterUnavailable { .. } => {
                 let condition = Condition::FalseUnlessPresent(Reason::ReconcileFailed);
                 (condition, Child::Kept, Status::Kept, Some(SHORT_RETRY))

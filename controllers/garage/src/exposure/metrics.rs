@@ -38,9 +38,9 @@ pub fn count_exposures(metrics: &Metrics) -> Listener<Bucket> {
     gauge.follow(metrics, find_series)
 }
 
-/// Returns the series that counts a bucket, if the bucket asks for exactly one kind.
+/// Returns the series that counts a bucket, if the bucket asks for exactly one kind and is not being deleted.
 fn find_series(bucket: &Bucket) -> Option<Label> {
-    let kind = Selection::of(bucket).kind?;
+    let kind = (Selection::of(bucket).kind).filter(|_| bucket.metadata.deletion_timestamp.is_none())?;
     let reason = find_condition(bucket).map_or(PENDING, |live| {
         Reason::parse(&live.reason).map_or(OTHER, Reason::as_str)
     });

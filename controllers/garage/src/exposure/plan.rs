@@ -43,7 +43,7 @@ pub enum ExposurePlan {
         /// `Ingress ns/name`.
         leftover: Option<String>,
     },
-    /// No exposure is asked for. `leftover` as above.
+    /// No exposure is asked for, or the bucket is being deleted. `leftover` as above.
     Unset {
         /// `Ingress ns/name`.
         leftover: Option<String>,
@@ -86,7 +86,7 @@ pub fn plan(
             }
             Err(blocked) => plan_blocked(bucket, child, blocked, facts),
         },
-        Ok(_) | Err(Blocked::Unset) => plan_unwanted(child, is_reporter, reach, facts),
+        Ok(_) | Err(Blocked::Unset | Blocked::Deleting) => plan_unwanted(child, is_reporter, reach, facts),
         Err(blocked @ (Blocked::Paused | Blocked::Ambiguous { .. })) if is_reporter => {
             let serving = Vec::new();
             Ok(Plan::new(ExposurePlan::Blocked { blocked, serving }))

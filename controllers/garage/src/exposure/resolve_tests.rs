@@ -434,12 +434,15 @@ const FAILED: Effect = Effect {
 };
 
 #[test]
-fn a_bucket_being_deleted_is_left_alone() {
+fn a_bucket_being_deleted_loses_its_child_unless_the_deletion_orphans_it() {
     let mut bucket = bucket(gateway());
     bucket.metadata.deletion_timestamp = Some(from_value(json!("2026-01-01T00:00:00Z")).unwrap());
     bucket.spec.website_exposure = None;
     let blocked = decide(&bucket, &storage()).unwrap_err();
     assert_eq!(blocked, Blocked::Deleting);
+    assert_eq!(blocked.effect(), Blocked::Unset.effect());
+    bucket.metadata.finalizers = Some(vec!["orphan".to_owned()]);
+    let blocked = decide(&bucket, &storage()).unwrap_err();
     assert_eq!(blocked.effect(), NOTHING_TO_DO);
 }
 

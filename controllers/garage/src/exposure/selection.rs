@@ -76,11 +76,8 @@ fn read_spec(bucket: &GarageBucket) -> Result<WantedExposure<'_>, Blocked> {
     })
 }
 
-/// Why nothing at all is planned for this bucket, if so: it is being deleted, has no bucket in Garage yet, or is paused.
+/// Why the spec does not count, if so: the bucket has no bucket in Garage yet, is paused, or is being deleted.
 fn find_set_aside(bucket: &GarageBucket) -> Option<Blocked> {
-    if bucket.metadata.deletion_timestamp.is_some() {
-        return Some(Blocked::Deleting);
-    }
     let status = bucket.status.as_ref();
     if status.and_then(|status| non_empty(&status.bucket_id)).is_none() {
         return Some(Blocked::NoBucket);
@@ -89,5 +86,12 @@ fn find_set_aside(bucket: &GarageBucket) -> Option<Blocked> {
     let exposed_before = status.is_some_and(|status| status.website_exposure.is_some());
     let concerned = bucket.spec.website_exposure.is_some() || exposed_before;
     let annotation = bucket.annotations().get(RECONCILE_ANNOTATION);
-    (annotation.is_some_and(|value| value == RECONCILE_PAUSED) && concerned).then_some(Blocked::Paused)
+    if annotation.is_some_and(|value| value == RECONCILE_PAUSED) && concerned {
+        return Some(Blocked::Paused);
+    }
+    bucket.metadata.deletion_timestamp.as_ref()?;
+    if bucket.finalizers().iter().any(|name| name == "orphan") {
+        return Some(Blocked::Orphaning);
+    }
+    Some(Blocked::Deleting)
 }

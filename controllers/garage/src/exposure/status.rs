@@ -89,10 +89,10 @@ pub fn report(kind: ExposureKind, bucket: &GarageBucket, plan: &ExposurePlan, ch
 /// Reports a failed reconcile. The retry layer decides when to retry.
 pub(super) fn report_error(kind: ExposureKind, bucket: &GarageBucket, error: &ReconcileError) -> Report {
     let (selection, untouched) = (Selection::of(bucket), Report::untouched(Outcome::Done));
-    if let Err(Blocked::Deleting | Blocked::NoBucket | Blocked::Paused) = selection.wanted {
+    if let Err(Blocked::Orphaning | Blocked::NoBucket | Blocked::Paused) = selection.wanted {
         return untouched;
     }
-    if selection.reporter() != kind || matches!(selection.wanted, Err(Blocked::Unset)) {
+    if selection.reporter() != kind || matches!(selection.wanted, Err(Blocked::Unset | Blocked::Deleting)) {
         // This controller has no condition that could carry the message.
         return untouched.note(true, "CleanupFailed", error.message.clone());
     }

@@ -216,8 +216,8 @@ fn forbidden(world: &World<'_>, bucket: Object<'_>) -> Option<&'static str> {
     let namespace = world.get("", "Namespace", "", bucket.namespace());
     if !at(bucket.spec(), "/clusterRef/kubeConfigSecretRef").is_null() {
         Some("exposure: a field that is not supported")
-    } else if bucket.is_deleting() {
-        Some("exposure: the bucket is being deleted")
+    } else if bucket.is_deleting() && texts(bucket.0, "/metadata/finalizers").iter().any(|name| name == "orphan") {
+        Some("exposure: the deletion orphans the children")
     } else if namespace.is_some_and(Object::is_deleting) {
         Some("exposure: the namespace is being deleted")
     } else if bucket.annotation("routewright.dev/reconcile") == Some("paused") {
@@ -247,7 +247,7 @@ fn judge_website_url(bucket: Object<'_>, judgement: &mut Judgement) {
 fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement: &mut Judgement) {
     let selected = Kind::ALL.map(|kind| at(bucket.spec(), kind.settings()).is_object());
     match selected {
-        _ if !at(bucket.spec(), "/websiteExposure").is_object() => {
+        _ if bucket.is_deleting() || !at(bucket.spec(), "/websiteExposure").is_object() => {
             judge_unset(world, flags, bucket, judgement)
         }
         [true, false] => judge_selected(world, flags, bucket, Kind::Ingress, judgement),
@@ -257,7 +257,7 @@ fn judge_bucket(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement:
     }
 }
 
-/// Row "unset": condition and status block are gone, and each controller removes its own kind.
+/// Rows "unset" and "being deleted": condition and status block are gone, and each controller removes its own kind.
 fn judge_unset(world: &World<'_>, flags: &Flags, bucket: Object<'_>, judgement: &mut Judgement) {
     let condition = bucket.condition(CONDITION);
     judgement.check(

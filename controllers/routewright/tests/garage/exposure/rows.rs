@@ -128,17 +128,17 @@ async fn before_the_bucket_is_there_in_garage_nothing_is_said_or_done() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_bucket_being_deleted_is_left_alone_and_its_child_goes_with_it() {
+async fn a_bucket_being_deleted_loses_its_child_at_once_even_while_its_cluster_is_away() {
     let mut story = Story::exposed(by_ingress()).await;
     story.edit(json!({"metadata": {"finalizers": ["example.org/wait"]}}));
     story.settle().await;
     story.server.delete("GarageBucket", "web", "blog");
     story.phase("Pending");
-    assert_eq!(story.settle().await, NOTHING);
-    assert!(story.ingress().is_some());
+    story.settle().await;
+    assert_eq!((story.ingress(), story.block()), (None, Value::Null));
+    assert_eq!(story.says(), "–");
     story.edit(json!({"metadata": {"finalizers": null}}));
     assert_eq!(story.settle().await, NOTHING);
-    assert!(story.ingress().is_none(), "garbage collection took it");
 }
 
 #[tokio::test(start_paused = true)]

@@ -168,9 +168,14 @@ async fn a_script_that_merge_patches_buckets_and_their_status_is_not_in_our_way_
     story.settle().await;
     assert_eq!(story.hosts(), ["weblog.site.test"]);
 
-    // When the bucket goes, then nothing is done; its finalizer is theirs to take off, the child goes with its owner
+    // When the bucket goes, then only its exposure ends; its finalizer is theirs to take off
     delete(&story);
-    assert_eq!(story.settle().await, NOTHING);
+    let ended = [
+        "DELETE ingresses blog-website -> 200",
+        "APPLY garagebuckets/status blog -> 200",
+        "EVENT Normal WebsiteExposedRemoved",
+    ];
+    assert_eq!(story.settle().await, ended);
     assert_eq!(story.bucket()["metadata"]["finalizers"], json!([THEIRS]));
     script.merge(json!({"metadata": {"finalizers": null}})).await;
     story.server.collect_garbage();

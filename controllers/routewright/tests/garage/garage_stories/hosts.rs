@@ -130,3 +130,21 @@ async fn a_route_goes_as_soon_as_another_object_gets_its_alias() {
     assert!(add_stranger(&mut story).await.starts_with("True/"));
     assert_eq!(story.route(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_site_goes_offline_while_its_objects_hold_the_deletion() {
+    let mut redirecting = by_route();
+    redirecting["redirectHostnames"] = json!(["example.org"]);
+    for (exposure, children) in [(by_ingress(), 1), (redirecting, 2)] {
+        let world = World::new();
+        let mut story = expose(&world, exposure, "blog.site.test").await;
+        let count = |story: &Story| story.server.list("Ingress", "web").len() + story.server.list("HTTPRoute", "web").len();
+        assert_eq!(count(&story), children);
+        world.garage.set_content(&world.only().await.id, 1, 1);
+        delete(&story);
+        story.settle().await;
+        assert!(ready(&story).starts_with("False/BucketNotEmpty"), "{}", ready(&story));
+        assert_eq!((count(&story), story.says().as_str()), (0, "–"));
+        assert_eq!(writes(story.restart(&exposing()).await), NOTHING);
+    }
+}

@@ -578,9 +578,16 @@ fn what_cannot_be_judged_is_counted() {
                     "blog",
                     "/metadata/deletionTimestamp",
                     json!("2026-01-01T00:00:00Z"),
+                );
+                set(
+                    s,
+                    "GarageBucket",
+                    "blog",
+                    "/metadata/finalizers",
+                    json!(["orphan"]),
                 )
             },
-            "exposure: the bucket is being deleted",
+            "exposure: the deletion orphans the children",
         ),
         (
             |s| set(s, "GarageBucket", "blog", "/status/bucketId", json!("")),

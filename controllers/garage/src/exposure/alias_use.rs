@@ -15,8 +15,11 @@ use super::{
 use crate::{
     bucket::{ALIASES_ANNOTATION, FINALIZER, RefusalReason, parse_aliases},
     facts::{
+        Facts, FoundCluster,
         alias::{AliasUse, AliasUsers, TAKEN_REASON, is_reservation},
-        reference::non_empty,
+        cluster::root_domain,
+        dns_name::RootDomain,
+        reference::{cluster_of, non_empty},
     },
 };
 
@@ -62,8 +65,17 @@ fn may_mean(host: &str, alias: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Whether a child leads to none of the aliases that the bucket holds. Only the records of a managed bucket list them.
-pub(super) fn is_astray(kind: ExposureKind, child: &Child, bucket: &GarageBucket) -> bool {
+/// Returns the present root domain of the bucket's cluster, if it has a usable one.
+fn find_root_domain(bucket: &GarageBucket, facts: &dyn Facts) -> Option<RootDomain> {
+    let (namespace, name) = cluster_of(bucket);
+    match facts.cluster(namespace, name) {
+        Ok(FoundCluster::Found(found)) => root_domain(&found).ok()?,
+        _ => None,
+    }
+}
+
+/// Whether a host of the child leads to none of the aliases that the bucket holds. Only the records of a managed bucket list them.
+pub(super) fn is_astray(kind: ExposureKind, child: &Child, bucket: &GarageBucket, facts: &dyn Facts) -> bool {
     // A bucket that was lost before Routewright first saw it has no record.
     let is_lost = find(bucket.conditions(), "Ready")
         .is_some_and(|ready| ready.reason == RefusalReason::BucketLost.as_str());
@@ -77,9 +89,14 @@ pub(super) fn is_astray(kind: ExposureKind, child: &Child, bucket: &GarageBucket
     };
     let mut aliases = parse_aliases(record);
     aliases.extend(recorded_alias(bucket).map(str::to_owned));
-    !list_sent_hosts(kind, child)
-        .iter()
-        .any(|host| aliases.iter().any(|alias| may_mean(host, alias)))
+    let hosts = list_sent_hosts(kind, child);
+    match find_root_domain(bucket, facts) {
+        Some(root) => {
+            let mut reached = hosts.iter().map(|host| hostname::resolve(host, root.as_str()));
+            hosts.is_empty() || !reached.all(|alias| alias.is_some_and(|alias| aliases.contains(&alias)))
+        }
+        None => !(hosts.iter()).any(|host| aliases.iter().any(|alias| may_mean(host, alias))),
+    }
 }
 
 impl<F: ExposureFacts> AliasUsers for F {

@@ -6,7 +6,7 @@ use reconcile_kit::{ChildPlan, Plan, ReconcileError};
 
 use super::{
     ExposureKind,
-    alias_use::is_astray,
+    alias_use::{check_alias_kept, is_astray},
     blocked::{Blocked, ChildEffect},
     child::{ChildRef, build_desired, build_redirect, hostnames_of},
     class::IngressClasses,
@@ -87,7 +87,8 @@ pub fn plan(
             Err(blocked) => plan_blocked(bucket, child, blocked, facts),
         },
         Ok(_) | Err(Blocked::Unset | Blocked::Deleting) => plan_unwanted(child, is_reporter, reach, facts),
-        Err(blocked @ (Blocked::Paused | Blocked::Ambiguous { .. })) if is_reporter => {
+        Err(blocked @ Blocked::Ambiguous { .. }) => plan_ambiguous(bucket, child, blocked, reach, facts),
+        Err(blocked @ Blocked::Paused) if is_reporter => {
             let serving = Vec::new();
             Ok(Plan::new(ExposurePlan::Blocked { blocked, serving }))
         }
@@ -183,7 +184,9 @@ fn plan_blocked(
     // While the cluster is away, the condition stays as it is, and could not report a removal.
     let is_judged = !matches!(blocked, Blocked::ClusterUnavailable { .. });
     let effect = match &live {
-        Some(live) if is_judged && is_astray(child.kind, live, bucket) => ChildEffect::Removed,
+        Some(live) if is_judged && is_astray(child.kind, live, bucket, facts.garage()) => {
+            ChildEffect::Removed
+        }
         _ => blocked.effect().child,
     };
     let kept = live.filter(|_| effect == ChildEffect::Kept);
@@ -203,6 +206,31 @@ fn plan_blocked(
         }
         ChildEffect::Kept | ChildEffect::Untouched => plan,
     })
+}
+
+/// A spec with both kinds or neither keeps the children of both controllers, as long as they lead to the bucket.
+fn plan_ambiguous(
+    bucket: &Bucket,
+    child: ChildRef<'_>,
+    blocked: Blocked,
+    reach: Reach,
+    facts: &dyn ExposureFacts,
+) -> Result<Plan<ExposurePlan>, ReconcileError> {
+    let plan = Plan::new(if Selection::of(bucket).reporter() == child.kind {
+        let serving = Vec::new();
+        ExposurePlan::Blocked { blocked, serving }
+    } else {
+        ExposurePlan::Aside { leftover: None }
+    });
+    let live = child.find_owned(facts).filter(|_| reach == Reach::Full);
+    match live {
+        Some(live)
+            if check_alias_kept(bucket).is_err() || is_astray(child.kind, &live, bucket, facts.garage()) =>
+        {
+            Ok(remove_all(plan, child.plan_removal(facts)?, child, facts))
+        }
+        _ => Ok(plan),
+    }
 }
 
 /// Removes a child that the bucket does not ask for, or names it if it has to stay.

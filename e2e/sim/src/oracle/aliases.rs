@@ -5,13 +5,13 @@ use serde_json::Value;
 
 use super::{
     Judgement,
-    exposure::{Kind, own_child},
+    exposure::{Kind, find_root, own_child},
+    hosts::garage_alias,
     snapshot::{Flags, GarageBucket, Object, World, list, text, texts},
 };
 
-/// Whether a child sends Garage a host that means this alias. Lenient: under any root domain, because a kept child may be
-/// older than the present one.
-fn asks_for(child: Object<'_>, alias: &str) -> bool {
+/// The hosts that a child sends to Garage.
+fn list_sent_hosts(child: Object<'_>) -> Vec<String> {
     let spec = child.spec();
     let mut hosts = texts(spec, "/hostnames");
     hosts.extend(
@@ -24,6 +24,11 @@ fn asks_for(child: Object<'_>, alias: &str) -> bool {
         hosts = vec![rewritten.to_owned()];
     }
     hosts
+}
+
+/// Whether a child sends Garage a host that means this alias under some root domain.
+fn asks_for(child: Object<'_>, alias: &str) -> bool {
+    list_sent_hosts(child)
         .iter()
         .any(|host| format!("{host}.").starts_with(&format!("{alias}.")))
 }
@@ -67,7 +72,11 @@ pub(super) fn judge(
             judgement.skip("aliases: the child is being deleted, or has lost its label");
             continue;
         }
-        let leads_home = aliases.iter().any(|alias| asks_for(child, alias));
+        let is_own = |host: &String| {
+            find_root(world, bucket).is_none_or(|root| aliases.contains(&garage_alias(host, &root)))
+        };
+        let leads_home =
+            aliases.iter().any(|alias| asks_for(child, alias)) && list_sent_hosts(child).iter().all(is_own);
         judgement.check(
             "exposure.own-bucket",
             child,

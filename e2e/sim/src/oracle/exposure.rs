@@ -216,7 +216,11 @@ fn forbidden(world: &World<'_>, bucket: Object<'_>) -> Option<&'static str> {
     let namespace = world.get("", "Namespace", "", bucket.namespace());
     if !at(bucket.spec(), "/clusterRef/kubeConfigSecretRef").is_null() {
         Some("exposure: a field that is not supported")
-    } else if bucket.is_deleting() && texts(bucket.0, "/metadata/finalizers").iter().any(|name| name == "orphan") {
+    } else if bucket.is_deleting()
+        && texts(bucket.0, "/metadata/finalizers")
+            .iter()
+            .any(|name| name == "orphan")
+    {
         Some("exposure: the deletion orphans the children")
     } else if namespace.is_some_and(Object::is_deleting) {
         Some("exposure: the namespace is being deleted")
@@ -682,6 +686,13 @@ pub(crate) fn is_granted(world: &World<'_>, bucket: Object<'_>) -> Result<bool, 
         }
     }
     Ok(granted)
+}
+
+/// The root domain of a bucket's cluster, if Garage can match it.
+pub(super) fn find_root(world: &World<'_>, bucket: Object<'_>) -> Option<String> {
+    let (namespace, name) = cluster_of(bucket);
+    let root = Site::of(usable_cluster(world, namespace, name)?).ok()?.root()?;
+    hosts::is_root_domain(&root).then_some(root)
 }
 
 /// The web API of a cluster.

@@ -138,13 +138,61 @@ async fn a_deleted_site_goes_offline_while_its_objects_hold_the_deletion() {
     for (exposure, children) in [(by_ingress(), 1), (redirecting, 2)] {
         let world = World::new();
         let mut story = expose(&world, exposure, "blog.site.test").await;
-        let count = |story: &Story| story.server.list("Ingress", "web").len() + story.server.list("HTTPRoute", "web").len();
+        let count = |story: &Story| {
+            story.server.list("Ingress", "web").len() + story.server.list("HTTPRoute", "web").len()
+        };
         assert_eq!(count(&story), children);
         world.garage.set_content(&world.only().await.id, 1, 1);
         delete(&story);
         story.settle().await;
-        assert!(ready(&story).starts_with("False/BucketNotEmpty"), "{}", ready(&story));
+        assert!(
+            ready(&story).starts_with("False/BucketNotEmpty"),
+            "{}",
+            ready(&story)
+        );
         assert_eq!((count(&story), story.says().as_str()), (0, "–"));
         assert_eq!(writes(story.restart(&exposing()).await), NOTHING);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kept_child_goes_when_a_new_root_domain_gives_its_host_another_meaning() {
+    // Under the second root domain, the host means the free alias `blog.site.test`. The bare alias means the same as before.
+    for (hostnames, stays) in [
+        (json!(["blog.site.test"]), false),
+        (json!(["blog", "blog.site.test"]), false),
+        (json!(["blog"]), true),
+    ] {
+        let world = World::new();
+        let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+        story.edit(json!({"spec": {"websiteExposure": {"hostnames": hostnames}}}));
+        story.settle().await;
+        story.edit(json!({"spec": {"websiteExposure": {"hostnames": ["typo.example.org"]}}}));
+        story.settle().await;
+        assert!(story.says().contains("goes on serving"), "{}", story.says());
+        let change = json!({"spec": {"webApi": {"rootDomain": ".pages.test"}}});
+        story.server.edit("GarageCluster", "web", "garage", change);
+        story.settle().await;
+        assert_eq!(story.ingress().is_some(), stays, "{hostnames}: {}", story.says());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_child_of_a_lost_bucket_goes_even_if_the_spec_names_both_kinds() {
+    for exposure in [by_ingress(), by_route()] {
+        let world = World::new();
+        let mut story = expose(&world, exposure, "blog.site.test").await;
+        let both = json!({"ingress": {}, "gateway": by_route()["gateway"]});
+        story.edit(json!({"spec": {"websiteExposure": both}}));
+        story.settle().await;
+        assert!(story.ingress().or(story.route()).is_some(), "{}", story.says());
+        world.garage.lose(&world.only().await.id);
+        after(&mut story, 340).await;
+        assert_eq!(story.ingress().or(story.route()), None);
+        assert!(
+            story.says().contains("both ingress and gateway"),
+            "{}",
+            story.says()
+        );
     }
 }

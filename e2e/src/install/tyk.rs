@@ -458,7 +458,8 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
         "template_path": "/tyk/templates", "app_path": "/apps", "use_db_app_configs": false,
         "allow_insecure_configs": true, "enable_analytics": false, "log_level": "info",
         "storage": {"type": "redis", "host": "127.0.0.1", "port": 6379},
-        "policies": {"policy_source": "file", "policy_path": "/config/policies.json"},
+        "policies": {"policy_source": "file", "policy_path": "/policies"},
+        "hash_keys": true, "hash_key_function": "sha256",
         "security": {"private_certificate_encoding_secret": "encoding-of-the-test"},
         "enable_custom_domains": true,
         "http_server_options": {
@@ -490,7 +491,7 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
          "env": [{"name": "TYK_GW_PIDFILELOCATION", "value": "/state/tyk.pid"}],
          "ports": [{"name": "https", "containerPort": 8443}],
          "readinessProbe": {"httpGet": {"path": "/hello", "port": "https", "scheme": "HTTPS"}, "periodSeconds": 1},
-         "volumeMounts": [mount("config", "/config"), mount("apps", "/apps"), mount("state", "/state")]},
+         "volumeMounts": [mount("config", "/config"), mount("apps", "/apps"), mount("policies", "/policies"), mount("state", "/state")]},
         {"name": "plain", "image": image::ENVOY, "imagePullPolicy": "Never", "securityContext": confined(),
          "args": ["-c", "/config/envoy.json", "--concurrency", "1", "--log-level", "warn"],
          "ports": [{"name": "http", "containerPort": 8000}, {"name": "control", "containerPort": CONTROL}],
@@ -498,12 +499,12 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
     ]);
     let volumes = json!([
         {"name": "config", "secret": {"secretName": "tyk-config"}},
-        {"name": "apps", "emptyDir": {}}, {"name": "state", "emptyDir": {}},
+        {"name": "apps", "emptyDir": {}}, {"name": "policies", "emptyDir": {}}, {"name": "state", "emptyDir": {}},
     ]);
     let files = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tyk-config", "namespace": namespace},
         "stringData": {
-            "tyk.json": config.to_string(), "policies.json": "{}", "envoy.json": envoy.to_string(),
+            "tyk.json": config.to_string(), "envoy.json": envoy.to_string(),
             "tls.crt": certificate.cert.pem(), "tls.key": certificate.signing_key.serialize_pem(),
         },
     });

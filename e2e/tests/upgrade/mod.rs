@@ -2,7 +2,9 @@
 //! in Kubernetes, Tyk and Garage; `records/NAME.announced` lists what an upgrade from there may write.
 //!
 //! `RECORD=VERSION cargo e2e test upgrade` adds the records of a version instead (see `recorder`).
+//! `REPLAY=NAME` replays only the records whose names begin with `NAME`.
 
+mod access;
 mod managed;
 mod record;
 mod recorder;
@@ -26,12 +28,15 @@ async fn the_operator_keeps_what_every_released_version_stored() {
             }
             // The records share their names and the cluster's id, so they take turns.
             let names = record::list_names();
-            assert!(names.len() >= 6, "a released record is missing: {names:?}");
+            assert!(names.len() >= 9, "a released record is missing: {names:?}");
+            let start = std::env::var("REPLAY").unwrap_or_default();
+            let names: Vec<_> = names.iter().filter(|name| name.starts_with(&start)).collect();
+            assert!(!names.is_empty(), "REPLAY={start} selects no record");
             for name in names {
                 if name.ends_with("-managed") {
-                    managed::upgrade_from(&site, &name).await?;
+                    managed::upgrade_from(&site, name).await?;
                 } else {
-                    replay::upgrade_from(&site, &name).await?;
+                    replay::upgrade_from(&site, name).await?;
                 }
             }
             Ok(())

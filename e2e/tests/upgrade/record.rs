@@ -9,7 +9,7 @@ use routewright_e2e::install::garage::is_prebuilt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::upgrade::state::State;
+use crate::upgrade::state::{State, drop_empty_rules};
 
 /// A value that is shorter than this stays on one line.
 const WIDTH: usize = 200;
@@ -53,6 +53,7 @@ impl Record {
     pub(crate) fn read(name: &str) -> Self {
         let mut record: Self =
             serde_json::from_slice(&fs::read(folder().join(format!("{name}.json"))).unwrap()).unwrap();
+        record.stored.values_mut().for_each(drop_empty_rules);
         if is_prebuilt().unwrap() {
             record.stored.values_mut().for_each(remove_rules);
         }
@@ -65,13 +66,16 @@ impl Record {
     }
 }
 
-fn remove_rules(stored: &mut Value) {
+/// Removes the rules from a bucket in Garage, or from a GarageBucket.
+pub(crate) fn remove_rules(stored: &mut Value) {
     for (parent, field) in [
         ("", "lifecycleRules"),
         ("", "corsRules"),
         ("/websiteConfig", "routingRules"),
         ("/spec", "lifecycle"),
         ("/spec", "cors"),
+        ("/spec/website", "routingRules"),
+        ("/spec/website", "fallbackDocument"),
         ("/status", "lifecycleRules"),
         ("/metadata/annotations", "routewright.dev/bucket-rules"),
     ] {

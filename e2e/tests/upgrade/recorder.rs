@@ -1,14 +1,16 @@
 //! Leads an operator through the life of the folder `life`, and records what it stored. The operator and its CRDs are those of
-//! the checkout, unless `ROUTEWRIGHT_BINARY` names another binary and `RECORD_CRDS` a folder with its CRDs.
+//! the checkout, unless `ROUTEWRIGHT_BINARY` names another binary and `RECORD_CRDS` a folder with its CRDs. With
+//! `E2E_GARAGE=2.2`, the buckets have no lifecycle, CORS or routing rules.
 
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
+use routewright_e2e::install::garage::is_prebuilt;
 use routewright_e2e::install::operator::{self, Operator};
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::{Result, tools};
 use serde_json::{Value, json};
 
-use crate::upgrade::record::Record;
+use crate::upgrade::record::{Record, remove_rules};
 use crate::upgrade::site::Site;
 use crate::upgrade::state;
 
@@ -21,7 +23,10 @@ pub(crate) async fn record_version(site: &Site, version: &str) -> Result<()> {
     }
     let help = sh::run(sh::command(operator::binary()?, ["run", "--help"]))?;
     let on = json!({"enabled": true});
-    let base = json!({"ingress": on, "gatewayAPI": on, "garageBuckets": on, "tyk": on});
+    let mut base = json!({"ingress": on, "gatewayAPI": on, "garageBuckets": on, "tyk": on});
+    if help.contains("--enable-tyk-sessions") {
+        base["tyk"]["sessions"] = on.clone();
+    }
     let mut values = base.clone();
     if help.contains("--enable-garage-keys") {
         values["garageKeys"] = on;
@@ -50,7 +55,11 @@ async fn record(site: &Site, name: &str, version: &str, values: Value) -> Result
     operator.terminate()?;
     let about = format!(
         "Routewright {version} with Garage {} and {}. All credentials are throw-away values.",
-        tools::GARAGE,
+        if is_prebuilt()? {
+            "2.2.0, which keeps no rules,"
+        } else {
+            tools::GARAGE
+        },
         site.tyk.which.name()
     );
     let stored = state::read(site, &operator).await?;
@@ -66,10 +75,7 @@ async fn record(site: &Site, name: &str, version: &str, values: Value) -> Result
 }
 
 async fn create_objects(site: &Site, values: &Value) -> Result<()> {
-    let apply = |file: &str| {
-        let path = repository().join("e2e/tests/upgrade/life").join(file);
-        site.cluster.apply(&std::fs::read_to_string(path).unwrap())
-    };
+    let apply = |file: &str| apply_file(site, file);
     let apply_secret = |ns: &str, name: &str, kind: &str, data: Value| {
         let metadata = json!({"name": name, "namespace": ns});
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": kind, "stringData": data});
@@ -81,7 +87,7 @@ async fn create_objects(site: &Site, values: &Value) -> Result<()> {
     apply_secret("tyk", "certificate", "kubernetes.io/tls", pair)?;
     if values["tyk"].get("managed").is_some() {
         load_images(site.cluster, site.tyk.which.clone()).await?;
-        return apply("managed.yaml").map(drop);
+        return apply("managed.yaml");
     }
     apply("base.yaml")?;
     if values.get("garageKeys").is_some() {
@@ -89,11 +95,47 @@ async fn create_objects(site: &Site, values: &Value) -> Result<()> {
         let credentials = json!({"access-key-id": key.id, "secret-access-key": key.secret});
         apply_secret("storage", "handed-over", "Opaque", credentials)?;
         apply("keys.yaml")?;
+        if sh::run(sh::command(operator::binary()?, ["crds"]))?.contains("redirectHostnames") {
+            create_site(site).await?;
+        }
+    }
+    if values["tyk"].get("sessions").is_some() {
+        apply("access.yaml")?;
     }
     if values["tyk"].get("extensions").is_some() {
         apply("extensions.yaml")?;
     }
     Ok(())
+}
+
+fn apply_file(site: &Site, file: &str) -> Result<()> {
+    let path = repository().join("e2e/tests/upgrade/life").join(file);
+    let mut objects: Vec<Value> =
+        serde_saphyr::from_multiple(&std::fs::read_to_string(path).unwrap()).unwrap();
+    if is_prebuilt()? {
+        objects.iter_mut().for_each(remove_rules);
+    }
+    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    site.cluster.apply(&list.to_string()).map(drop)
+}
+
+/// Creates a site with both redirects, and adopts a bucket that has settings of its own.
+async fn create_site(site: &Site) -> Result<()> {
+    apply_file(site, "site.yaml")?;
+    for route in ["www-website", "www-website-hosts", "www-website-https"] {
+        site.storage.accept(route).await?;
+    }
+    let id = site.garage.create_website("legacy").await?;
+    let website = json!({"enabled": true, "indexDocument": "home.html", "errorDocument": "404.html"});
+    let settings = json!({"websiteAccess": website, "quotas": {"maxObjects": 10}});
+    site.garage
+        .admin("POST", &format!("/v2/UpdateBucket?id={id}"), Some(settings))
+        .await?;
+    let adopter = json!({
+        "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket", "metadata": {"name": "legacy"},
+        "spec": {"clusterRef": {"name": "garage"}, "bucketId": id},
+    });
+    site.storage.apply(adopter).await.map(drop)
 }
 
 /// Renames a bucket, moves a route, deletes one of each, and rotates a key.

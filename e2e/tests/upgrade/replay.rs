@@ -11,6 +11,7 @@ use routewright_e2e::install::tyk::Which;
 use routewright_e2e::scenario::stage::{SOON, looked_by};
 use serde_json::{Value, json};
 
+use crate::upgrade::access::{check_key_opens, check_key_revoked};
 use crate::upgrade::record::{Record, read_announced};
 use crate::upgrade::restore::restore;
 use crate::upgrade::site::Site;
@@ -36,11 +37,15 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
     let mut operator = site.install_operator(&record.values).await?;
     let stored = restore(site, &operator, record.stored).await?;
     let before = state::read(site, &operator).await?;
-    assert_eq!(
-        compare(&stored, &before),
-        BTreeSet::new(),
-        "{name} is not restored"
-    );
+    let mut differences = compare(&stored, &before);
+    // Tyk shows a key with the metadata of its policies.
+    differences.remove("changes session storage/ada: .meta_data.routewright-policy");
+    if site.tyk.which != Which::Double {
+        // Tyk Gateway fills in the fields that the recording stand-in left out.
+        differences
+            .retain(|line| !line.starts_with("changes policy ") && !line.starts_with("changes session "));
+    }
+    assert_eq!(differences, BTreeSet::new(), "{name} is not restored");
 
     // When today's operator has started and looked at everything, then every condition is healthy
     let mut effects = start_operator(site, &mut operator, &before).await?;
@@ -86,11 +91,13 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
         "{name}.announced lacks {unannounced:#?}\nand lists what did not happen: {missing:#?}"
     );
 
-    // And the old objects can be edited and deleted
+    // And the old key opens its route, and the old objects can be edited and deleted
+    check_key_opens(site, &before).await?;
     check_edits(site, &operator, &after).await?;
     site.delete_managed().await?;
     let left = state::read(site, &operator).await?;
     check_remains(&left);
+    check_key_revoked(site, &before).await?;
     site.clear(&left).await
 }
 
@@ -114,9 +121,13 @@ async fn start_operator(site: &Site, operator: &mut Operator, state: &State) -> 
         unread.map_or(Ok(()), |names| Err(format!("not {names:?}")))
     })
     .await?;
-    looked_by(operator, &CONTROLLERS).await?;
+    let mut controllers = CONTROLLERS.to_vec();
+    if select(state, "TykSession").next().is_some() {
+        controllers.extend(["tyk-securitypolicy", "tyk-session"]);
+    }
+    looked_by(operator, &controllers).await?;
     site.settle(operator).await?;
-    looked_by(operator, &CONTROLLERS).await?;
+    looked_by(operator, &controllers).await?;
 
     let mut writes = BTreeSet::new();
     for request in site
@@ -179,6 +190,14 @@ async fn check_edits(site: &Site, operator: &Operator, before: &State) -> Result
     site.shop.merge("GarageBucket", "uploads", edit).await?;
     let edit = json!({"spec": {"hostnames": ["moved.example.com"]}});
     site.shop.merge("HTTPRoute", "pages", edit).await?;
+    let has_site = before.contains_key("GarageBucket storage/www");
+    if has_site {
+        let edit = json!({"spec": {"websiteExposure": {"redirectHostnames": null}}});
+        site.storage.merge("GarageBucket", "www", edit).await?;
+        site.storage.gone("HTTPRoute", "www-website-hosts").await?;
+        let edit = json!({"spec": {"quotas": {"maxSize": "1Ki"}}});
+        site.storage.merge("GarageBucket", "legacy", edit).await?;
+    }
     let author = before.get("GarageKey storage/author");
     if author.is_some() {
         let spec = json!({"bucketPermissions": null, "secretTemplate": null, "rotation": {"overlap": "0s"}});
@@ -201,6 +220,12 @@ async fn check_edits(site: &Site, operator: &Operator, before: &State) -> Result
         assert_eq!(after["bucket handbook"]["globalAliases"], json!(["handbook"]));
     }
     assert_eq!(after["bucket uploads"].get("lifecycleRules"), None);
+    if has_site {
+        // The settings from before the adoption outlast an edit of their neighbour.
+        let [old, new] = [before, &after].map(|state| &state["bucket legacy"]);
+        assert_eq!(new["quotas"], json!({"maxSize": 1024, "maxObjects": 10}));
+        assert_eq!(new["websiteConfig"], old["websiteConfig"]);
+    }
     let [old, new] = [before, &after].map(|state| &state["Ingress storage/docs-website"]);
     assert_eq!(new["metadata"]["uid"], old["metadata"]["uid"]);
     assert_eq!(new["spec"]["rules"][0]["host"], "handbook.web.example.com");
@@ -232,6 +257,7 @@ async fn check_edits(site: &Site, operator: &Operator, before: &State) -> Result
 fn check_remains(left: &State) {
     let names = |kind| select(left, kind).map(|(name, _)| name).collect::<Vec<_>>();
     assert_eq!(names("api"), [""; 0]);
+    assert_eq!(names("policy"), [""; 0]);
     assert_eq!(names("bucket"), ["blog"]);
     let keys: Vec<_> = select(left, "key")
         .map(|(_, key)| (text(&key["name"]), &key["buckets"]))

@@ -9,14 +9,16 @@ use routewright_e2e::install::operator::Operator;
 use routewright_e2e::install::tyk::ORG;
 use serde_json::{Value, json};
 
+use crate::upgrade::access::restore_key;
 use crate::upgrade::site::Site;
 use crate::upgrade::state::{KINDS, Kind, OPERATOR_NAMESPACE, State, items, select, text};
 
-/// Restores the state, and returns it with the new ids and times of the buckets.
+/// Restores the state, and returns it with the new ids and times of the buckets, and this Tyk's hash of the key.
 pub(crate) async fn restore(site: &Site, operator: &Operator, stored: State) -> Result<State> {
     let stored = restore_buckets(site, stored).await?;
     restore_keys(site, &stored).await?;
     restore_tyk(site, &stored).await?;
+    let stored = restore_key(site, stored).await?;
     let mut objects: Vec<(&Kind, &Value)> = KINDS
         .iter()
         .flat_map(|kind| select(&stored, kind.name).map(move |(_, object)| (kind, object)))
@@ -121,9 +123,11 @@ async fn restore_tyk(site: &Site, stored: &State) -> Result<()> {
             .await?;
         assert_eq!(answer.status, 200, "{}", answer.text());
     }
-    for (id, document) in select(stored, "api") {
-        let answer = site.tyk.rest("POST", "/tyk/apis/oas", Some(document)).await?;
-        assert_eq!(answer.status, 200, "{id}: {}", answer.text());
+    for (kind, path) in [("api", "/tyk/apis/oas"), ("policy", "/tyk/policies")] {
+        for (id, document) in select(stored, kind) {
+            let answer = site.tyk.rest("POST", path, Some(document)).await?;
+            assert_eq!(answer.status, 200, "{id}: {}", answer.text());
+        }
     }
     let answer = site.tyk.rest("GET", "/tyk/reload/?block=true", None).await?;
     assert_eq!(answer.status, 200, "{}", answer.text());

@@ -116,8 +116,8 @@ impl Site {
 
     /// Deletes every object that the operator manages, in the documented order.
     pub(crate) async fn delete_managed(&self) -> Result<()> {
-        self.delete_all("garagekeys")?;
-        self.delete_all("garagebuckets,httproutes")?;
+        self.delete_all("garagekeys,tyksessions")?;
+        self.delete_all("garagebuckets,securitypolicies,httproutes")?;
         self.delete_all("tykoasapidefinitions,listenersets,gateways,gatewayclasses")?;
         self.delete_all("operatorcontexts,garageclusters,garagereferencegrants")?;
         wait::eventually("the children are gone", SOON, || async {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use crate::upgrade::site::{NAMESPACES, Site};
 
-/// Stored things by name: `KIND NAMESPACE/NAME` in Kubernetes, `api ID` and `certificate ID` in Tyk, `bucket ALIAS` and `key ID`
-/// in Garage.
+/// Stored things by name: `KIND NAMESPACE/NAME` in Kubernetes, `api ID`, `certificate ID`, `policy ID` and
+/// `session NAMESPACE/NAME` in Tyk, `bucket ALIAS` and `key ID` in Garage.
 pub(crate) type State = BTreeMap<String, Value>;
 
 /// Replaces the operator's namespace, whose name differs in each run.
@@ -43,7 +43,7 @@ const GARAGE: &str = "garage.rajsingh.info/v1beta1";
 const GATEWAY: &str = "gateway.networking.k8s.io/v1";
 const TYK: &str = "tyk.tyk.io/v1alpha1";
 
-pub(crate) const KINDS: [Kind; 19] = [
+pub(crate) const KINDS: [Kind; 21] = [
     kind("Namespace", "v1", "namespaces", false),
     kind("ConfigMap", "v1", "configmaps", false),
     kind("Secret", "v1", "secrets", false),
@@ -68,6 +68,8 @@ pub(crate) const KINDS: [Kind; 19] = [
     kind("Gateway", GATEWAY, "gateways", true),
     kind("ListenerSet", GATEWAY, "listenersets", true),
     kind("HTTPRoute", GATEWAY, "httproutes", true),
+    kind("SecurityPolicy", TYK, "securitypolicies", true),
+    kind("TykSession", TYK, "tyksessions", true),
 ];
 
 pub(crate) fn text(value: &Value) -> &str {
@@ -98,8 +100,38 @@ pub(crate) async fn read(site: &Site, operator: &Operator) -> Result<State> {
     for id in items(&serde_json::from_slice::<Value>(&listed.body).unwrap()["certs"]) {
         state.insert(format!("certificate {}", text(id)), json!({}));
     }
+    let listed = site.tyk.rest("GET", "/tyk/policies", None).await?;
+    for policy in items(&serde_json::from_slice(&listed.body).unwrap()) {
+        state.insert(format!("policy {}", text(&policy["id"])), policy.clone());
+    }
+    let mut sessions = State::new();
+    for (name, object) in select(&state, "TykSession") {
+        let session = read_session(site, object).await?;
+        sessions.extend(session.map(|session| (format!("session {name}"), session)));
+    }
+    state.extend(sessions);
     state.extend(read_garage(site).await?);
     Ok(state)
+}
+
+/// Returns the hash under which the only Tyk of a TykSession has its key.
+pub(crate) fn find_key_hash(object: &Value) -> &str {
+    let record = text(&object["metadata"]["annotations"]["routewright.dev/tyk-access"]);
+    record.split_once('=').unwrap().1.split_once('.').unwrap().0
+}
+
+pub(crate) async fn read_session(site: &Site, object: &Value) -> Result<Option<Value>> {
+    let path = format!("/tyk/keys/{}?hashed=true", find_key_hash(object));
+    let answer = site.tyk.rest("GET", &path, None).await?;
+    assert!([200, 404].contains(&answer.status), "{}", answer.text());
+    Ok((answer.status == 200).then(|| serde_json::from_slice(&answer.body).unwrap()))
+}
+
+/// Garage 2.2 does not list routing rules, and later versions list none as an empty list.
+pub(crate) fn drop_empty_rules(bucket: &mut Value) {
+    if let Some(Value::Object(website)) = bucket.get_mut("websiteConfig") {
+        website.retain(|field, value| field != "routingRules" || *value != json!([]));
+    }
 }
 
 /// Reads the objects of some kinds. Of the operator's namespace, only what the operator itself created counts.
@@ -141,7 +173,8 @@ async fn read_garage(site: &Site) -> Result<State> {
     let (mut state, mut aliases) = (State::new(), BTreeMap::new());
     for listed in items(&get("ListBuckets").await?) {
         let id = text(&listed["id"]).to_owned();
-        let bucket = get(&format!("GetBucketInfo?id={id}")).await?;
+        let mut bucket = get(&format!("GetBucketInfo?id={id}")).await?;
+        drop_empty_rules(&mut bucket);
         let alias = bucket["globalAliases"][0].as_str().unwrap_or(&id).to_owned();
         let fields = "id globalAliases websiteConfig quotas lifecycleRules corsRules";
         state.insert(format!("bucket {alias}"), pick(&bucket, fields));

@@ -33,3 +33,4 @@ annotations:
     - {kind: TykOasApiDefinition, version: v1alpha1, name: tykoasapidefinitions.tyk.tyk.io, displayName: Tyk API definition, description: Tyk settings that are attached to an HTTPRoute.}
     - {kind: SecurityPolicy, version: v1alpha1, name: securitypolicies.tyk.tyk.io, displayName: Tyk policy, description: The routes and limits of keys and tokens.}
     - {kind: TykSession, version: v1alpha1, name: tyksessions.tyk.tyk.io, displayName: Tyk API key, description: An API key whose value is in a Secret.}
+    - {kind: AuthenticationFilter, version: v1alpha1, name: authenticationfilters.routewright.dev, displayName: Authentication filter, description: The JWT or API key that a rule of a route demands.}

@@ -20,6 +20,7 @@
 #![allow(clippy::duplicated_attributes)]
 
 pub mod access;
+pub mod authentication;
 pub mod bucket;
 pub mod cluster;
 pub mod common;
@@ -35,6 +36,7 @@ pub mod site;
 pub mod tyk;
 pub mod tyk_access;
 
+pub use authentication::{AuthenticationFilter, ROUTEWRIGHT_GROUP};
 pub use bucket::{
     BackendReference, BucketQuotas, BucketWebsite, DeletionPolicy, ExposureParentStatus, GarageBucket,
     GarageBucketSpec, GarageBucketStatus, GatewayExposure, IngressExposure, ParentReference,

@@ -152,6 +152,9 @@ fn check(origin: &str, object: &Value) -> bool {
         "GarageReferenceGrant" => serde_json::from_value::<GarageReferenceGrant>(object.clone()).map(drop),
         "OperatorContext" => serde_json::from_value::<OperatorContext>(object.clone()).map(drop),
         "TykOasApiDefinition" => serde_json::from_value::<TykOasApiDefinition>(object.clone()).map(drop),
+        "AuthenticationFilter" => {
+            serde_json::from_value::<routewright_crds::AuthenticationFilter>(object.clone()).map(drop)
+        }
         "SecurityPolicy" => serde_json::from_value::<SecurityPolicy>(object.clone()).map(drop),
         "TykSession" => serde_json::from_value::<TykSession>(object.clone()).map(drop),
         _ => panic!("{origin}: no type for {kind}"),

@@ -104,11 +104,16 @@ spec:
                   type: string
                 type: array
               throttle_interval:
-                description: The seconds that a request over the rate waits before Tyk tries it again. With the fixed-window limiter, which every managed data plane has, each try counts as two requests.
+                description: >-
+                  The seconds that a request over the rate waits before Tyk tries it again. With
+                  the fixed-window limiter, which every managed data plane has, each try counts as
+                  two requests.
                 format: int64
                 type: integer
               throttle_retry_limit:
-                description: How often Tyk tries such a request again before it answers 429. With the fixed-window limiter, no try passes at a `rate` of 1.
+                description: >-
+                  How often Tyk tries such a request again before it answers 429. With the
+                  fixed-window limiter, no try passes at a `rate` of 1.
                 format: int64
                 type: integer
             type: object

@@ -58,11 +58,14 @@ fn build_readme_step() -> Step {
         let status = format!(r#"{{.status.parents[0].conditions[?(@.type=="{condition}")].status}}"#);
         format!("kubectl -n shop wait httproute/shop --timeout=1m --for=jsonpath='{status}'=True")
     };
+    let page = read("quick-start.md");
+    let protect = page.lines().find(|line| line.contains("ExtensionRef")).unwrap();
     Step {
         heading: "the route of the README".to_owned(),
         commands: vec![
             "kubectl -n shop delete httproute shop".to_owned(),
             format!("kubectl apply -f - <<'ROUTE'\n{route}ROUTE"),
+            protect.to_owned(),
             wait("Accepted"),
             wait("ResolvedRefs"),
             "kubectl -n shop wait tyksession/ada --for=condition=Ready --timeout=1m".to_owned(),

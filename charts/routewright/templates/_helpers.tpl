@@ -500,6 +500,12 @@ spec:
 - apiGroups: [tyk.tyk.io]
   resources: [securitypolicies/status]
   verbs: [patch]
+- apiGroups: [routewright.dev]
+  resources: [authenticationfilters]
+  verbs: [list, watch]
+- apiGroups: [routewright.dev]
+  resources: [authenticationfilters/status]
+  verbs: [patch]
 {{- end }}
 {{- if .Values.tyk.sessions.enabled }}
 - apiGroups: [tyk.tyk.io]

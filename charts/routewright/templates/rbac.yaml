@@ -28,6 +28,7 @@ rules:
   - operatorcontexts.tyk.tyk.io
   {{- if .Values.tyk.policies.enabled }}
   - securitypolicies.tyk.tyk.io
+  - authenticationfilters.routewright.dev
   {{- end }}
   {{- if .Values.tyk.sessions.enabled }}
   - tyksessions.tyk.tyk.io

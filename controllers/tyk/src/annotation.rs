@@ -14,6 +14,9 @@ const MAX_PLACES: usize = 16;
 /// The annotation omits this prefix of all ids.
 const PREFIX: &str = crate::translate::ID;
 
+/// Begins the id of a JWT filter's policy, which a route records like an API. Earlier versions pass it over.
+const FILTER_POLICY: &str = "policy-routewright-filter-";
+
 /// Begins the part of the annotation that holds a digest of the documents. It has no `=`: earlier versions pass it over.
 const DIGEST: char = '#';
 
@@ -80,7 +83,10 @@ impl RecordedIds {
             let Some(place) = TykPlace::parse(place.trim()) else {
                 continue;
             };
-            let ids = ids.split(',').map(str::trim).filter(|id| is_hex(id, 20));
+            let ids = ids
+                .split(',')
+                .map(str::trim)
+                .filter(|id| is_hex(id.strip_prefix(FILTER_POLICY).unwrap_or(id), 20));
             for id in ids {
                 if left == 0 {
                     return recorded;

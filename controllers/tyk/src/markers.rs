@@ -21,6 +21,12 @@ pub const PAUSE: (&str, &str) = (RECONCILE_ANNOTATION, RECONCILE_PAUSED);
 /// The annotation with which the owner of a Gateway lets its routes pause, and its value.
 pub const ALLOW_PAUSE: (&str, &str) = ("routewright.dev/allow-pause", "true");
 
+/// The annotation with which a route, or a Gateway for all its routes, demands authentication.
+pub const REQUIRE_AUTHENTICATION: &str = "routewright.dev/require-authentication";
+
+/// The annotation with which the owner of a Gateway exempts ACME challenges from its demand and its definition, and its value.
+pub const ALLOW_ACME: (&str, &str) = ("routewright.dev/allow-acme-challenges", "true");
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

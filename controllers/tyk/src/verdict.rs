@@ -12,7 +12,7 @@ use reconcile_kit::Condition;
 use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
-    Key, Kind,
+    AuthenticationFilter, Key, Kind,
     core::Certificate,
     document::Document,
     hex,
@@ -37,6 +37,8 @@ pub struct Changes {
     pub policies: BTreeSet<Key>,
     /// TykOasApiDefinitions.
     pub definitions: BTreeSet<Key>,
+    /// AuthenticationFilters. Only the index fills this set: the verdict follows from the object alone.
+    pub filters: BTreeSet<Key>,
     /// OperatorContexts. Only the index fills this set: no stage of the model decides about a context.
     pub contexts: BTreeSet<Key>,
 }
@@ -51,6 +53,7 @@ impl Changes {
             Kind::HttpRoute | Kind::GrpcRoute => self.routes.insert(key.clone()),
             Kind::BackendTlsPolicy => self.policies.insert(key.clone()),
             Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
+            Kind::AuthenticationFilter => self.filters.insert(key.clone()),
             Kind::OperatorContext => self.contexts.insert(key.clone()),
             _ => false,
         };
@@ -64,6 +67,7 @@ impl Changes {
             Kind::HttpRoute | Kind::GrpcRoute => self.routes.contains(key),
             Kind::BackendTlsPolicy => self.policies.contains(key),
             Kind::TykOasApiDefinition => self.definitions.contains(key),
+            Kind::AuthenticationFilter => self.filters.contains(key),
             Kind::OperatorContext => self.contexts.contains(key),
             _ => false,
         }
@@ -76,6 +80,7 @@ impl Changes {
         self.routes.extend(other.routes);
         self.policies.extend(other.policies);
         self.definitions.extend(other.definitions);
+        self.filters.extend(other.filters);
         self.contexts.extend(other.contexts);
     }
 }
@@ -363,6 +368,8 @@ pub struct RouteVerdict {
     /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a
     /// valid listener still serves. The Gateway's other APIs are removed. These ids are never created.
     pub keep: BTreeMap<Key, BTreeSet<String>>,
+    /// The replacements for kept APIs that must not stay open.
+    pub standbys: Box<[Standby]>,
     /// Events that hold while the route looks like this (a reserved path, overlapping hosts, …).
     pub notices: Vec<Notice>,
 }
@@ -370,8 +377,29 @@ pub struct RouteVerdict {
 impl RouteVerdict {
     /// Whether both verdicts ask the same of Tyk.
     pub(crate) fn has_same_apis(&self, other: &Self) -> bool {
-        self.apis == other.apis && self.keep == other.keep
+        self.apis == other.apis && self.keep == other.keep && self.standbys == other.standbys
     }
+}
+
+/// An API that answers 500, and replaces the API of its id unless Tyk's document deserves to stay. Only Tyk knows what that
+/// document demands, so the route's reconcile reads it and decides.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Standby {
+    /// The plan of the replacement.
+    pub plan: ApiPlan,
+    /// The documents that stay.
+    pub spared: Spared,
+}
+
+/// The documents that a [`Standby`] leaves in Tyk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Spared {
+    /// None.
+    Nothing,
+    /// Those that demand a credential.
+    Protected,
+    /// Those too that were made from this definition, which may ask for no credential.
+    ProtectedOrFrom(Key),
 }
 
 /// A [`Disposition`] for each Gateway, sorted by Gateway. A map would take 500 bytes for one entry.
@@ -416,6 +444,8 @@ pub struct DefinitionVerdict {
     pub condition: Condition,
     /// Whether a target is ours. If so, we write the condition; otherwise only if no other field manager owns it.
     pub ours: bool,
+    /// Events that hold while the document looks like this.
+    pub notices: Vec<Notice>,
 }
 
 /// The verdict for a BackendTLSPolicy whose Service is a backend of one of our Gateways.
@@ -540,8 +570,20 @@ pub struct StaticRedirect {
 /// A definition's document, checked: it has an `x-tyk-api-gateway` object and sets nothing that the route sets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BaseDocument {
-    /// The TykOasApiDefinition that it comes from.
+    /// The TykOasApiDefinition that it comes from, or the filter if there is no definition.
     pub definition: Key,
     /// The document.
     pub document: Document,
+    /// The filter that its authentication comes from.
+    pub filter: Option<Box<AuthenticationFilter>>,
+}
+
+impl BaseDocument {
+    /// Names the object that its authentication comes from.
+    pub(crate) fn name_authentication(&self) -> String {
+        match &self.filter {
+            Some(filter) => format!("AuthenticationFilter {}", filter.meta.key),
+            None => format!("TykOasApiDefinition {}", self.definition),
+        }
+    }
 }

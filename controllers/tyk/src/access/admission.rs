@@ -8,7 +8,7 @@ use super::authentication::{Authentication, list_jwt_policies};
 use crate::translate::EXTENSION;
 
 /// Begins the id of the policy that an AuthenticationFilter brings along.
-const FILTER_POLICY: &str = "routewright-filter-";
+pub(super) const FILTER_POLICY: &str = "routewright-filter-";
 
 /// The clients that an API lets in.
 #[derive(Clone, Debug, PartialEq, Eq)]

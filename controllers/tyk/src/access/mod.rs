@@ -4,9 +4,14 @@
 //! an API. A key lives in Redis, so `session` only describes it. `authentication` tells key routes from JWT routes, and
 //! `admission` which policy can open them. `record` is the annotation in which both kinds remember what they have written, and
 //! `last_valid` the one that outlasts a refused edit.
+//!
+//! `filter` turns an AuthenticationFilter into a document and a policy, and `demands` words what each rule of a route asks for.
+//! `standby` decides which APIs must not stay open while their route cannot be written.
 
 pub mod admission;
 pub mod authentication;
+pub mod demands;
+pub mod filter;
 pub mod jwt;
 pub mod last_valid;
 pub mod policy;
@@ -14,6 +19,7 @@ pub mod record;
 mod schemes;
 pub mod session;
 pub mod slips;
+pub(crate) mod standby;
 
 use std::collections::BTreeMap;
 

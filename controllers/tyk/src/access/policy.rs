@@ -33,7 +33,7 @@ pub(crate) const RESERVED: &str = "routewright-";
 /// Tyk admits a client without any rights to every API, so a policy without APIs names this one.
 const NO_API: &str = "routewright-no-api";
 /// The metadata by which Tyk names the counters of a client.
-const COUNTER_NAME: &str = "rate_limit_pattern";
+pub(super) const COUNTER_NAME: &str = "rate_limit_pattern";
 const MAX_ROUTES: usize = 256;
 /// The most bytes of tags and metadata, which Tyk copies into every session.
 const MAX_LABEL_BYTES: usize = 4096;

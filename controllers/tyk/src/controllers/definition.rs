@@ -7,17 +7,18 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::{Api, Client, api::ListParams};
 use reconcile_kit::{
-    Condition, Controller, Effects, End, Object as _, Outcome, OwnerPatch, Plan, ReconcileError, Report,
-    Request, Undone,
+    Controller, Effects, End, Object as _, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request,
+    Undone,
     cache::{ApiState, Presence},
     error::classify,
     status::{StatusContract, StatusMode},
 };
 
-use super::report::report_without_status;
+use super::report::{report_without_status, to_note};
 use crate::{
     index::{Answer, Index, WatchedDefinition, watches::REQUIRED},
     model::unavailable,
+    verdict::DefinitionVerdict,
 };
 
 /// The status fields that this controller owns.
@@ -38,12 +39,20 @@ pub(super) struct DefinitionController {
     pub presence: Presence,
 }
 
+fn report_unavailable(why: &str) -> DefinitionVerdict {
+    DefinitionVerdict {
+        condition: unavailable(why),
+        ours: false,
+        notices: Vec::new(),
+    }
+}
+
 impl DefinitionController {
-    /// Returns the condition for a definition; `Known(None)` if there is no longer a condition to report.
-    fn find_condition(&self, definition: &WatchedDefinition) -> Answer<Option<Condition>> {
+    /// Returns the verdict for a definition; `Known(None)` if there is no longer a condition to report.
+    fn find_verdict(&self, definition: &WatchedDefinition) -> Answer<Option<DefinitionVerdict>> {
         let Some(index) = &self.index else {
             let why = "Gateway API on Tyk is switched off in this operator; tyk.enabled of its chart (--enable-tyk) switches it on";
-            return Answer::Known(Some(unavailable(why)));
+            return Answer::Known(Some(report_unavailable(why)));
         };
         let absent: Vec<String> = REQUIRED
             .iter()
@@ -55,12 +64,12 @@ impl DefinitionController {
                 "the API server does not serve {}: install the CRDs",
                 absent.join(", ")
             );
-            return Answer::Known(Some(unavailable(&why)));
+            return Answer::Known(Some(report_unavailable(&why)));
         }
         match index.definition(&definition.key()) {
             Answer::None => Answer::None,
             Answer::Pending(kind, key) => Answer::Pending(kind, key),
-            Answer::Known(verdict) => Answer::Known(Some(verdict.condition)),
+            Answer::Known(verdict) => Answer::Known(Some(verdict)),
         }
     }
 }
@@ -76,7 +85,7 @@ impl Effects<DefinitionController> for AcceptedOwner {
     async fn perform(
         &self,
         request: &Request<WatchedDefinition>,
-        plan: &Answer<Option<Condition>>,
+        plan: &Answer<Option<DefinitionVerdict>>,
         _: &OwnerPatch,
     ) -> Result<bool, ReconcileError> {
         Ok(*plan == Answer::Known(None) && self.has_own_accepted(&request.object).await?)
@@ -85,7 +94,7 @@ impl Effects<DefinitionController> for AcceptedOwner {
     async fn undo(
         &self,
         _: &Request<WatchedDefinition>,
-        _: &Answer<Option<Condition>>,
+        _: &Answer<Option<DefinitionVerdict>>,
         _: &OwnerPatch,
     ) -> Result<Undone<bool>, ReconcileError> {
         Ok(Undone::Released)
@@ -133,7 +142,7 @@ pub fn owns_accepted(managed: &[ManagedFieldsEntry]) -> bool {
 
 impl Controller for DefinitionController {
     type Object = WatchedDefinition;
-    type Plan = Answer<Option<Condition>>;
+    type Plan = Answer<Option<DefinitionVerdict>>;
     /// Whether the definition has an Accepted to withdraw.
     type Done = bool;
     const NAME: &'static str = "tyk-oas-definition";
@@ -141,7 +150,7 @@ impl Controller for DefinitionController {
     async fn plan(&self, request: &Request<WatchedDefinition>) -> Result<Plan<Self::Plan>, ReconcileError> {
         let definition = &request.object;
         Ok(Plan::new(if definition.has_targets() {
-            self.find_condition(definition)
+            self.find_verdict(definition)
         } else if definition.conditions().iter().any(|c| c.type_ == ACCEPTED) {
             Answer::Known(None)
         } else {
@@ -152,9 +161,13 @@ impl Controller for DefinitionController {
     fn report(&self, _: &WatchedDefinition, end: End<'_, Self>) -> Report {
         match end {
             End::Settled {
-                plan: Answer::Known(Some(accepted)),
+                plan: Answer::Known(Some(verdict)),
                 ..
-            } => Report::new(Outcome::Done).condition(accepted.clone()),
+            } => {
+                let mut report = Report::new(Outcome::Done).condition(verdict.condition.clone());
+                report.notes = verdict.notices.iter().map(to_note).collect();
+                report
+            }
             End::Settled { done: true, .. } => Report::new(Outcome::Done),
             end => report_without_status(end),
         }

@@ -1,6 +1,7 @@
 //! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
 
 pub mod access;
+mod authentication_filter;
 pub mod backend_tls;
 pub mod connectivity;
 pub mod definition;

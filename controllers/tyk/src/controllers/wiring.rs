@@ -13,6 +13,7 @@ use reconcile_kit::{
 
 use super::{
     access::{AccessPlaces, AccessWiring, PolicyBoard},
+    authentication_filter::{self, FilterController},
     backend_tls::{self, PolicyController},
     connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
     definition::{self, AcceptedOwner, DefinitionController},
@@ -34,7 +35,9 @@ use crate::{
     extension::Extension,
     index::{
         Answer, Caches, Feeding, Index, Watched,
-        cached::{DEFINITIONS, GrpcMarker, Marker, PolicyMarker, SetMarker, WatchedContext, WatchedSecret},
+        cached::{
+            DEFINITIONS, FILTERS, GrpcMarker, Marker, PolicyMarker, SetMarker, WatchedContext, WatchedSecret,
+        },
         watches::REQUIRED,
     },
     objects::{Key, Kind},
@@ -128,6 +131,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         let routes = wiring.routes.clone();
         let on_policy = routes.follow_policies(&wiring.caches);
         operator = access.register(operator, on_policy, move |changed| routes.enqueue(changed));
+        operator = wiring.register_filters(operator);
     }
     operator = wiring.register_http_routes(operator, effects, places);
     wiring.register_definitions(operator)
@@ -313,6 +317,17 @@ impl Wiring<'_> {
         });
         self.attach_to_index(builder, &self.caches.policies)
             .status(backend_tls::CONTRACT)
+    }
+
+    fn register_filters(&self, operator: Operator) -> Operator {
+        let (queue, filters) = (self.context.queue::<FilterController>(), &self.caches.filters);
+        self.index
+            .listen(Box::new(move |changes| enqueue(&queue, &changes.filters)));
+        let report =
+            authentication_filter::report_readable(self.context.clone(), filters.clone(), self.index.clone());
+        let operator = operator.presence(Origin::Crd, &[FILTERS]).task(report);
+        self.attach_to_index(operator.controller(FilterController(self.index.clone())), filters)
+            .status(authentication_filter::CONTRACT)
     }
 
     fn register_data_planes(&self, operator: Operator) -> Operator {

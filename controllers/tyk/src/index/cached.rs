@@ -16,6 +16,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 use reconcile_kit::ApiKind;
+use routewright_crds::ROUTEWRIGHT_GROUP;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
@@ -74,6 +75,8 @@ kinds! {
         CONTEXTS = (TYK_GROUP, "v1alpha1", "OperatorContext", "operatorcontexts");
     TykOasApiDefinition: DefinitionMarker, WatchedDefinition, NamespaceResourceScope,
         DEFINITIONS = (TYK_GROUP, "v1alpha1", "TykOasApiDefinition", "tykoasapidefinitions");
+    AuthenticationFilter: FilterMarker, WatchedFilter, NamespaceResourceScope,
+        FILTERS = (ROUTEWRIGHT_GROUP, "v1alpha1", "AuthenticationFilter", "authenticationfilters");
     Service: ServiceMarker, WatchedService, NamespaceResourceScope,
         SERVICES = ("", "v1", "Service", "services");
     EndpointSlice: SliceMarker, WatchedSlice, NamespaceResourceScope,
@@ -95,6 +98,7 @@ pub(super) fn has_own_status(kind: Kind) -> bool {
             | Kind::GrpcRoute
             | Kind::BackendTlsPolicy
             | Kind::TykOasApiDefinition
+            | Kind::AuthenticationFilter
             | Kind::OperatorContext
     )
 }

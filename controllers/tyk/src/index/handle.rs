@@ -20,7 +20,7 @@ use super::{
 use crate::{
     Settings,
     model::Model,
-    objects::{Event, Key, Kind},
+    objects::{AuthenticationFilter, Event, Key, Kind},
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
         ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict,
@@ -122,6 +122,12 @@ impl Index {
         self.query(Kind::TykOasApiDefinition, key, cached, |model| {
             model.definition(key)
         })
+    }
+
+    /// Returns an AuthenticationFilter as the model has read it.
+    pub(crate) fn filter(&self, key: &Key) -> Answer<AuthenticationFilter> {
+        let cached = |caches: &Caches| cached_revision(&caches.filters, key);
+        self.query(Kind::AuthenticationFilter, key, cached, |model| model.filter(key))
     }
 
     /// Returns the verdict for an OperatorContext; `None` if no GatewayClass names the context.

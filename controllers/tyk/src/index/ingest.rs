@@ -61,7 +61,7 @@ impl Index {
             &caches,
             &index.0.inbox,
             &index.0.cluster,
-            settings.extensions,
+            &settings,
         ));
         let feed = Feed::new(index.clone(), settings, client, watches.clone());
         let feeding = Feeding {

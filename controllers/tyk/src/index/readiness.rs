@@ -89,6 +89,7 @@ impl GatedModel {
                 routes: model.routes().map(|(key, _)| key.clone()).collect(),
                 policies: model.policies().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
+                filters: model.list_filters().cloned().collect(),
                 contexts: self.contexts.keys().cloned().collect(),
             };
             self.withhold(all);

@@ -11,6 +11,7 @@ use super::{
     cached::{Marker, Watched},
 };
 use crate::{
+    access::filter::list_policies,
     annotation::RecordedIds,
     markers,
     objects::Key,
@@ -43,7 +44,9 @@ impl UnsettledRoute {
             .iter()
             .flat_map(|one| one.keep.values().flatten().cloned());
         let written = self.present.iter().flat_map(|one| one.apis.iter().map(identity));
-        let wanted: BTreeSet<String> = written.chain(kept).collect();
+        let policies = self.present.iter().flat_map(|one| list_policies(one));
+        let policies = policies.map(|policy| policy.document.id);
+        let wanted: BTreeSet<String> = written.chain(kept).chain(policies).collect();
         self.recorded
             .places()
             .any(|(place, ids)| place.tyk == tyk && !ids.is_subset(&wanted))

@@ -18,13 +18,15 @@ use reconcile_kit::{
 use super::{
     cached::{
         self, CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, Marker, ROUTES, Watched, WatchedClass,
-        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedGateway, WatchedGrant, WatchedGrpcRoute,
-        WatchedListenerSet, WatchedPolicy, WatchedRoute, WatchedSecret, WatchedService, WatchedSlice,
+        WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedFilter, WatchedGateway, WatchedGrant,
+        WatchedGrpcRoute, WatchedListenerSet, WatchedPolicy, WatchedRoute, WatchedSecret, WatchedService,
+        WatchedSlice,
     },
     inbox::{Inbox, Message},
 };
 use crate::{
-    extension::{Extension, Extensions},
+    Settings,
+    extension::Extension,
     objects::{self, Key, Kind, Object},
 };
 
@@ -77,6 +79,8 @@ pub struct Caches {
     pub policies: Handle<WatchedPolicy>,
     /// TykOasApiDefinitions
     pub definitions: Handle<WatchedDefinition>,
+    /// AuthenticationFilters; watched only while policies are enabled and the kind is served.
+    pub filters: Handle<WatchedFilter>,
     /// OperatorContexts
     pub contexts: Handle<WatchedContext>,
 }
@@ -93,6 +97,7 @@ impl Caches {
             grpc_routes: hub.typed(&scope, &all),
             policies: hub.typed(&scope, &all),
             definitions: hub.typed(&scope, &all),
+            filters: hub.typed(&scope, &all),
             contexts: hub.typed(&scope, &all),
         }
     }
@@ -105,8 +110,9 @@ impl Watches {
         own: &Caches,
         inbox: &Inbox,
         cluster: &Arc<OnceLock<String>>,
-        extensions: Extensions,
+        settings: &Settings,
     ) -> Self {
+        let extensions = settings.extensions;
         let (scope, all) = (Scope::All, Selector::default());
         let mut watches = Self {
             kinds: Vec::new(),
@@ -146,6 +152,9 @@ impl Watches {
         }
         if extensions.has(Extension::BackendTls) {
             watches.add_optional(own.policies.clone());
+        }
+        if settings.has_policies {
+            watches.add_optional(own.filters.clone());
         }
         watches
     }

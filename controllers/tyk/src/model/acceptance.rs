@@ -55,8 +55,11 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         by_parent.push(disposition);
         let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
+        let is_served = accepted.reason == "Accepted";
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
+        let gateway = draft.gateways.get(&parent.gateway).filter(|_| is_served);
+        conditions.extend(gateway.and_then(|gateway| gateway.authentication.clone()));
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
@@ -113,6 +116,10 @@ fn sort_out(
         .into_iter()
         .filter(|(parents, _, claim)| decide(parents, claim.as_ref()) == Disposition::Keep);
     let mut ids: BTreeSet<String> = unplanned.map(|(_, id, _)| id).collect();
+    let standbys = gateway.standbys.into_iter();
+    let standbys = standbys.filter(|(_, claim, parents)| decide(parents, Some(claim)) == Disposition::Keep);
+    let earlier = std::mem::take(&mut verdict.standbys).into_iter();
+    verdict.standbys = earlier.chain(standbys.map(|(standby, ..)| standby)).collect();
     let guards = gateway.client_guards.into_iter();
     let guards = guards.filter(|(_, parents)| decide(parents, None) != Disposition::Remove);
     verdict.apis.extend(guards.map(|(plan, _)| plan));

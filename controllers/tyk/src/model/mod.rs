@@ -24,7 +24,7 @@
 //! | `precedence` | which route gets a request that several want |
 //! | `engine` | which results an event invalidates |
 //! | `gateway` | classes, Gateways and listeners |
-//! | `route` | the parents, backends and definition of a route |
+//! | `route` | the parents, backends and authentication of a route |
 //! | `plain` | the APIs of a route without extensions |
 //! | `ranked` | the APIs of a route with extensions |
 //!
@@ -51,4 +51,4 @@ pub use common::hostname::intersect as intersect_hosts;
 pub use declared_limits::LIMITED;
 pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};
 pub use recompute::{Input, Model};
-pub use route::definition::unavailable;
+pub use route::{definition::unavailable, filter::judge_filter};

@@ -4,23 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     common::{hostname, messages},
-    engine::{
-        facts::{Attached, DocumentFault, GatewayFacts},
-        graph::TargetKind,
-        view::View,
-    },
+    engine::{facts::GatewayFacts, view::View},
     plain::{apis::PlainPlanner, rules::Rules},
     precedence::claims::Claim,
     ranked::{isolation, matches::Matching},
     route::{
         backend::{self, Resolved},
         closed_rules::{self, Closing},
-        draft::{Base, Draft, DraftGateway, read_record},
+        draft::{Draft, DraftGateway, read_record},
+        filter,
         parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
+        protection::Protection,
         size::RouteSize,
     },
 };
 use crate::{
+    access::filter::identify_policy_document,
     annotation::RecordedIds,
     extension::Extension,
     markers,
@@ -48,7 +47,7 @@ impl Arranged<'_> {
 struct Arrangement<'a> {
     gateway: &'a GatewayFacts,
     rules: Arranged<'a>,
-    base: Base,
+    protection: Protection<'a>,
 }
 
 /// Drafts the answer for a route; `None` if no parent is ours.
@@ -100,10 +99,17 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
     let mut notices = std::mem::take(&mut planner.notices);
     let mut closer = new_planner();
-    for Arrangement { gateway, rules, base } in wanted {
-        let mut draft = planner.draft_gateway(gateway, rules, base);
+    for Arrangement {
+        gateway,
+        rules,
+        protection,
+    } in wanted
+    {
+        let mut draft = planner.draft_gateway(gateway, rules, &protection);
         draft.forbid_keeping(policies.first());
-        let draft = closer.close_gateway(gateway, &draft).unwrap_or(draft);
+        let draft = closer
+            .close_gateway(gateway, &draft, &protection)
+            .unwrap_or(draft);
         add_warnings(gateway, &draft, &mut notices);
         gateways.insert(gateway.key.clone(), draft);
     }
@@ -111,7 +117,8 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     Some(Draft {
         parents,
         gateways,
-        resolved: backend::condition(route, &resolved),
+        resolved: filter::report_unresolved(view, route)
+            .unwrap_or_else(|| backend::condition(route, &resolved)),
         bids,
         policies,
         notices: notices.into_iter().map(warn).collect(),
@@ -143,19 +150,6 @@ fn remembered(view: &View<'_>, route: &HttpRoute) -> Option<RecordedIds> {
         return Some(RecordedIds::default());
     }
     read_record(view.settings, route)
-}
-
-fn base(attached: Option<&Attached>) -> Base {
-    let Some(attached) = attached else {
-        return Ok(None);
-    };
-    attached.document.clone().map(Some).map_err(|fault| {
-        let message = |why| format!("TykOasApiDefinition {}: {why}", attached.definition);
-        match fault {
-            DocumentFault::Unresolved(why) => ParentRefusal::keep("BaseDocumentUnresolved", message(why)),
-            DocumentFault::Invalid(why) => ParentRefusal::keep("BaseDocumentInvalid", message(why)),
-        }
-    })
 }
 
 /// Plans the APIs of one route, Gateway by Gateway.
@@ -190,11 +184,6 @@ impl<'a> RoutePlanner<'a> {
         false
     }
 
-    fn find_definition(&self, gateway: &GatewayFacts) -> Option<&'a Attached> {
-        let own = self.view.attached(TargetKind::Route, &self.route.meta.key);
-        own.or_else(|| self.view.attached(TargetKind::Gateway, &gateway.key))
-    }
-
     /// Arranges the rules on each Gateway that admits the route. `heeds_definitions`: a definition closes dropped rules.
     fn arrange_gateways(
         &mut self,
@@ -206,23 +195,30 @@ impl<'a> RoutePlanner<'a> {
             if attached_parents(self.parents, &gateway.key).next().is_none() {
                 continue;
             }
-            let definition = self.find_definition(gateway);
-            let base = match self.decide_pause(gateway) {
-                true => Err(ParentRefusal::pause()),
-                false => base(definition),
-            };
+            let is_paused = self.decide_pause(gateway);
+            let protection = Protection::decide(self.view, self.route, gateway, is_paused);
             let closing = Closing {
-                has_definition: heeds_definitions && definition.is_some(),
+                rules: &protection.closings,
+                has_definition: heeds_definitions && protection.definition.is_some(),
                 is_route_refused: false,
             };
-            let rules = self.arrange_rules(gateway, &base, definition, closing);
-            wanted.push(Arrangement { gateway, rules, base });
+            let rules = self.arrange_rules(gateway, &protection, closing);
+            wanted.push(Arrangement {
+                gateway,
+                rules,
+                protection,
+            });
         }
         wanted
     }
 
     /// Replaces a draft that removes the route's APIs by one whose protected matches answer 500. These APIs need no definition.
-    fn close_gateway(&mut self, gateway: &'a GatewayFacts, refused: &DraftGateway) -> Option<DraftGateway> {
+    fn close_gateway(
+        &mut self,
+        gateway: &'a GatewayFacts,
+        refused: &DraftGateway,
+        protection: &Protection<'_>,
+    ) -> Option<DraftGateway> {
         let refusal = refused.refusal.as_ref();
         let mut refusal = refusal
             .filter(|one| one.disposition == Disposition::Remove)?
@@ -233,14 +229,16 @@ impl<'a> RoutePlanner<'a> {
             return None;
         }
         let closing = Closing {
-            has_definition: self.find_definition(gateway).is_some(),
+            rules: &protection.closings,
+            has_definition: protection.definition.is_some(),
             is_route_refused: true,
         };
-        let rules = self.arrange_rules(gateway, &Ok(None), None, closing);
+        let protection = protection.without_documents();
+        let rules = self.arrange_rules(gateway, &protection, closing);
         if !rules.has_apis() || self.size.excess().is_some() {
             return None;
         }
-        let draft = self.plan_rules(gateway, rules, Ok(None));
+        let draft = self.plan_rules(gateway, rules, &protection);
         refusal.disposition = Disposition::Serve;
         closed_rules::note_route(&mut refusal.message);
         draft.failed.is_empty().then_some(DraftGateway {
@@ -253,9 +251,8 @@ impl<'a> RoutePlanner<'a> {
     fn arrange_rules(
         &mut self,
         gateway: &'a GatewayFacts,
-        base: &Base,
-        definition: Option<&Attached>,
-        closing: Closing,
+        protection: &Protection<'_>,
+        closing: Closing<'_>,
     ) -> Arranged<'a> {
         if self.view.settings.extensions.has(Extension::Precedence) {
             let parents = attached_parents(self.parents, &gateway.key);
@@ -271,13 +268,13 @@ impl<'a> RoutePlanner<'a> {
                 self.notices.insert(("IsolationIncomplete", message));
             }
             let matching = Matching::new(self.view, self.route, gateway, doors, self.resolved, closing)
-                .with_definition(definition);
-            matching.add_size(&mut self.size, base);
+                .with_definition(protection.definition);
+            matching.add_size(&mut self.size, protection);
             return Arranged::ByMatch(matching);
         }
         let planner = self.build_plain_planner(gateway);
         let rules = planner.group_rules(closing);
-        planner.add_size(&mut self.size, &rules, base);
+        planner.add_size(&mut self.size, &rules, protection);
         Arranged::ByPath(rules)
     }
 
@@ -290,20 +287,43 @@ impl<'a> RoutePlanner<'a> {
         }
     }
 
-    fn draft_gateway(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+    fn draft_gateway(
+        &self,
+        gateway: &GatewayFacts,
+        rules: Arranged<'_>,
+        protection: &Protection<'_>,
+    ) -> DraftGateway {
         if let Some(why) = self.unsupported(&rules) {
             return DraftGateway {
                 refusal: Some(ParentRefusal::remove("UnsupportedValue", why)),
                 ..DraftGateway::default()
             };
         }
-        self.plan_rules(gateway, rules, base)
+        let mut draft = self.plan_rules(gateway, rules, protection);
+        draft.authentication = protection.report(self.route, &draft.dropped);
+        // Kept APIs need the policies of their filters.
+        for name in self
+            .route
+            .rules
+            .iter()
+            .filter_map(|rule| rule.filters.authentication.as_ref())
+        {
+            let parents = attached_parents(self.parents, &gateway.key).map(|(position, _)| position);
+            let id = identify_policy_document(&self.route.meta.key, name);
+            draft.unplanned.push((parents.collect(), id, None));
+        }
+        draft
     }
 
-    fn plan_rules(&self, gateway: &GatewayFacts, rules: Arranged<'_>, base: Base) -> DraftGateway {
+    fn plan_rules(
+        &self,
+        gateway: &GatewayFacts,
+        rules: Arranged<'_>,
+        protection: &Protection<'_>,
+    ) -> DraftGateway {
         match rules {
-            Arranged::ByPath(rules) => self.build_plain_planner(gateway).plan_gateway(rules, base),
-            Arranged::ByMatch(matching) => matching.plan_gateway(base),
+            Arranged::ByPath(rules) => self.build_plain_planner(gateway).plan_gateway(rules, protection),
+            Arranged::ByMatch(matching) => matching.plan_gateway(protection),
         }
     }
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     extension::Extension,
-    objects::{GatewayClass, Key, Kind, class::ParametersRef},
+    objects::{AuthenticationFilter, GatewayClass, Key, Kind, class::ParametersRef},
     verdict::{
         ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict, RouteVerdict,
     },
@@ -89,6 +89,15 @@ impl Model {
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
     pub fn definition(&self, key: &Key) -> Option<&DefinitionVerdict> {
         self.answers.definitions.get(key)
+    }
+
+    /// Returns an AuthenticationFilter. Its verdict follows from the object alone; see [`super::judge_filter`].
+    pub(crate) fn filter(&self, key: &Key) -> Option<&AuthenticationFilter> {
+        self.store.filters.get(key)
+    }
+
+    pub(crate) fn list_filters(&self) -> impl Iterator<Item = &Key> {
+        self.store.filters.keys()
     }
 
     /// Returns the verdict for a BackendTLSPolicy; `None` unless a route of our Gateways uses its Service.
@@ -209,6 +218,7 @@ impl Model {
             Kind::HttpRoute | Kind::GrpcRoute => &self.store.routes.get(key)?.meta,
             Kind::BackendTlsPolicy => &self.store.policies.get(key)?.meta,
             Kind::TykOasApiDefinition => &self.store.definitions.get(key)?.meta,
+            Kind::AuthenticationFilter => &self.store.filters.get(key)?.meta,
             _ => return None,
         };
         Some((&meta.uid, meta.generation))

@@ -2,13 +2,14 @@
 
 use std::fmt;
 
+use routewright_crds::ROUTEWRIGHT_GROUP;
 use serde_json::Value;
 
 pub use super::meta::own_annotations;
 use super::{
-    BackendTlsPolicy, ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute,
-    Key, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope, Secret, Service, TYK_GROUP,
-    TykOasApiDefinition,
+    AuthenticationFilter, BackendTlsPolicy, ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway,
+    GatewayClass, HttpRoute, Key, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope, Secret,
+    Service, TYK_GROUP, TykOasApiDefinition,
 };
 
 /// The kinds that the model looks at.
@@ -24,6 +25,7 @@ pub enum Kind {
     ReferenceGrant,
     OperatorContext,
     TykOasApiDefinition,
+    AuthenticationFilter,
     Service,
     EndpointSlice,
     Secret,
@@ -34,7 +36,7 @@ pub enum Kind {
 const V1_OR_BETA: &[&str] = &["v1", "v1beta1"];
 
 /// Kinds with their API groups and the versions that are read: the same shape in each.
-const KINDS: [(Kind, &str, &[&str], &str); 14] = [
+const KINDS: [(Kind, &str, &[&str], &str); 15] = [
     (Kind::GatewayClass, GATEWAY_GROUP, V1_OR_BETA, "GatewayClass"),
     (Kind::Gateway, GATEWAY_GROUP, V1_OR_BETA, "Gateway"),
     (Kind::ListenerSet, GATEWAY_GROUP, &["v1"], "ListenerSet"),
@@ -48,6 +50,12 @@ const KINDS: [(Kind, &str, &[&str], &str); 14] = [
         TYK_GROUP,
         &["v1alpha1"],
         "TykOasApiDefinition",
+    ),
+    (
+        Kind::AuthenticationFilter,
+        ROUTEWRIGHT_GROUP,
+        &["v1alpha1"],
+        "AuthenticationFilter",
     ),
     (Kind::Service, "", &["v1"], "Service"),
     (Kind::EndpointSlice, "discovery.k8s.io", &["v1"], "EndpointSlice"),
@@ -123,6 +131,7 @@ pub enum Object {
     ReferenceGrant(ReferenceGrant),
     OperatorContext(OperatorContext),
     TykOasApiDefinition(TykOasApiDefinition),
+    AuthenticationFilter(AuthenticationFilter),
     Service(Service),
     EndpointSlice(EndpointSlice),
     Secret(Secret),
@@ -142,6 +151,7 @@ impl Object {
             Self::ReferenceGrant(o) => (Kind::ReferenceGrant, &o.key),
             Self::OperatorContext(o) => (Kind::OperatorContext, &o.key),
             Self::TykOasApiDefinition(o) => (Kind::TykOasApiDefinition, &o.meta.key),
+            Self::AuthenticationFilter(o) => (Kind::AuthenticationFilter, &o.meta.key),
             Self::Service(o) => (Kind::Service, &o.key),
             Self::EndpointSlice(o) => (Kind::EndpointSlice, &o.key),
             Self::Secret(o) => (Kind::Secret, &o.key),
@@ -178,6 +188,7 @@ impl Object {
             Kind::ReferenceGrant => Self::ReferenceGrant(ReferenceGrant::decode(value)?),
             Kind::OperatorContext => Self::OperatorContext(OperatorContext::decode(value)?),
             Kind::TykOasApiDefinition => Self::TykOasApiDefinition(TykOasApiDefinition::decode(value)?),
+            Kind::AuthenticationFilter => Self::AuthenticationFilter(AuthenticationFilter::decode(value)?),
             Kind::Service => Self::Service(Service::decode(value)?),
             Kind::EndpointSlice => Self::EndpointSlice(EndpointSlice::decode(value)?),
             Kind::Secret => Self::Secret(Secret::decode(value)?),

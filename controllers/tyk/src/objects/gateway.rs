@@ -11,11 +11,11 @@ use super::{
     field::{Field, non_empty},
     gateway_tls::{CertificateRef, FrontendTls},
     managed::{Infrastructure, ReportedReadiness},
-    meta::{has_annotation, read_labels},
+    meta::{has_annotation, read_labels, requires_authentication},
     problem::Quoted,
     text::parse_hostname,
 };
-use crate::markers::ALLOW_PAUSE;
+use crate::markers::{ALLOW_ACME, ALLOW_PAUSE};
 
 /// A Gateway of any class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +26,10 @@ pub struct Gateway {
     pub(crate) labels: BTreeMap<String, String>,
     /// The Gateway has the annotation [`ALLOW_PAUSE`].
     pub(crate) allows_pause: bool,
+    /// The Gateway has the annotation [`crate::markers::REQUIRE_AUTHENTICATION`].
+    pub(crate) requires_authentication: bool,
+    /// The Gateway has the annotation [`ALLOW_ACME`].
+    pub(crate) allows_acme: bool,
     /// spec.gatewayClassName
     pub class: String,
     /// spec.listeners
@@ -108,6 +112,8 @@ impl Gateway {
         Ok(Self {
             labels: read_labels(value),
             allows_pause: has_annotation(value, ALLOW_PAUSE),
+            requires_authentication: requires_authentication(value),
+            allows_acme: has_annotation(value, ALLOW_ACME),
             infrastructure: Infrastructure::read(value),
             readiness: ReportedReadiness::read(value),
             problems,
@@ -133,6 +139,8 @@ impl Gateway {
             meta,
             labels: BTreeMap::new(),
             allows_pause: false,
+            requires_authentication: false,
+            allows_acme: false,
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),

@@ -12,6 +12,7 @@ use super::{
     problem::Quoted,
     text::{is_label, is_object_name},
 };
+use crate::markers::REQUIRE_AUTHENTICATION;
 
 /// API group of Gateway API.
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
@@ -198,6 +199,19 @@ pub fn own_annotations(object: &Value) -> BTreeMap<String, String> {
 pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> bool {
     let metadata = Field::root(object, "metadata");
     metadata.field("annotations").field(name).text() == Some(value)
+}
+
+/// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a
+/// slightly misspelt name counts too.
+pub(super) fn requires_authentication(object: &Value) -> bool {
+    const MOST_TYPOS: usize = 3;
+    let is_near = |name: &str| {
+        name.len().abs_diff(REQUIRE_AUTHENTICATION.len()) <= MOST_TYPOS
+            && strsim::osa_distance(&name.to_ascii_lowercase(), REQUIRE_AUTHENTICATION) <= MOST_TYPOS
+    };
+    let annotations = object.pointer("/metadata/annotations").and_then(Value::as_object);
+    let mut annotations = annotations.into_iter().flatten();
+    annotations.any(|(name, value)| *value != "false" && is_near(name))
 }
 
 /// Returns the labels of an object.

@@ -4,6 +4,7 @@
 //! compact type. A fault that shows in one object alone, such as an unsupported filter, is a [`Problem`] of that object.
 //! Verdicts that need several objects belong to `model`.
 
+pub(crate) mod authentication_filter;
 mod backend_tls;
 pub mod class;
 pub mod context;
@@ -28,6 +29,7 @@ pub mod text;
 mod tls;
 
 pub use self::core::{ConfigMap, EndpointSlice, Namespace, Secret, Service};
+pub use authentication_filter::AuthenticationFilter;
 pub use backend_tls::BackendTlsPolicy;
 pub use class::GatewayClass;
 pub use context::OperatorContext;

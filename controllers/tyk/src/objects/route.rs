@@ -39,6 +39,8 @@ pub struct HttpRoute {
     pub problems: Vec<Problem>,
     /// The route has the annotation [`crate::markers::PAUSE`].
     pub is_paused: bool,
+    /// The route has the annotation [`crate::markers::REQUIRE_AUTHENTICATION`].
+    pub requires_authentication: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Vec<String>,
     /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for
@@ -101,7 +103,7 @@ pub struct Rule {
     pub needs: Vec<Need>,
     /// Why the rule cannot be served with any extensions.
     pub problems: Vec<Problem>,
-    /// The rule or one of its backends has a filter that may decide who gets access, and that Tyk cannot apply.
+    /// The rule or one of its backends has a filter that may decide who gets access.
     pub has_custom_filter: bool,
 }
 
@@ -234,6 +236,8 @@ pub struct Filters {
     pub redirect: Option<Box<Redirect>>,
     pub cors: Option<Arc<Cors>>,
     pub mirrors: Vec<Mirror>,
+    /// The name of the AuthenticationFilter, in the route's namespace.
+    pub authentication: Option<Box<str>>,
 }
 
 impl Filters {

@@ -83,6 +83,17 @@ pub(crate) fn is_object_name(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(label)
 }
 
+/// A second line of one of these headers would change where a message ends or where it goes.
+pub(super) const FRAMING: [&str; 7] = [
+    "Connection",
+    "Content-Length",
+    "Host",
+    "Te",
+    "Trailer",
+    "Transfer-Encoding",
+    "Upgrade",
+];
+
 /// Returns the canonical spelling of a header name (`X-Request-Id`), as in Go's `net/http`; `None` for an invalid name.
 pub(super) fn header_name(text: &str) -> Option<String> {
     if !(1..=256).contains(&text.len()) {

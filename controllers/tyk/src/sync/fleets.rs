@@ -9,14 +9,16 @@ use std::{
 use async_trait::async_trait;
 use futures::future::join_all;
 use parking_lot::Mutex;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
     Connector, Done, Drifted, FleetReport, Job, Listing, LostRequest, Prober, Routes, SyncSettings, Syncing,
     Untouched,
     apply::fenced_error,
-    converge::list_member,
+    converge::{list_member, read_member},
     fleet::Fleet,
+    member::Member,
     roster::{Discovery, Standing},
     shared::{Outside, Seams},
     supervisor::supervise,
@@ -155,6 +157,15 @@ impl Fleets {
         let alive = fleets.values().filter(|one| one.0.is_alive());
         alive.map(|one| Arc::clone(&one.0)).collect()
     }
+
+    /// Lists the members that are not leaving, once it is known whether the Tyk can be reached.
+    async fn list_staying(&self, connection: &Arc<Connection>) -> Result<Vec<Arc<Member>>, TykError> {
+        let fleet = self.open(connection)?;
+        await_answer(&fleet, || fleet.state().reach(&connection.context).map(drop)).await?;
+        let mut members = fleet.list_members();
+        members.retain(|member| member.standing() < Standing::Leaving);
+        Ok(members)
+    }
 }
 
 /// Waits until the fleet has an answer. Fails if the fleet ends first.
@@ -218,22 +229,24 @@ impl Syncing for Fleets {
         await_answer(&fleet, find).await?
     }
 
+    async fn read_copies(
+        &self,
+        connection: &Arc<Connection>,
+        id: &str,
+    ) -> Vec<Result<Option<Value>, TykError>> {
+        match self.list_staying(connection).await {
+            Ok(members) => join_all(members.iter().map(|member| read_member(member, connection, id))).await,
+            Err(error) => vec![Err(error)],
+        }
+    }
+
     async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
         let mut listing = Listing::default();
-        let members = async {
-            let fleet = self.open(connection)?;
-            let is_known = || fleet.state().reach(&connection.context).map(drop);
-            await_answer(&fleet, is_known)
-                .await
-                .map(|()| fleet.list_members())
-        };
-        let members = members.await.unwrap_or_else(|error| {
+        let members = self.list_staying(connection).await.unwrap_or_else(|error| {
             listing.errors.push(error);
             Vec::new()
         });
-        let staying = members
-            .iter()
-            .filter(|member| member.standing() < Standing::Leaving);
+        let staying = members.iter();
         for answer in join_all(staying.map(|member| list_member(member, connection, &installation))).await {
             match answer {
                 Ok(found) => listing.apis.extend(found),

@@ -35,6 +35,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use serde_json::Value;
 
 use crate::{
     client::{Bundle, TykClient, TykError, TykErrorClass, http::Dial},
@@ -366,6 +367,16 @@ pub trait Syncing: Send + Sync + 'static {
     async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {
         let message = format!("{} cannot be asked here", connection.url);
         Err(TykError::new(TykErrorClass::NoConnection, message))
+    }
+
+    /// Reads one document from every member that is not leaving.
+    async fn read_copies(
+        &self,
+        connection: &Arc<Connection>,
+        id: &str,
+    ) -> Vec<Result<Option<Value>, TykError>> {
+        let _ = (connection, id);
+        Vec::new()
     }
 
     /// Lists the APIs of an installation (cluster and controllerName) in every member.

@@ -29,6 +29,8 @@ pub(crate) struct DefinitionNeeds {
     pub(crate) has_client_certificates: bool,
     /// Tyk admits or blocks clients by an address that it reads from their headers.
     pub(crate) has_address_lists: bool,
+    /// An operation is exempt from authentication.
+    pub(crate) has_open_operations: bool,
 }
 
 /// Whether an object has `enabled: true`. Tyk reads the key in any case.
@@ -104,6 +106,7 @@ impl DefinitionNeeds {
             has_batches: is_on(find(&["server", "batchProcessing"])),
             has_client_certificates: is_on(find(&["server", "clientCertificates"])),
             has_address_lists: is_on(find(&["server", "ipAccessControl"])),
+            has_open_operations: has_operation(root, "ignoreAuthentication"),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Turns the conditions of an object into links. Works for any type of condition, also one that this build does not know.
 
+use routewright_tyk::access::demands::AUTHENTICATION;
 use serde_json::Value;
 
 use super::{
@@ -101,7 +102,8 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
     };
     let fulfilled: Vec<String> = healthy
         .iter()
-        .filter(|c| c.text("status") == "True")
+        // The walk of a route gives each rule's demand a line of its own.
+        .filter(|c| c.text("status") == "True" && c.text("type") != AUTHENTICATION)
         .map(describe)
         .collect();
     if !fulfilled.is_empty() {

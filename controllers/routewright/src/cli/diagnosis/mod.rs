@@ -10,6 +10,7 @@ mod certificate;
 mod chain;
 pub mod conditions;
 mod data_plane;
+pub mod demands;
 mod entrance;
 pub mod extensions;
 mod gateway;

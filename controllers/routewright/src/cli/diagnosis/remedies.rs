@@ -205,6 +205,13 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("EnvironmentUnresolved", "", Symptom, CLASS),
     ("NotAllowedByListeners", "", Plain, "Admit this namespace in allowedRoutes of the Gateway's listener, or ask the Gateway's owner to."),
     ("NoMatchingListenerHostname", "", Edit, "Use a hostname that a listener of the Gateway covers."),
+    ("UnsupportedValue", "require-authentication", Edit, "Name an AuthenticationFilter in each rule that the message lists, or attach a TykOasApiDefinition with authentication."),
+    ("UnsupportedValue", "does not exist; create it", Symptom, "Create the AuthenticationFilter that the message names."),
+    ("UnsupportedValue", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
+    ("UnsupportedValue", "is not valid", Symptom, "Correct the AuthenticationFilter that the message names."),
+    ("FilterNotFound", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
+    ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
+    ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
     ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
     ("UnsupportedValue", "", Edit, "Change or remove the rules that the message names."),
     ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that the attached TykOasApiDefinition names."),
@@ -227,6 +234,9 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("OverlappingPolicies", "", Plain, "Let the definition name one SecurityPolicy with all limits of this route."),
     ("HostnameConflict", "", Edit, "Give this route or the older route of the other kind another hostname."),
 ];
+
+#[rustfmt::skip]
+const FILTER_STEPS: &[StepRow] = &[("InvalidFilter", "", Edit, FIELD)];
 
 #[rustfmt::skip]
 const POLICY_STEPS: &[StepRow] = &[
@@ -297,6 +307,8 @@ const EVENT_STEPS: &[StepRow] = &[
     ("PauseIgnored", "", Plain, "Remove the annotation routewright.dev/reconcile, or the obstacle that the message names."),
     ("IsolationIncomplete", "", Edit, "Give the route hostnames."),
     ("OverlappingHosts", "", Edit, "Put the wildcard and the name below it into separate routes with the same paths."),
+    ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
+    ("FieldsIgnored", "", Plain, "Correct or remove the fields that the message names."),
     ("DataPlanesIgnored", "", Plain, "Add data-planes to the chart value tyk.extensions, and set spec.dataPlanes in the context of the GatewayClass."),
 ];
 
@@ -309,6 +321,7 @@ fn find_table(name: &str) -> Vec<&'static [StepRow]> {
         "Gateway" => vec![GATEWAY_STEPS, REPLICA_STEPS],
         "ListenerSet" => vec![LISTENER_SET_STEPS],
         "HTTPRoute" | "GRPCRoute" => vec![ROUTE_STEPS],
+        "AuthenticationFilter" => vec![FILTER_STEPS],
         "BackendTLSPolicy" => vec![POLICY_STEPS],
         "TykOasApiDefinition" => vec![DEFINITION_STEPS],
         "SecurityPolicy" | "TykSession" => vec![ACCESS_STEPS],

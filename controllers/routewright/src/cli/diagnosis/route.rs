@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
+    demands::list_demands,
     entrance::Entrance,
-    gateway::{Attachment, find_class_context, is_managed, walk_gateway, walk_listener_set},
+    gateway::{Attachment, find_class_context, is_managed, is_tyk_class, walk_gateway, walk_listener_set},
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
     traffic::{add_backend, add_tls_policies},
@@ -60,6 +61,7 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, content: C
     for class in entrances.iter().filter_map(|entrance| entrance.class) {
         add_documents(chain, route, class);
     }
+    add_demands(chain, route, &entrances);
     let namespace = route.text("metadata.namespace");
     let is_used =
         |backend: &&Value| backend.text_or("kind", "Service") == "Service" && *backend.at("weight") != 0;
@@ -77,6 +79,32 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, content: C
     let has_server_error = chain.links.iter().any(|link| link.reason == "ServerError");
     if has_server_error || route.text("kind") == kinds::GRPC_ROUTE.name {
         add_tls_policies(chain, backends.iter().take(MAX_BACKENDS));
+    }
+}
+
+/// Adds what the rules demand on each parent that Routewright serves.
+fn add_demands(chain: &mut Chain<'_>, route: &Value, entrances: &[Entrance<'_>]) {
+    let classes = entrances.iter().filter_map(|entrance| entrance.class);
+    let ours: BTreeSet<&str> = classes
+        .filter(|class| is_tyk_class(class))
+        .map(|class| class.text("spec.controllerName"))
+        .collect();
+    let entries = route.items("status.parents").iter();
+    let rules = entries
+        .filter(|entry| ours.contains(entry.text("controllerName")))
+        .flat_map(|entry| list_demands(route, entry));
+    let mut seen = BTreeSet::new();
+    for rule in rules.filter(|rule| seen.insert((rule.parent.clone(), rule.rule))) {
+        let subject = format!(
+            "Rule {} ({}) on {}",
+            rule.rule,
+            rule.paths.join(", "),
+            rule.parent
+        );
+        chain.push(match rule.kind() {
+            kind @ ("closed" | "dropped") => Link::ok(subject, format!("is {kind}")),
+            _ => Link::ok(subject, format!("demands {}", rule.demands)),
+        });
     }
 }
 

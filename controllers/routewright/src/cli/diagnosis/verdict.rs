@@ -82,12 +82,18 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
                 "a definition without spec.targetRefs belongs to Tyk Operator",
             ));
         }
+        "TykOasApiDefinition" => walk_definition(&mut chain, object),
         _ => walk_plain(&mut chain, object),
     }
     // No GatewayClass leads from these kinds to an installation.
     if matches!(
         object.text("kind"),
-        "OperatorContext" | "BackendTLSPolicy" | "TykOasApiDefinition" | "SecurityPolicy" | "TykSession"
+        "OperatorContext"
+            | "BackendTLSPolicy"
+            | "TykOasApiDefinition"
+            | "SecurityPolicy"
+            | "TykSession"
+            | "AuthenticationFilter"
     ) {
         for name in list_controller_names(chain.snapshot) {
             chain.add_operator(Needed::Tyk(name));
@@ -139,6 +145,32 @@ fn walk_access(chain: &mut Chain<'_>, object: &Value) {
         let key = Key::new(object.text("metadata.namespace"), reference.text("name"));
         if let Ok(policy) = chain.snapshot.get(kinds::SECURITY_POLICY, &key) {
             chain.add_status(policy);
+        }
+    }
+}
+
+/// Adds the conditions of a definition, and those of each target route whose documents Tyk has refused.
+fn walk_definition(chain: &mut Chain<'_>, definition: &Value) {
+    walk_plain(chain, definition);
+    for target in definition.items("spec.targetRefs") {
+        let kind = [kinds::ROUTE, kinds::GRPC_ROUTE]
+            .into_iter()
+            .find(|kind| kind.name == target.text("kind"));
+        let key = Key::new(definition.text("metadata.namespace"), target.text("name"));
+        let Some(route) = kind.and_then(|kind| chain.snapshot.get(kind, &key).ok()) else {
+            continue;
+        };
+        for conditions in route
+            .items("status.parents")
+            .iter()
+            .map(|entry| entry.items("conditions"))
+        {
+            if conditions
+                .iter()
+                .any(|one| one.text("reason") == "TranslationFailed")
+            {
+                add_conditions(chain, &route.title(), route, conditions);
+            }
         }
     }
 }

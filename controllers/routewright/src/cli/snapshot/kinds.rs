@@ -99,6 +99,12 @@ pub const DEFINITION: ObjectKind = ObjectKind::new(TYK, "TykOasApiDefinition", "
 pub const SECURITY_POLICY: ObjectKind = ObjectKind::new(TYK, "SecurityPolicy", "securitypolicies");
 /// TykSession
 pub const SESSION: ObjectKind = ObjectKind::new(TYK, "TykSession", "tyksessions");
+/// AuthenticationFilter
+pub const FILTER: ObjectKind = ObjectKind::new(
+    "routewright.dev/v1alpha1",
+    "AuthenticationFilter",
+    "authenticationfilters",
+);
 /// Ingress
 pub const INGRESS: ObjectKind = ObjectKind::new(NETWORKING, "Ingress", "ingresses");
 /// IngressClass
@@ -147,4 +153,5 @@ pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (DEFINITION, &["definition", "tykoas"]),
     (SECURITY_POLICY, &["policy", "tykpolicies"]),
     (SESSION, &["session"]),
+    (FILTER, &["filter", "authfilter"]),
 ];

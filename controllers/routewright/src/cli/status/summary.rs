@@ -11,6 +11,7 @@ use crate::cli::{
     diagnosis::{
         absence::{check_namespace, report_no_deployment},
         conditions::{find_condition, summarize, summarize_current},
+        demands::{RuleDemands, list_demands},
         extensions::list_if_relevant,
         find_class_context, find_parent_entry, is_tyk_class,
         link::{Health, Link},
@@ -40,6 +41,8 @@ pub struct ClusterSummary {
     pub served: BTreeMap<&'static str, bool>,
     /// The objects by kind and reason.
     pub objects: Vec<ReasonCount>,
+    /// What each served rule of a route on Tyk demands.
+    pub rules: Vec<RuleDemands>,
     /// The parts that are absent or could not be read.
     pub notes: Vec<Link>,
 }
@@ -124,6 +127,9 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
         match list {
             Ok(objects) => {
                 summary.served.insert(kind.name, true);
+                summary
+                    .rules
+                    .extend(objects.iter().flat_map(|object| relevance.list_rules(object)));
                 summary.objects.extend(count_by_reason(kind, objects, &relevance));
             }
             Err(Gap::NotServed) => drop(summary.served.insert(kind.name, false)),
@@ -155,6 +161,8 @@ pub struct Relevance {
     foreign_classes: BTreeSet<String>,
     foreign_gateways: BTreeSet<Key>,
     contexts: BTreeSet<Key>,
+    /// The controllerNames of Routewright's classes.
+    controllers: BTreeSet<String>,
 }
 
 impl Relevance {
@@ -169,6 +177,11 @@ impl Relevance {
         Self {
             foreign_gateways: gateways.map(Fields::key).collect(),
             contexts: classes.iter().filter_map(find_class_context).collect(),
+            controllers: classes
+                .iter()
+                .filter(|class| is_tyk_class(class))
+                .map(|class| class.text("spec.controllerName").to_owned())
+                .collect(),
             foreign_classes,
         }
     }
@@ -191,6 +204,13 @@ impl Relevance {
             "SecurityPolicy" | "TykSession" => !object.items("status.conditions").is_empty(),
             _ => true,
         }
+    }
+
+    /// Lists the rules that Routewright serves; none for an object that is no route.
+    fn list_rules(&self, route: &Value) -> Vec<RuleDemands> {
+        let entries = route.items("status.parents").iter();
+        let ours = entries.filter(|entry| self.controllers.contains(entry.text("controllerName")));
+        ours.flat_map(|entry| list_demands(route, entry)).collect()
     }
 
     fn covers_parent(&self, child: &Value, parent: &Value) -> bool {

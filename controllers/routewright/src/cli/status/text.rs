@@ -1,8 +1,14 @@
 //! Renders the summary of a cluster for people. Decides nothing.
 
+use std::collections::BTreeMap;
+
 use super::summary::{ClusterSummary, OperatorSummary, ReasonCount};
 use crate::cli::{
-    diagnosis::{link::Health, operator::PartState},
+    diagnosis::{
+        demands::{HEADING, RuleDemands},
+        link::Health,
+        operator::PartState,
+    },
     output::render_table,
 };
 
@@ -42,6 +48,7 @@ pub(super) fn render_summary(summary: &ClusterSummary, is_verbose: bool, why: &s
             None => format!("No buckets or routes in {scope}.\n"),
         },
     );
+    blocks.extend(render_rules(&summary.rules, is_verbose));
     if let Some(broken) = summary
         .objects
         .iter()
@@ -58,6 +65,27 @@ pub(super) fn render_summary(summary: &ClusterSummary, is_verbose: bool, why: &s
     }
     blocks.retain(|block| !block.is_empty());
     blocks.join("\n")
+}
+
+/// Renders every rule, or else the number of rules with each demand.
+fn render_rules(rules: &[RuleDemands], is_verbose: bool) -> Option<String> {
+    const MAX_EXAMPLES: usize = 3;
+    if is_verbose {
+        return render_table(HEADING, rules.iter().map(RuleDemands::to_row));
+    }
+    let mut by_demand: BTreeMap<&str, Vec<&RuleDemands>> = BTreeMap::new();
+    for rule in rules {
+        by_demand.entry(rule.kind()).or_default().push(rule);
+    }
+    let rows = by_demand.into_iter().map(|(demand, rules)| {
+        let first = rules.iter().take(MAX_EXAMPLES);
+        let mut examples: Vec<String> = first
+            .map(|one| format!("{} rule {}", one.route, one.rule))
+            .collect();
+        examples.extend((rules.len() > MAX_EXAMPLES).then(|| "…".to_owned()));
+        vec![demand.to_owned(), rules.len().to_string(), examples.join(", ")]
+    });
+    render_table("DEMANDS RULES EXAMPLES", rows)
 }
 
 fn render_fields(indent: &str, fields: &[(&str, String)]) -> String {

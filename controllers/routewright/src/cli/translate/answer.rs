@@ -13,13 +13,19 @@ use super::{
     objects::Input,
     status::{format_class, format_conditions, format_gateway, format_listener_set, format_policy},
 };
-use crate::cli::snapshot::Fields;
+use crate::cli::{
+    diagnosis::demands::{RuleDemands, list_demands},
+    snapshot::Fields,
+};
 use routewright_tyk::{
     Settings,
-    access::policy::NamedRoute,
+    access::{
+        filter::list_policies,
+        policy::{NamedRoute, POLICY},
+    },
     controllers::httproute::format_parent_ref,
     extension::Extension,
-    model::Model,
+    model::{Model, judge_filter},
     objects::{Event, Key, Kind, Object, route::ParentRef},
     translate::{translate, translate_port},
     verdict::{Notice, ParentVerdict, PortDemand, RouteVerdict},
@@ -33,6 +39,12 @@ pub struct Answer {
     /// The APIs that belong to a Gateway's port, and to no route.
     #[serde(rename = "portApis", skip_serializing_if = "Vec::is_empty")]
     pub port_apis: Vec<PortApi>,
+    /// The policies that Tyk would get for AuthenticationFilters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<Value>,
+    /// What each served rule demands. The statuses say the same, so only the table prints this.
+    #[serde(skip)]
+    pub rules: Vec<RuleDemands>,
     /// Ingresses and HTTPRoutes that the exposure controllers would write for buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub generated: Vec<Value>,
@@ -207,7 +219,10 @@ impl Answer {
                     self.translate_route(key, verdict);
                     self.rejected |= verdict.parents.iter().any(is_refusing);
                     let mut entries = find_foreign_parents(value, settings);
-                    entries.extend(format_parents(verdict, generation, settings));
+                    let own = format_parents(verdict, generation, settings);
+                    self.rules
+                        .extend(own.iter().flat_map(|entry| list_demands(value, entry)));
+                    entries.extend(own);
                     json!({ "parents": entries })
                 }),
                 Object::BackendTlsPolicy(_) => model.policy(key).map(|verdict| {
@@ -217,9 +232,14 @@ impl Answer {
                         .any(|one| one.status != ConditionStatus::True);
                     format_policy(verdict, generation, &settings.controller_name)
                 }),
-                Object::TykOasApiDefinition(_) => model.definition(key).map(
-                    |verdict| json!({"conditions": format_conditions([&verdict.condition], generation)}),
-                ),
+                Object::TykOasApiDefinition(_) => model.definition(key).map(|verdict| {
+                    self.record_notices(*kind, key, &verdict.notices);
+                    json!({"conditions": format_conditions([&verdict.condition], generation)})
+                }),
+                Object::AuthenticationFilter(filter) if settings.has_policies => {
+                    self.rejected |= !filter.problems.is_empty();
+                    Some(json!({"conditions": format_conditions([&judge_filter(filter)], generation)}))
+                }
                 _ => continue,
             };
             match status {
@@ -296,6 +316,9 @@ impl Answer {
     }
 
     fn translate_route(&mut self, key: &Key, verdict: &RouteVerdict) {
+        let policies = list_policies(verdict).into_iter();
+        self.policies
+            .extend(policies.filter_map(|policy| policy.document.document.get(POLICY).cloned()));
         for plan in &verdict.apis {
             match translate(plan) {
                 Ok(api) => self.apis.push(Api {
@@ -518,6 +541,7 @@ fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
         Kind::ConfigMap => {
             "add it: it holds the document of a definition, or the CAs of a Gateway".to_owned()
         }
+        Kind::AuthenticationFilter => "add it, or the rules that name it answer 500".to_owned(),
         Kind::HttpRoute
         | Kind::GrpcRoute
         | Kind::BackendTlsPolicy

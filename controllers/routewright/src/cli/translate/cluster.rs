@@ -38,6 +38,7 @@ pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Fo
         kinds::DEFINITION,
         kinds::SECURITY_POLICY,
         kinds::SESSION,
+        kinds::FILTER,
         kinds::SERVICE,
         kinds::TLS_POLICY,
         kinds::NAMESPACE,

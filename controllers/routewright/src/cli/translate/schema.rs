@@ -19,7 +19,8 @@ use k8s_openapi::{
 use kube::CustomResourceExt;
 use kube_cel::CompiledSchema;
 use routewright_crds::{
-    GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, SecurityPolicy, TykSession,
+    AuthenticationFilter, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, SecurityPolicy,
+    TykSession,
     tyk::{OperatorContext, TykOasApiDefinition},
 };
 use routewright_tyk::objects::Kind;
@@ -137,6 +138,7 @@ static KNOWN: LazyLock<Vec<KnownKind>> = LazyLock::new(|| {
         KnownKind::own::<TykOasApiDefinition>(kinds::DEFINITION),
         KnownKind::own::<SecurityPolicy>(kinds::SECURITY_POLICY),
         KnownKind::own::<TykSession>(kinds::SESSION),
+        KnownKind::own::<AuthenticationFilter>(kinds::FILTER),
         KnownKind::own::<GarageBucket>(kinds::BUCKET),
         KnownKind::own::<GarageCluster>(kinds::GARAGE_CLUSTER),
         KnownKind::own::<GarageKey>(kinds::KEY),

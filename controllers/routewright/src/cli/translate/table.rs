@@ -3,7 +3,11 @@
 use serde_json::Value;
 
 use super::answer::{Answer, Api, ObjectEvent, PortApi};
-use crate::cli::{output::render_table, snapshot::Fields};
+use crate::cli::{
+    diagnosis::demands::{HEADING, RuleDemands},
+    output::render_table,
+    snapshot::Fields,
+};
 
 /// Renders the tables that have rows, with an empty line between them.
 pub(super) fn render(answer: &Answer) -> String {
@@ -66,12 +70,11 @@ pub(super) fn render(answer: &Answer) -> String {
                 .chain(of("GRPCRoute"))
                 .flat_map(|route| format_limits(route, &answer.controller)),
         ),
-        render_table(
-            "TYKOASAPIDEFINITION ACCEPTED MESSAGE",
-            of("TykOasApiDefinition").map(|one| format_condition(one, "Accepted")),
-        ),
-        render_readiness(answer, "SecurityPolicy"),
-        render_readiness(answer, "TykSession"),
+        render_condition(answer, "TykOasApiDefinition", "Accepted"),
+        render_condition(answer, "AuthenticationFilter", "Accepted"),
+        render_table(HEADING, answer.rules.iter().map(RuleDemands::to_row)),
+        render_condition(answer, "SecurityPolicy", "Ready"),
+        render_condition(answer, "TykSession", "Ready"),
         render_table("GARAGEBUCKET EXPOSED MESSAGE", buckets_with("WebsiteExposed")),
         render_table("GARAGEBUCKET READY MESSAGE", buckets_with("Ready")),
         render_table(
@@ -86,13 +89,13 @@ pub(super) fn render(answer: &Answer) -> String {
     text
 }
 
-fn render_readiness(answer: &Answer, kind: &str) -> Option<String> {
+fn render_condition(answer: &Answer, kind: &str, type_: &str) -> Option<String> {
     let statuses = answer
         .statuses
         .iter()
         .filter(|one| read_text(one, "kind") == kind);
-    let heading = format!("{} READY MESSAGE", kind.to_uppercase());
-    render_table(&heading, statuses.map(|one| format_condition(one, "Ready")))
+    let heading = format!("{kind} {type_} MESSAGE").to_uppercase();
+    render_table(&heading, statuses.map(|one| format_condition(one, type_)))
 }
 
 fn format_port_api(api: &PortApi) -> Vec<String> {

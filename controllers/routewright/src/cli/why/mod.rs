@@ -49,7 +49,7 @@ pub struct WhyArgs {
 const AFTER_HELP: &str = "\
 Kinds: GarageBucket (bucket, gb), GarageKey (key, gk), GarageCluster (gc), Ingress (ing), HTTPRoute (route), GRPCRoute \
 (grpc), BackendTLSPolicy, Gateway (gtw), GatewayClass (class), ListenerSet, OperatorContext, TykOasApiDefinition, \
-SecurityPolicy (policy), TykSession (session). Without --namespace, KIND/NAME is in the namespace of \
+SecurityPolicy (policy), TykSession (session), AuthenticationFilter (filter). Without --namespace, KIND/NAME is in the namespace of \
 the context, and a URL is searched in all namespaces.
 
 Marks: ✓ holds, ✗ broken, ! warning, ? not checked

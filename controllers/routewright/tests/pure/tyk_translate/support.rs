@@ -122,6 +122,7 @@ pub(crate) fn certificate(leaf: &str) -> CertificateUse {
 
 pub(crate) fn base(document: Value) -> Option<Arc<BaseDocument>> {
     Some(Arc::new(BaseDocument {
+        filter: None,
         definition: Key::new("team", "auth"),
         document: document.into(),
     }))

@@ -23,6 +23,7 @@ mod pki;
 mod platform;
 mod policies;
 mod ports;
+mod protection;
 mod refusals;
 mod s3;
 mod scopes;

@@ -99,6 +99,7 @@ pub(crate) struct Operated {
     pub(crate) https: u16,
     /// The setting of the next start.
     pub(crate) manages_data_planes: bool,
+    pub(crate) extensions: &'static str,
     app: Option<App>,
     pub(crate) runtime: Runtime,
 }
@@ -151,6 +152,7 @@ impl Operated {
             http: allowed_port(),
             https: allowed_port(),
             manages_data_planes: false,
+            extensions: "all",
             app: None,
             runtime,
         };
@@ -181,7 +183,7 @@ impl Operated {
         let options = support::tyk_options(controllers::Options {
             sessions: true,
             settings: Settings {
-                extensions: "all".parse().unwrap(),
+                extensions: self.extensions.parse().unwrap(),
                 has_policies: true,
                 manages_data_planes: self.manages_data_planes,
                 ..Settings::default()

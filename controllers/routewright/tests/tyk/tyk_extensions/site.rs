@@ -157,7 +157,12 @@ impl Cluster {
             .routes()
             .map(|(key, _)| self.conditions(&format!("{}{key}", if key.is_grpc { "grpc:" } else { "" })));
         let is_good = |line: &str| {
-            line.starts_with("Accepted=Accepted") || line.starts_with("ResolvedRefs=ResolvedRefs")
+            let good = [
+                "Accepted=Accepted",
+                "ResolvedRefs=ResolvedRefs",
+                "routewright.dev/Authentication=Enforced",
+            ];
+            good.iter().any(|start| line.starts_with(start))
         };
         conditions.filter(|text| !text.lines().all(is_good)).collect()
     }

@@ -37,6 +37,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "Accepted",
         "ResolvedRefs",
         "PartiallyInvalid",
+        crate::access::demands::AUTHENTICATION,
         crate::model::LIMITED,
     ],
     fields: &[FIELD],
@@ -44,7 +45,7 @@ pub const CONTRACT: StatusContract = StatusContract {
 };
 
 /// The desired APIs of a route, and the route's evidence of earlier writes.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RoutePlan {
     pub(super) owner: Owner,
     /// Empty for a route that is being deleted.

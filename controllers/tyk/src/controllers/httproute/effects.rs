@@ -21,7 +21,8 @@ use super::{
     jobs::{build_removal_job, build_task_job, create_span, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
-    sync_plan::{Leftover, SyncPlan, WantedApi, plan_sync},
+    standbys::{self, DueStandbys},
+    sync_plan::{Leftover, SyncPlan, TykTask, WantedApi, plan_sync},
     waiting::WaitingRoom,
 };
 use crate::{
@@ -274,11 +275,44 @@ impl RouteEffects {
         let mut result = SyncResult::new(sync_plan);
         for (task, done) in sync_plan.tasks.iter().zip(&done) {
             result.record_task(task, done);
+            if !done.troubled.is_empty() {
+                Box::pin(self.close_refused(plan, task, done, &mut result)).await;
+            }
         }
         for leftover in &sync_plan.leftovers {
             Box::pin(self.remove_leftover(slot, plan, leftover, &mut result)).await;
         }
         result
+    }
+
+    /// Replaces the open APIs whose protected documents Tyk has refused.
+    async fn close_refused(&self, plan: &RoutePlan, task: &TykTask, done: &Done, result: &mut SyncResult) {
+        let refused = standbys::list_refused(&plan.verdict, task, done);
+        let mut due = standbys::find_due(&*self.sync, &refused).await;
+        if !due.apis.is_empty() {
+            let job = Job {
+                apis: due.list_documents(),
+                certificates: task.certificates.clone(),
+                ..Job::new(plan.owner.clone())
+            };
+            let troubled = self.submit_job(&task.connection, job).await.troubled;
+            due.is_unsure |= due.apis.iter().any(|api| troubled.contains_key(&api.id));
+        }
+        result.record_standbys(&due);
+    }
+
+    /// Returns the plan with the standbys that replace open APIs among the kept ones; `None` without standbys.
+    async fn close_kept(&self, plan: &RoutePlan) -> Option<Box<(RoutePlan, DueStandbys)>> {
+        if plan.verdict.standbys.is_empty() {
+            return None;
+        }
+        let due = standbys::find_due(&*self.sync, &plan.verdict.standbys).await;
+        let mut plan = plan.clone();
+        plan.wanted
+            .keep
+            .retain(|id| due.apis.iter().all(|api| api.id != *id));
+        plan.wanted.apis.extend(due.apis.iter().cloned());
+        Some(Box::new((plan, due)))
     }
 
     async fn publish_events<M: RouteKind>(&self, route: &Watched<M>, result: &SyncResult) {
@@ -376,6 +410,8 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         plan: &RoutePlan,
         owner: &OwnerPatch,
     ) -> Result<RouteDone, ReconcileError> {
+        let closed = Box::pin(self.close_kept(plan)).await;
+        let plan = closed.as_deref().map_or(plan, |(plan, _)| plan);
         let route = &plan.owner.route;
         let digest = plan.wanted.digest(&plan.owner);
         // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
@@ -401,11 +437,14 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             self.drop_unrecorded(plan, &mut sync_plan);
             refusal = Some(Box::new(error));
         }
-        let result = tokio::select! {
+        let mut result = tokio::select! {
             biased;
             result = self.run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest) => result,
             () = self.await_outdated(plan) => return Err(outdated_error()),
         };
+        if let Some((_, due)) = closed.as_deref() {
+            result.record_standbys(due);
+        }
         Box::pin(self.publish_events(&request.object, &result)).await;
         if result.is_fenced {
             let message = "this process does not lead";

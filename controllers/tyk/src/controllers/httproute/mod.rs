@@ -10,6 +10,7 @@ mod entries;
 mod jobs;
 mod metadata;
 pub mod outcome;
+mod standbys;
 mod sync_plan;
 mod waiting;
 

@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reconcile_kit::{Condition, ErrorClass, Note};
 
-use super::sync_plan::{Leftover, Refused, SyncPlan, TykTask};
+use super::{
+    standbys::DueStandbys,
+    sync_plan::{Leftover, Refused, SyncPlan, TykTask},
+};
 use crate::annotation::{RecordedIds, TykPlace};
 use crate::{
+    access::demands::AUTHENTICATION,
     client::{TykError, TykErrorClass},
     controllers::handshakes::CertificateFault,
     objects::Key,
@@ -21,6 +25,8 @@ pub const CERT_UPLOAD_FAILED: &str = "CertUploadFailed";
 pub const DELETION_FAILED: &str = "DeletionFailed";
 /// Warning: nothing leads to the Tyk where APIs wait for their deletion.
 pub const CLEANUP_BLOCKED: &str = "CleanupBlocked";
+/// Warning: APIs answer 500, because their documents in Tyk lack the protection that the route now has.
+pub const PATHS_CLOSED: &str = "PathsClosed";
 /// Normal: an API that Tyk had lost or changed is restored.
 pub const DRIFT_MENDED: &str = "DriftMended";
 
@@ -141,6 +147,20 @@ impl SyncResult {
                     abbreviate(&ids, NAMED)
                 ),
             });
+        }
+    }
+
+    pub(super) fn record_standbys(&mut self, due: &DueStandbys) {
+        self.failures
+            .extend(due.is_unsure.then_some(ErrorClass::Transient));
+        let labels: BTreeSet<String> = due.apis.iter().map(|api| api.label.clone()).collect();
+        if !labels.is_empty() {
+            let message = format!(
+                "{}: answers 500 until the route can be written, because Tyk has no document with its protection; see the \
+                 condition Accepted",
+                abbreviate(&Vec::from_iter(labels), NAMED)
+            );
+            self.notes.push(build_warning(PATHS_CLOSED, message));
         }
     }
 
@@ -323,8 +343,8 @@ impl SyncResult {
         parent
             .conditions
             .iter()
-            // PartiallyInvalid has no meaning while Accepted is False.
-            .filter(|c| c.type_ != "PartiallyInvalid")
+            // These describe the new documents, which Tyk does not serve.
+            .filter(|c| !matches!(c.type_, "PartiallyInvalid" | AUTHENTICATION))
             .map(|c| match c.type_ {
                 "Accepted" => Condition::new("Accepted", false, reason, message.clone()),
                 _ => c.clone(),

@@ -10,11 +10,12 @@ use std::{
 };
 
 use crate::{
+    access::filter::{FilterPolicy, list_policies},
     annotation::{MAX_IDS, RecordedIds, TykPlace},
     digest::hash_fields,
     objects::Key,
     sync::PackedApi,
-    translate::{self, Owner, attach, certificate_id, identity},
+    translate::{self, OasApi, Owner, attach, certificate_id, identity},
     verdict::{ApiPlan, CertificateUse, Connection, RouteVerdict},
 };
 
@@ -60,9 +61,11 @@ pub(super) struct WantedApis {
 impl WantedApis {
     pub(super) fn of(verdict: &Arc<RouteVerdict>) -> Self {
         let plans = verdict.apis.iter().enumerate();
+        let apis =
+            plans.map(|(index, plan)| translate_api(plan, |api| PackedApi::of_plan(&api, verdict, index)));
         Self {
-            apis: plans
-                .map(|(index, plan)| translate_api(plan, verdict, index))
+            apis: apis
+                .chain(list_policies(verdict).into_iter().map(want_policy))
                 .collect(),
             keep: verdict.keep.values().flatten().cloned().collect(),
         }
@@ -92,8 +95,18 @@ impl WantedApis {
     }
 }
 
-/// `plan` has this `index` in `verdict`.
-fn translate_api(plan: &ApiPlan, verdict: &Arc<RouteVerdict>, index: usize) -> WantedApi {
+fn want_policy(policy: FilterPolicy<'_>) -> WantedApi {
+    WantedApi {
+        id: policy.document.id.clone(),
+        gateway: policy.plan.gateway.clone(),
+        label: format!("the policy of AuthenticationFilter {}", policy.filter),
+        connection: Arc::clone(&policy.plan.connection),
+        document: Ok(Arc::new(policy.document.into())),
+        certificates: Vec::new(),
+    }
+}
+
+pub(super) fn translate_api(plan: &ApiPlan, pack: impl FnOnce(OasApi) -> PackedApi) -> WantedApi {
     // The model checks for conflicts too. This check ensures that no unchecked document is written.
     let document = match attach::conflict(plan) {
         Ok(Some(message)) => Err(Refused {
@@ -101,7 +114,7 @@ fn translate_api(plan: &ApiPlan, verdict: &Arc<RouteVerdict>, index: usize) -> W
             message,
         }),
         Ok(None) | Err(_) => translate::translate(plan)
-            .map(|api| Arc::new(PackedApi::of_plan(&api, verdict, index)))
+            .map(|api| Arc::new(pack(api)))
             .map_err(|refusal| Refused {
                 reason: "TranslationFailed",
                 message: refusal.to_string(),

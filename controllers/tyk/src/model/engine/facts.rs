@@ -19,6 +19,7 @@ use crate::{
         Key, OperatorContext,
         context::DataPlane,
         data_planes::{GatewaySelection, PortMapping},
+        document::Document,
         gateway::AllowedNamespaces,
         managed::ManagedSettings,
     },
@@ -116,6 +117,10 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) has_own_ports: bool,
     /// The Gateway's owner lets routes pause.
     pub(in crate::model) allows_pause: bool,
+    /// Every rule that reaches a backend must demand a credential.
+    pub(in crate::model) requires_authentication: bool,
+    /// ACME challenges are exempt from that demand, and from the Gateway's definition.
+    pub(in crate::model) allows_acme: bool,
     /// The certificate for backends that speak TLS.
     pub(in crate::model) client_certificate: Option<Arc<CertificateUse>>,
     /// The Gateway's own listeners, then those of its ListenerSets.
@@ -200,6 +205,8 @@ pub(in crate::model) enum DocumentFault {
     Unresolved(String),
     /// The definition or its document is invalid.
     Invalid(String),
+    /// The document has a slip that switches a check off. Its last APIs may have the slip too.
+    Slip(String),
 }
 
 /// The definition that applies to a target: the oldest, even if invalid. Falling back to a younger one would let a typo change
@@ -207,7 +214,14 @@ pub(in crate::model) enum DocumentFault {
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::model) struct Attached {
     pub(in crate::model) definition: Key,
+    /// For the routes of the definition's own namespace.
     pub(in crate::model) document: Result<Arc<BaseDocument>, DocumentFault>,
+    /// The document could be read, and demands a credential. It may still be invalid.
+    pub(in crate::model) asks_authentication: bool,
+    /// The fields of the document that have no effect.
+    pub(in crate::model) warnings: Vec<String>,
+    /// The names of its SecurityPolicies, and the document without their ids; `None` if it names none.
+    pub(in crate::model) policies: Option<(Vec<String>, Document)>,
 }
 
 #[derive(Debug)]

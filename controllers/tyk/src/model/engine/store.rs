@@ -6,9 +6,9 @@ use super::graph::{Cell, CellKind, TargetKind};
 use crate::{
     model::common::maps::{regroup, set_entry},
     objects::{
-        BackendTlsPolicy, ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute,
-        Key, Kind, ListenerSet, Namespace, Object, OperatorContext, ReferenceGrant, Secret, Service,
-        TYK_GROUP, TykOasApiDefinition, class::ParametersRef, definition::TargetRef,
+        AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway,
+        GatewayClass, HttpRoute, Key, Kind, ListenerSet, Namespace, Object, OperatorContext, ReferenceGrant,
+        Secret, Service, TYK_GROUP, TykOasApiDefinition, class::ParametersRef, definition::TargetRef,
     },
 };
 
@@ -26,6 +26,7 @@ pub(in crate::model) struct Store {
     pub(in crate::model) contexts: BTreeMap<Key, OperatorContext>,
     pub(in crate::model) definitions: BTreeMap<Key, TykOasApiDefinition>,
     pub(in crate::model) policies: BTreeMap<Key, BackendTlsPolicy>,
+    pub(in crate::model) filters: BTreeMap<Key, AuthenticationFilter>,
     pub(in crate::model) services: BTreeMap<Key, Service>,
     slices: BTreeMap<Key, EndpointSlice>,
     pub(in crate::model) secrets: BTreeMap<Key, Secret>,
@@ -167,6 +168,7 @@ impl Store {
                 self.index_policy(key, old.as_ref());
             }
             Kind::OperatorContext => drop(swap!(contexts, OperatorContext)?),
+            Kind::AuthenticationFilter => drop(swap!(filters, AuthenticationFilter)?),
             Kind::Service => drop(swap!(services, Service)?),
             Kind::Secret => drop(swap!(secrets, Secret)?),
             Kind::ConfigMap => drop(swap!(config_maps, ConfigMap)?),
@@ -255,6 +257,7 @@ impl Store {
             Kind::ReferenceGrant => self.grants.contains_key(key),
             Kind::OperatorContext => self.contexts.contains_key(key),
             Kind::TykOasApiDefinition => self.definitions.contains_key(key),
+            Kind::AuthenticationFilter => self.filters.contains_key(key),
             Kind::Service => self.services.contains_key(key),
             Kind::EndpointSlice => self.slices.contains_key(key),
             Kind::Secret => self.secrets.contains_key(key),

@@ -12,8 +12,8 @@ use crate::{
     Settings,
     extension::Extension,
     objects::{
-        BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet, Namespace,
-        OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
+        AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet,
+        Namespace, OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
     },
 };
 
@@ -56,6 +56,11 @@ impl<'a> View<'a> {
     pub(in crate::model) fn service(&self, key: &Key) -> Option<&'a Service> {
         self.record_read(CellKind::Object(Kind::Service), key);
         self.store.services.get(key)
+    }
+
+    pub(in crate::model) fn filter(&self, key: &Key) -> Option<&'a AuthenticationFilter> {
+        self.record_read(CellKind::Object(Kind::AuthenticationFilter), key);
+        self.store.filters.get(key)
     }
 
     pub(in crate::model) fn namespace(&self, name: &str) -> Option<&'a Namespace> {

@@ -97,6 +97,8 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
             allows_pause: gateway.allows_pause,
+            requires_authentication: gateway.requires_authentication,
+            allows_acme: gateway.allows_acme,
             client_certificate,
             listeners: facts,
         },

@@ -14,8 +14,9 @@ use crate::{
         route::{
             backend::Resolved,
             closed_rules::Closing,
-            draft::{Base, DraftGateway, build_claimant, certificates},
+            draft::{DraftGateway, build_claimant, certificates},
             parent::{DraftParent, Parents, attached_parents},
+            protection::Protection,
             redirect::Entrances,
             size::RouteSize,
             weights,
@@ -23,7 +24,7 @@ use crate::{
     },
     objects::{HttpRoute, Key},
     translate::identity_of,
-    verdict::{ApiPlan, Target},
+    verdict::{ApiPlan, Standby, Target},
 };
 
 /// Plans the APIs of one route on one Gateway.
@@ -42,7 +43,7 @@ impl<'a> PlainPlanner<'a, '_> {
     }
 
     /// Decides which rules are served.
-    pub(in crate::model) fn group_rules(&self, closing: Closing) -> Rules<'a> {
+    pub(in crate::model) fn group_rules(&self, closing: Closing<'_>) -> Rules<'a> {
         // Whether a rule is served must not depend on which of its listeners happen to be valid.
         let attached =
             attached_parents(self.parents, &self.gateway.key).flat_map(|(_, parent)| &parent.listeners);
@@ -54,19 +55,26 @@ impl<'a> PlainPlanner<'a, '_> {
     }
 
     /// Adds the APIs to the route's size, before any plan is built.
-    pub(in crate::model) fn add_size(&self, size: &mut RouteSize, rules: &Rules<'_>, base: &Base) {
-        let (hosts, base) = (
-            self.find_reach().len(),
-            base.as_ref().ok().and_then(Option::as_ref),
-        );
+    pub(in crate::model) fn add_size(
+        &self,
+        size: &mut RouteSize,
+        rules: &Rules<'_>,
+        protection: &Protection<'_>,
+    ) {
+        let hosts = self.find_reach().len();
         for (path, group) in &rules.groups {
             let targets = group.backends.and_then(|rule| self.resolved.get(rule));
             let targets = targets.map_or(0, |targets| bytes_of_targets(path, group, targets));
+            let base = group.rules.first().and_then(|rule| protection.find_base(*rule));
             size.add_apis(hosts, group.bytes(path).saturating_add(targets), base);
         }
     }
 
-    pub(in crate::model) fn plan_gateway(&self, rules: Rules<'_>, base: Base) -> DraftGateway {
+    pub(in crate::model) fn plan_gateway(
+        &self,
+        rules: Rules<'_>,
+        protection: &Protection<'_>,
+    ) -> DraftGateway {
         let Self { route, gateway, .. } = *self;
         let mut draft = DraftGateway::default();
         let Rules { groups, dropped, .. } = rules;
@@ -94,8 +102,7 @@ impl<'a> PlainPlanner<'a, '_> {
             .filter_map(|i| gateway.listeners.get(*i))
             .filter(|l| l.broken.is_none());
         let certificates = certificates(route, valid);
-        draft.refusal = base.as_ref().err().cloned();
-        let base = base.unwrap_or_default();
+        draft.refusal.clone_from(&protection.refusal);
         let claimant = |(host, parents): &(&Option<String>, Parents)| {
             build_claimant(route, gateway, connection.mode, host.as_deref(), parents)
         };
@@ -113,7 +120,11 @@ impl<'a> PlainPlanner<'a, '_> {
                 targets: targets(route, group.backends, self.resolved),
                 prefix: group.prefix.clone(),
                 operations: group.operations.clone().into(),
-                base: base.clone(),
+                base: group
+                    .rules
+                    .first()
+                    .and_then(|rule| protection.find_base(*rule))
+                    .cloned(),
                 ranked: None,
             };
             if draft.refusal.is_none() {
@@ -138,10 +149,25 @@ impl<'a> PlainPlanner<'a, '_> {
             }
             draft.rules.insert(plan.path, group.rules.clone());
         }
+        add_standbys(&mut draft, protection);
         draft
             .plans
             .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
+    }
+}
+
+/// Plans a standby for each API of a draft that may only be kept.
+fn add_standbys(draft: &mut DraftGateway, protection: &Protection<'_>) {
+    if draft.refusal.is_none() && draft.failed.is_empty() {
+        return;
+    }
+    for (plan, claim, parents) in &draft.plans {
+        let mut rules = draft.rules.get(&plan.path).into_iter().flatten();
+        if let Some(spared) = rules.find_map(|rule| protection.find_spared(*rule)) {
+            let standby = Standby::of(plan, spared.clone());
+            draft.standbys.push((standby, claim.clone(), Arc::clone(parents)));
+        }
     }
 }
 

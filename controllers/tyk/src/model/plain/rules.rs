@@ -9,7 +9,7 @@ use std::{
 use crate::{
     extension::Extensions,
     model::route::{
-        closed_rules::{self, Closing, describe_refusals},
+        closed_rules::{self, Closing},
         redirect::{Entrances, Origin},
     },
     objects::{
@@ -138,7 +138,7 @@ pub(in crate::model) fn group<'a>(
     route: &'a HttpRoute,
     entrances: &Entrances,
     back: &dyn Fn(Destination<'_>) -> bool,
-    closing: Closing,
+    closing: Closing<'_>,
 ) -> Rules<'a> {
     let namespace = route.meta.key.namespace.as_str();
     let mut all = Rules::default();
@@ -148,9 +148,8 @@ pub(in crate::model) fn group<'a>(
         .enumerate()
         .filter(|_| !closing.is_route_refused)
     {
-        let refusals = rule.list_refusals(Extensions::default());
-        if !refusals.is_empty() {
-            all.dropped.push((index, describe_refusals(&refusals)));
+        if let Some(why) = closing.refuse_rule(index, rule, Extensions::default()) {
+            all.dropped.push((index, why));
             continue;
         }
         match admit(&all.groups, route, namespace, rule, entrances, back) {
@@ -171,7 +170,7 @@ pub(in crate::model) fn group<'a>(
         if all.served.contains(&index) {
             continue;
         }
-        for matched in closing.list_matches(rule, is_spared) {
+        for matched in closing.list_matches(index, rule, is_spared) {
             close_path(&mut all, index, matched);
             closed_rules::note_rule(&mut all.dropped, index);
         }

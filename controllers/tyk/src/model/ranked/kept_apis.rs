@@ -7,13 +7,15 @@ use std::sync::Arc;
 
 use super::{
     actions::{label_slice, list_slices},
+    leaves::derive_plan,
     mirrors,
     rule_match::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
     sessions::NEW_SESSIONS,
 };
 use crate::{
-    ranked::{Branch, Forwarder, Preflights, RequestCheck},
+    ranked::{Branch, Entrance, Forwarder, Preflights, RequestCheck, Role},
     translate::needs::DefinitionNeeds,
+    verdict::{ApiPlan, Spared, Standby},
 };
 
 /// Begins the labels of the leaves that format 2 has for an allowed origin.
@@ -74,6 +76,21 @@ impl<'a> Kept<'a> {
             .flat_map(for_origin)
             .chain(self.slices.clone())
             .collect()
+    }
+
+    /// Plans an internal leaf without backends.
+    pub(in crate::model) fn plan_leaf(&self, frame: &ApiPlan, key: &str) -> ApiPlan {
+        ApiPlan {
+            path: self.choice.matched.path.clone(),
+            ..derive_plan(frame, key, Entrance::Internal, Role::Leaf(Arc::default()))
+        }
+    }
+
+    /// Plans a standby for each leaf. The match's forwarder or selector is written anyway, and leads to them.
+    pub(in crate::model) fn plan_standbys(&self, frame: &ApiPlan, spared: &Spared) -> Vec<Standby> {
+        let leaves = self.list_leaves().into_iter();
+        let plans = leaves.map(|(label, _)| self.plan_leaf(frame, &append(&self.key, &label)));
+        plans.map(|plan| Standby::of(&plan, spared.clone())).collect()
     }
 
     /// Lists the keys of all APIs that the match may have.

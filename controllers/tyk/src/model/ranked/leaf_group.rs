@@ -1,7 +1,9 @@
 //! The matches of a route that share one leaf. Data; `leaf_sharing` forms the groups. Used with extensions only.
 
+use std::sync::Arc;
+
 use super::{actions::Action, rule_match::Choice};
-use crate::objects::route::Method;
+use crate::{objects::route::Method, translate::needs::DefinitionNeeds, verdict::BaseDocument};
 
 /// A match with one of its actions.
 #[derive(Clone)]
@@ -16,6 +18,13 @@ pub(in crate::model) struct LeafGroup<'a> {
     pub(in crate::model) key: String,
     /// By precedence. Never empty.
     pub(in crate::model) members: Vec<GroupMember<'a>>,
+}
+
+/// The leaves that are made from one document.
+pub(in crate::model) struct Section<'a> {
+    pub(in crate::model) base: Option<Arc<BaseDocument>>,
+    pub(in crate::model) needs: DefinitionNeeds,
+    pub(in crate::model) groups: Vec<LeafGroup<'a>>,
 }
 
 impl<'a> GroupMember<'a> {

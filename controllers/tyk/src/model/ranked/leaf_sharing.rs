@@ -3,14 +3,19 @@
 //! Tyk's keys, limits and quotas belong to an API id. So the matches of a path share the path's id wherever one API can serve
 //! them, and an edit of conditions or backends changes no id.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use super::{
     leaf_group::{GroupMember, LeafGroup},
     leaves::LeafPlanner,
     rule_match::Choice,
 };
-use crate::{objects::route::Method, translate::attach, verdict::ApiPlan};
+use crate::{
+    model::route::protection::{Protection, share_path},
+    objects::route::Method,
+    translate::attach,
+    verdict::{ApiPlan, BaseDocument},
+};
 
 impl<'a> LeafGroup<'a> {
     /// Whether the members agree in everything that Tyk sets for a whole API.
@@ -80,6 +85,28 @@ fn are_equal<T: PartialEq>(mut values: impl Iterator<Item = T>) -> bool {
     values
         .next()
         .is_none_or(|first| values.all(|other| other == first))
+}
+
+/// Splits the matches of one port by the document of their leaves. The served rules of a path agree on it, and the stand-in for a
+/// dropped rule follows them, because they may share its leaf.
+pub(in crate::model) fn split_by_document<'a>(
+    choices: &[Choice<'a>],
+    protection: &Protection<'_>,
+    is_served: impl Fn(&Choice<'_>) -> bool,
+) -> Vec<(Option<Arc<BaseDocument>>, Vec<Choice<'a>>)> {
+    let mut parts: Vec<(Option<Arc<BaseDocument>>, Vec<Choice<'a>>)> = Vec::new();
+    for choice in choices {
+        let of_path = choices
+            .iter()
+            .filter(|other| share_path(other.matched, choice.matched));
+        let leader = of_path.min_by_key(|other| !is_served(other)).unwrap_or(choice);
+        let base = protection.find_base(leader.position.0);
+        match parts.iter_mut().find(|(known, _)| known.as_ref() == base) {
+            Some((_, members)) => members.push(*choice),
+            None => parts.push((base.cloned(), vec![*choice])),
+        }
+    }
+    parts
 }
 
 /// Groups the matches of one port. `has_own_leaf` tells by its key whether a match has a leaf of its own in Tyk, which keys

@@ -11,8 +11,8 @@ use super::{
     guards::{name_client_guard, name_guard, offer_guard, plan_client_guard},
     isolation::{Door, Doors},
     kept_apis::Kept,
-    leaf_group::LeafGroup,
-    leaf_sharing,
+    leaf_group::{LeafGroup, Section},
+    leaf_sharing::{self, split_by_document},
     leaves::{LeafPlanner, derive_plan},
     mirrors,
     rule_match::{Choice, FORWARDER, append},
@@ -36,8 +36,9 @@ use crate::{
         route::{
             backend::Resolved,
             closed_rules::{self, Closing},
-            draft::{Base, DraftGateway, Offer, build_claimant, certificates, read_record},
+            draft::{DraftGateway, Offer, build_claimant, certificates, read_record},
             parent::Parents,
+            protection::Protection,
             size::RouteSize,
         },
     },
@@ -47,7 +48,7 @@ use crate::{
     },
     ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
     translate::{identity_of, needs::DefinitionNeeds},
-    verdict::{ApiPlan, Connection},
+    verdict::{ApiPlan, Connection, Spared},
 };
 
 type ActionsByPort = BTreeMap<Option<TykPort>, Vec<Action>>;
@@ -100,7 +101,7 @@ impl<'a> Matching<'a> {
         gateway: &'a GatewayFacts,
         doors: Doors<'a>,
         resolved: &[Vec<Resolved>],
-        closing: Closing,
+        closing: Closing<'_>,
     ) -> Self {
         let mut matching = Self {
             view,
@@ -114,18 +115,16 @@ impl<'a> Matching<'a> {
             record: read_record(view.settings, route).unwrap_or_default(),
         };
         if !closing.is_route_refused {
-            matching.serve_rules(resolved);
+            matching.serve_rules(resolved, closing);
         }
         matching.close_rules(closing);
         matching
     }
 
-    fn serve_rules(&mut self, resolved: &[Vec<Resolved>]) {
+    fn serve_rules(&mut self, resolved: &[Vec<Resolved>], closing: Closing<'_>) {
         for (index, (rule, resolved)) in self.route.rules.iter().zip(resolved).enumerate() {
-            let refusals = rule.list_refusals(self.view.settings.extensions);
-            if !refusals.is_empty() {
-                self.dropped
-                    .push((index, closed_rules::describe_refusals(&refusals)));
+            if let Some(why) = closing.refuse_rule(index, rule, self.view.settings.extensions) {
+                self.dropped.push((index, why));
                 continue;
             }
             match self.plan_rule(index, rule, resolved) {
@@ -135,13 +134,13 @@ impl<'a> Matching<'a> {
         }
     }
 
-    fn close_rules(&mut self, closing: Closing) {
+    fn close_rules(&mut self, closing: Closing<'_>) {
         let rules = self.route.rules.iter().enumerate();
         let (served, others): (Vec<_>, Vec<_>) =
             rules.partition(|(index, _)| self.actions.contains_key(index));
         let served: Vec<&Match> = served.iter().flat_map(|(_, rule)| &rule.matches).collect();
         for (index, rule) in others {
-            let mut stand_ins = closing.list_stand_ins(rule, &served).into_iter();
+            let mut stand_ins = closing.list_stand_ins(index, rule, &served).into_iter();
             let planned = stand_ins.find_map(|one| Some((self.plan_rule(index, &one, &[]).ok()?, one)));
             if let Some((by_port, stand_in)) = planned {
                 self.actions.insert(index, by_port);
@@ -231,9 +230,9 @@ impl<'a> Matching<'a> {
     }
 
     /// Adds the leaves and their checks to the route's size, before any plan is built.
-    pub(in crate::model) fn add_size(&self, size: &mut RouteSize, base: &Base) {
+    pub(in crate::model) fn add_size(&self, size: &mut RouteSize, protection: &Protection<'_>) {
         for (port, door) in &self.doors {
-            let (hosts, document) = (door.reach.len(), base.as_ref().ok().and_then(Option::as_ref));
+            let hosts = door.reach.len();
             if port.is_some_and(TykPort::has_client_guard) {
                 let authorities = door.find_authorities().into_iter().flat_map(|all| all.iter());
                 size.add_apis(1, authorities.map(String::len).sum(), None);
@@ -246,6 +245,7 @@ impl<'a> Matching<'a> {
                 size.add_bytes(checks * Method::ALL.len() * hosts);
                 let estimate =
                     |operation, targets| rules::estimate_leaf(&choice.matched.path, operation, targets);
+                let document = protection.find_base(choice.position.0);
                 for action in choice.actions {
                     let copies = hosts * (1 + usize::from(choice.rule.filters.redirect.is_some()));
                     size.add_apis(copies, estimate(&action.operation, &action.targets), document);
@@ -273,7 +273,7 @@ impl<'a> Matching<'a> {
         }
     }
 
-    pub(in crate::model) fn plan_gateway(&self, base: Base) -> DraftGateway {
+    pub(in crate::model) fn plan_gateway(&self, protection: &Protection<'_>) -> DraftGateway {
         let mut draft = DraftGateway {
             dropped: self.dropped.clone(),
             taken: self
@@ -292,7 +292,7 @@ impl<'a> Matching<'a> {
             .ok()
             .zip(self.gateway.site.as_ref());
         if reachable.is_some() {
-            draft.refusal = base.as_ref().err().cloned();
+            draft.refusal.clone_from(&protection.refusal);
         }
         for (port, door) in &self.doors {
             let Some((connection, site)) = reachable else {
@@ -303,18 +303,17 @@ impl<'a> Matching<'a> {
                 || Arc::clone(site),
                 |port| format!("{site}\n{}", port.number).into(),
             );
-            let frame = ApiPlan {
-                base: base.clone().unwrap_or_default(),
-                ..self.build_frame(connection)
-            };
+            let frame = self.build_frame(connection);
             draft
                 .client_guards
                 .extend(plan_client_guard(self.route, (*port, door), &frame));
-            self.plan_door(&mut draft, (*port, door), &site, &frame);
+            self.plan_door(&mut draft, (*port, door), &site, &frame, protection);
         }
-        if let (Ok(_), Some(refusal)) = (&base, draft.refusal.clone()) {
+        if protection.refusal.is_none() && draft.refusal.is_some() {
             // A conflict shows only in a plan, and changes what all matches keep.
-            return self.plan_gateway(Err(refusal));
+            let mut refused = protection.clone();
+            refused.refusal = draft.refusal;
+            return self.plan_gateway(&refused);
         }
         draft
             .plans
@@ -392,12 +391,53 @@ impl<'a> Matching<'a> {
         }
     }
 
+    fn build_planner<'n>(&self, needs: &'n DefinitionNeeds) -> LeafPlanner<'n> {
+        LeafPlanner {
+            needs,
+            hop_port: self.gateway.abilities.hop_port,
+            is_any_case: self.view.settings.extensions.has(Extension::HostCase),
+        }
+    }
+
+    /// Groups the matches of one port into leaves.
+    fn group_leaves<'c>(
+        &self,
+        choices: &[Choice<'c>],
+        door: &Door<'_>,
+        frame: &ApiPlan,
+        protection: &Protection<'_>,
+    ) -> Vec<Section<'c>> {
+        let is_served = |choice: &Choice<'_>| !self.stand_ins.contains_key(&choice.position.0);
+        let mut sections = Vec::new();
+        for (base, choices) in split_by_document(choices, protection, is_served) {
+            let needs = base
+                .as_ref()
+                .map(|base| DefinitionNeeds::of(&base.document.value()));
+            let needs = needs.unwrap_or_default();
+            // Keys name the ids that a route with a definition has, and a route that is being deleted holds the places of its ids.
+            let keeps_ids = base.is_some() || self.route.meta.deleting;
+            let frame = ApiPlan {
+                base,
+                ..frame.clone()
+            };
+            let has_own_leaf = |key: &str| keeps_ids && self.is_recorded(door, key);
+            let groups = leaf_sharing::group(&choices, &frame, self.build_planner(&needs), has_own_leaf);
+            sections.push(Section {
+                base: frame.base,
+                needs,
+                groups,
+            });
+        }
+        sections
+    }
+
     fn plan_door(
         &self,
         draft: &mut DraftGateway,
         (port, door): (Option<TykPort>, &Door<'_>),
         site: &Arc<str>,
         frame: &ApiPlan,
+        protection: &Protection<'_>,
     ) {
         // On a port that demands client certificates, only the guard has those of the listeners.
         let open = door
@@ -406,21 +446,8 @@ impl<'a> Matching<'a> {
             .filter(|listener| listener.authorities.is_none());
         let certificates = certificates(self.route, open.copied());
         let choices = self.list_choices(port);
-        let planner = LeafPlanner {
-            needs: &self.needs,
-            hop_port: self.gateway.abilities.hop_port,
-            is_any_case: self.view.settings.extensions.has(Extension::HostCase),
-        };
-        // Keys name the ids that a route with a definition has, and a route that is being deleted holds the places of its ids.
-        let keeps_ids = frame.base.is_some() || self.route.meta.deleting;
-        let (groups, kept) = match draft.refusal {
-            None => {
-                let has_own_leaf = |key: &str| keeps_ids && self.is_recorded(door, key);
-                (
-                    leaf_sharing::group(&choices, frame, planner, has_own_leaf),
-                    Vec::new(),
-                )
-            }
+        let (sections, kept) = match draft.refusal {
+            None => (self.group_leaves(&choices, door, frame, protection), Vec::new()),
             Some(_) => (
                 Vec::new(),
                 choices.iter().map(|choice| self.recall(*choice, door)).collect(),
@@ -435,7 +462,7 @@ impl<'a> Matching<'a> {
                 .as_ref()
                 .and_then(|host| certificates.get(host).cloned())
                 .unwrap_or_default();
-            let on_host = HostPlan {
+            let mut on_host = HostPlan {
                 claimant: build_claimant(
                     self.route,
                     self.gateway,
@@ -448,11 +475,19 @@ impl<'a> Matching<'a> {
                 parents: parents.as_slice().into(),
                 is_first: number == 0,
             };
-            for group in &groups {
-                self.plan_group(draft, group, &on_host, planner);
+            for section in &sections {
+                on_host.frame.base.clone_from(&section.base);
+                for group in &section.groups {
+                    self.plan_group(draft, group, &on_host, self.build_planner(&section.needs));
+                }
             }
             for kept in &kept {
-                self.plan_kept(draft, kept, &on_host);
+                self.plan_kept(
+                    draft,
+                    kept,
+                    &on_host,
+                    protection.find_spared(kept.choice.position.0),
+                );
             }
             for guard in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
                 let offer = offer_guard((guard.0, guard.1), &on_host.frame, port, site, &on_host.claimant);
@@ -483,7 +518,7 @@ impl<'a> Matching<'a> {
                 .extend(plans.map(|plan| (plan, claim.clone(), Arc::clone(&host.parents))));
             if member.action.label.is_empty() {
                 let identify = |key: &str| self.identify(host.frame.host.as_deref(), key).into();
-                let branches = choice.list_branches(&group.key, &self.needs, identify);
+                let branches = choice.list_branches(&group.key, planner.needs, identify);
                 let is_conditional = choice.has_conditions() || choice.actions.len() > 1;
                 let front = (!group.is_unconditional()).then_some(Front::Selector);
                 self.offer(draft, host, (choice, claim), (branches, is_conditional), front);
@@ -492,20 +527,26 @@ impl<'a> Matching<'a> {
     }
 
     /// Keeps the APIs of a match, and plans the public API that is written even so.
-    fn plan_kept(&self, draft: &mut DraftGateway, kept: &Kept<'_>, host: &HostPlan<'_>) {
+    fn plan_kept(
+        &self,
+        draft: &mut DraftGateway,
+        kept: &Kept<'_>,
+        host: &HostPlan<'_>,
+        spared: Option<&Spared>,
+    ) {
         let identify = |key: &str| self.identify(host.frame.host.as_deref(), key);
         let (choice, claim) = (&kept.choice, host.claim(&kept.choice));
         let keep = |key: String| (Arc::clone(&host.parents), identify(&key), Some(claim.clone()));
         draft.unplanned.extend(kept.list_keys().into_iter().map(keep));
         // This plan is never written. It makes the claim.
-        let mut leaf = derive_plan(
-            &host.frame,
-            &kept.key,
-            Entrance::Internal,
-            Role::Leaf(Arc::default()),
-        );
-        leaf.path.clone_from(&choice.matched.path);
+        let leaf = kept.plan_leaf(&host.frame, &kept.key);
         draft.plans.push((leaf, claim.clone(), Arc::clone(&host.parents)));
+        let standbys = spared.map(|spared| kept.plan_standbys(&host.frame, spared));
+        for standby in standbys.into_iter().flatten() {
+            draft
+                .standbys
+                .push((standby, claim.clone(), Arc::clone(&host.parents)));
+        }
         let branches = kept.list_branches(&self.needs, |key| identify(key).into());
         let front = match kept.is_conditional() {
             true => Front::Selector,

@@ -2,11 +2,9 @@
 //! planners build the APIs.
 
 use crate::{
+    extension::Extensions,
     model::common::messages,
-    objects::{
-        Problem,
-        route::{Match, Refinement, Rule},
-    },
+    objects::route::{Match, Refinement, Rule},
     ranked::is_rankable,
 };
 
@@ -17,20 +15,46 @@ const ROUTE_NOTE: &str = "; until then, requests for the route's protected match
 
 /// The facts about a route on one Gateway that decide which matches are closed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::model) struct Closing {
+pub(in crate::model) struct Closing<'a> {
+    /// The rules that must be closed, in the order of the spec.
+    pub(in crate::model) rules: &'a [RuleClosing],
     /// A definition is attached, so every rule might be protected.
     pub(in crate::model) has_definition: bool,
     /// No rule is served.
     pub(in crate::model) is_route_refused: bool,
 }
 
-impl Closing {
-    /// Lists the matches to close. `is_spared` exempts a match that only a definition protects.
-    pub(in crate::model) fn list_matches(
+/// What the protection of one rule asks of its closing.
+#[derive(Clone, Debug, Default)]
+pub(in crate::model) struct RuleClosing {
+    /// Why the rule is not served although Tyk could serve it, beginning with a field path.
+    pub(in crate::model) fault: Option<String>,
+    /// If the rule is not served, no other rule may get its requests.
+    pub(in crate::model) is_required: bool,
+}
+
+impl Closing<'_> {
+    /// Explains why a rule is not served; `None` if a planner may try to serve it.
+    pub(in crate::model) fn refuse_rule(
         self,
+        index: usize,
         rule: &Rule,
+        enabled: Extensions,
+    ) -> Option<String> {
+        let refusals = rule.list_refusals(enabled);
+        if refusals.is_empty() {
+            return self.rules.get(index)?.fault.clone();
+        }
+        Some(messages::list(refusals.iter().map(ToString::to_string)))
+    }
+
+    /// Lists the matches to close. `is_spared` exempts a match that only a definition protects.
+    pub(in crate::model) fn list_matches<'r>(
+        self,
+        index: usize,
+        rule: &'r Rule,
         is_spared: impl Fn(&Match) -> bool,
-    ) -> Vec<&Match> {
+    ) -> Vec<&'r Match> {
         // A client that leaves out a header or a parameter reaches the wider rule anyway.
         let has_values = |one: &Match| {
             let refinement = one.refinement.as_deref();
@@ -38,15 +62,15 @@ impl Closing {
         };
         let needs_definition = |one: &Match| self.has_definition && !has_values(one) && !is_spared(one);
         let all = rule.matches.iter();
-        all.filter(|one| rule.has_custom_filter || needs_definition(one))
-            .collect()
+        let is_required = rule.has_custom_filter || self.rules.get(index).is_some_and(|one| one.is_required);
+        all.filter(|one| is_required || needs_definition(one)).collect()
     }
 
     /// Lists the rules without a backend that can take the place of a rule with extensions, the most exact first. `served`
     /// has the matches of the route's other rules.
-    pub(in crate::model) fn list_stand_ins(self, rule: &Rule, served: &[&Match]) -> Vec<Rule> {
+    pub(in crate::model) fn list_stand_ins(self, index: usize, rule: &Rule, served: &[&Match]) -> Vec<Rule> {
         let is_spared = |one: &Match| served.iter().any(|other| takes_over(other, one));
-        let matches = self.list_matches(rule, is_spared).into_iter();
+        let matches = self.list_matches(index, rule, is_spared).into_iter();
         let exact: Vec<Match> = matches.map(|one| one.shorten(is_rankable)).collect();
         let wider = exact.iter().map(remove_values).collect();
         let lists = [exact, wider].into_iter().filter(|list| !list.is_empty());
@@ -89,13 +113,13 @@ pub(in crate::model) fn note_route(message: &mut String) {
 /// Says the same in the message about one dropped rule.
 pub(in crate::model) fn note_rule(dropped: &mut [(usize, String)], index: usize) {
     if let Some((_, why)) = dropped.iter_mut().find(|(rule, _)| *rule == index)
-        && !why.ends_with(RULE_NOTE)
+        && !is_closed(why)
     {
         why.push_str(RULE_NOTE);
     }
 }
 
-/// Explains why a rule is dropped.
-pub(in crate::model) fn describe_refusals(refusals: &[Problem]) -> String {
-    messages::list(refusals.iter().map(ToString::to_string))
+/// Whether the message about a dropped rule says that its matches answer 500.
+pub(in crate::model) fn is_closed(why: &str) -> bool {
+    why.ends_with(RULE_NOTE)
 }

@@ -6,7 +6,12 @@ use reconcile_kit::{Condition, ConditionStatus};
 use serde_json::Value;
 
 use crate::{
-    access::{authentication::set_jwt_policies, policy::identify_jwt_policy},
+    access::{
+        authentication::{Authentication, set_jwt_policies},
+        policy::identify_jwt_policy,
+        slips::{self, Inspection},
+        standby::mark_definition,
+    },
     extension::Extension,
     model::{
         common::messages,
@@ -19,7 +24,7 @@ use crate::{
     },
     objects::{Key, Kind, TykOasApiDefinition, document::Document},
     translate::{self, needs::DefinitionNeeds},
-    verdict::{BaseDocument, DefinitionVerdict},
+    verdict::{BaseDocument, DefinitionVerdict, Notice},
 };
 
 /// Warns of a definition's IP lists, in the status of the definition and of its routes.
@@ -28,14 +33,21 @@ pub(in crate::model) const CHOSEN_ADDRESS: &str = "a client can pass the definit
 
 /// Chooses the definition that applies to a target.
 pub(in crate::model) fn choose(view: &View<'_>, target: TargetKind, key: &Key) -> Option<Attached> {
-    let definition = view.definitions_of(target, key).into_iter().next()?;
-    Some(Attached {
-        definition: definition.meta.key.clone(),
-        document: document(view, definition),
-    })
+    Some(read(view, view.definitions_of(target, key).into_iter().next()?))
 }
 
-fn document(view: &View<'_>, definition: &TykOasApiDefinition) -> Result<Arc<BaseDocument>, DocumentFault> {
+/// A document as its author wrote it.
+struct Written<'a> {
+    document: &'a Document,
+    /// The ConfigMap and the key, for messages.
+    place: String,
+}
+
+/// Finds the document of a definition in its ConfigMap.
+fn find_document<'a>(
+    view: &View<'a>,
+    definition: &TykOasApiDefinition,
+) -> Result<Written<'a>, DocumentFault> {
     let own = &definition.meta.key;
     if !definition.problems.is_empty() {
         let problems = messages::list(definition.problems.iter().map(ToString::to_string));
@@ -80,43 +92,101 @@ fn document(view: &View<'_>, definition: &TykOasApiDefinition) -> Result<Arc<Bas
         }
         Some(Ok(document)) => document,
     };
-    let (value, place) = (document.value(), format!("ConfigMap {name}, key {key}"));
-    translate::base::check(&value)
+    let place = format!("ConfigMap {name}, key {key}");
+    Ok(Written { document, place })
+}
+
+fn read(view: &View<'_>, definition: &TykOasApiDefinition) -> Attached {
+    let own = &definition.meta.key;
+    let unread = |fault| Attached {
+        definition: own.clone(),
+        document: Err(fault),
+        asks_authentication: false,
+        warnings: Vec::new(),
+        policies: None,
+    };
+    let Written { document, place } = match find_document(view, definition) {
+        Ok(written) => written,
+        Err(fault) => return unread(fault),
+    };
+    let value = document.value();
+    let Inspection { slips, warnings } = slips::inspect(&value);
+    if !slips.is_empty() {
+        return unread(DocumentFault::Slip(format!("{place}: {}", messages::list(slips))));
+    }
+    let names = &definition.jwt_policies;
+    Attached {
+        definition: own.clone(),
+        document: check(view, &value, &place, names)
+            .and_then(|()| build_base(own, document, names, &own.namespace)),
+        asks_authentication: Authentication::of(&value) != Authentication::Open,
+        warnings,
+        policies: (!names.is_empty()).then(|| (names.clone(), document.clone())),
+    }
+}
+
+fn refuse_policies(why: &str) -> DocumentFault {
+    DocumentFault::Invalid(format!("spec.jwtAuth.defaultPoliciesRef: {why}"))
+}
+
+fn check(view: &View<'_>, document: &Value, place: &str, policies: &[String]) -> Result<(), DocumentFault> {
+    translate::base::check(document)
         .map_err(|faults| DocumentFault::Invalid(format!("{place}: {}", messages::list(faults))))?;
     // With any extension, every API of a definition is internal.
     if view.settings.extensions.has(Extension::Precedence)
-        && let Some(field) = translate::needs::find_oauth_server(&value)
+        && let Some(field) = translate::needs::find_oauth_server(document)
     {
         return Err(DocumentFault::Invalid(format!(
             "{place}: {field}: Tyk neither issues nor accepts OAuth tokens of its own while extensions are enabled; use JWT \
              with another issuer, or disable all extensions"
         )));
     }
-    Ok(Arc::new(BaseDocument {
-        definition: own.clone(),
-        document: add_policies(view, definition, value)?.unwrap_or_else(|| document.clone()),
-    }))
-}
-
-/// Returns the document with the ids of the definition's SecurityPolicies; `None` if it names none.
-fn add_policies(
-    view: &View<'_>,
-    definition: &TykOasApiDefinition,
-    mut value: Value,
-) -> Result<Option<Document>, DocumentFault> {
-    let refuse = |why: &str| DocumentFault::Invalid(format!("spec.jwtAuth.defaultPoliciesRef: {why}"));
-    if definition.jwt_policies.is_empty() {
-        return Ok(None);
-    }
-    if !view.settings.has_policies {
-        return Err(refuse(
+    if !policies.is_empty() && !view.settings.has_policies {
+        return Err(refuse_policies(
             "SecurityPolicies are off in this operator; set tyk.policies.enabled of its chart, or put defaultPolicies into the document",
         ));
     }
-    let identify = |name: &String| identify_jwt_policy(&Key::new(&definition.meta.key.namespace, name));
-    let ids: Vec<String> = definition.jwt_policies.iter().map(identify).collect();
-    set_jwt_policies(&mut value, &ids).map_err(refuse)?;
-    Ok(Some(value.into()))
+    Ok(())
+}
+
+/// Completes a document with the ids that its SecurityPolicies have in a namespace.
+fn build_base(
+    definition: &Key,
+    written: &Document,
+    policies: &[String],
+    namespace: &str,
+) -> Result<Arc<BaseDocument>, DocumentFault> {
+    let mut value = written.value();
+    if !policies.is_empty() {
+        let ids: Vec<String> = policies
+            .iter()
+            .map(|name| identify_jwt_policy(&Key::new(namespace, name)))
+            .collect();
+        set_jwt_policies(&mut value, &ids).map_err(refuse_policies)?;
+    }
+    mark_definition(&mut value, definition);
+    // An unchanged document shares its text with the ConfigMap.
+    let document = Some(Document::from(value)).filter(|completed| completed != written);
+    Ok(Arc::new(BaseDocument {
+        definition: definition.clone(),
+        document: document.unwrap_or_else(|| written.clone()),
+        filter: None,
+    }))
+}
+
+/// Returns the document for a route of this namespace. A policy opens only routes of its own namespace, so the definition of a
+/// shared Gateway names the policies beside each route.
+pub(in crate::model) fn bind(
+    attached: &Attached,
+    namespace: &str,
+) -> Result<Arc<BaseDocument>, DocumentFault> {
+    let own = attached.document.clone()?;
+    match &attached.policies {
+        Some((names, written)) if attached.definition.namespace != namespace => {
+            build_base(&attached.definition, written, names, namespace)
+        }
+        _ => Ok(own),
+    }
 }
 
 /// Reasons, the one that is reported first when targets differ.
@@ -143,10 +213,15 @@ pub(in crate::model) fn evaluate(
     let mut is_reporter = None;
     let mut messages: Vec<(&'static str, String)> = Vec::new();
     let mut has_address_lists = false;
-    match document(view, definition) {
+    let Attached {
+        document, warnings, ..
+    } = read(view, definition);
+    match document {
         Ok(base) => has_address_lists = DefinitionNeeds::of(&base.document.value()).has_address_lists,
         Err(DocumentFault::Unresolved(why)) => messages.push(("BaseDocumentUnresolved", why)),
-        Err(DocumentFault::Invalid(why)) => messages.push(("DocumentInvalid", why)),
+        Err(DocumentFault::Invalid(why) | DocumentFault::Slip(why)) => {
+            messages.push(("DocumentInvalid", why))
+        }
     }
     for (index, reference) in definition.targets.iter().enumerate() {
         let place = format!("spec.targetRefs[{index}]");
@@ -192,26 +267,32 @@ pub(in crate::model) fn evaluate(
     if is_reporter == Some(false) {
         return None;
     }
-    let reason = SEVERITY
+    let mut condition = summarize(messages);
+    let ignored = (!warnings.is_empty()).then(|| messages::list(warnings));
+    for note in has_address_lists
+        .then_some(CHOSEN_ADDRESS)
         .into_iter()
-        .find(|reason| messages.iter().any(|(r, _)| r == reason))
-        .unwrap_or("NotAttached");
-    // Most severe first; within one reason, in the order of the spec.
-    messages.sort_by_key(|(r, _)| SEVERITY.iter().position(|reason| reason == r));
-    let wrong = |r: &str| r != "Attached";
-    let mut message = messages::list(
-        messages
-            .iter()
-            .filter(|(r, _)| !wrong(reason) || wrong(r))
-            .map(|(_, message)| message.clone()),
-    );
-    if has_address_lists {
-        message = format!("{message}; {CHOSEN_ADDRESS}");
+        .chain(ignored.as_deref())
+    {
+        condition.message = format!("{}; {note}", condition.message);
     }
+    let notices = ignored.map(|message| Notice::warning("FieldsIgnored", message));
     Some(DefinitionVerdict {
-        condition: Condition::new("Accepted", reason == "Attached", reason, message),
+        condition,
         ours,
+        notices: notices.into_iter().collect(),
     })
+}
+
+/// Builds Accepted from the reason and the message of each finding.
+fn summarize(mut findings: Vec<(&'static str, String)>) -> Condition {
+    // Most severe first; within one reason, in the order of the spec.
+    findings.sort_by_key(|(found, _)| SEVERITY.iter().position(|reason| reason == found));
+    let reason = findings.first().map_or("NotAttached", |(reason, _)| reason);
+    let is_accepted = reason == "Attached";
+    findings.retain(|(found, _)| is_accepted || *found != "Attached");
+    let message = messages::list(findings.into_iter().map(|(_, message)| message));
+    Condition::new("Accepted", is_accepted, reason, message)
 }
 
 /// Whether a target belongs to this installation (`true`), to another (`false`) or to no installation (`None`). A route

@@ -22,7 +22,7 @@ use crate::{
     },
     objects::{HttpRoute, Key},
     translate,
-    verdict::{ApiPlan, BaseDocument, CertificateUse, Disposition, Mode, Notice},
+    verdict::{ApiPlan, CertificateUse, Disposition, Mode, Notice, Standby},
 };
 
 /// The combined draft for all parents that name one Gateway.
@@ -34,6 +34,10 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) plans: Vec<(ApiPlan, Claim, Parents)>,
     /// The parents and ids of APIs that get no plan now, but stay while a parent keeps them and their claim is not lost.
     pub(in crate::model) unplanned: Vec<(Parents, String, Option<Claim>)>,
+    /// The replacements for kept APIs that must not stay open.
+    pub(in crate::model) standbys: Vec<(Standby, Claim, Parents)>,
+    /// The condition that tells what each rule demands.
+    pub(in crate::model) authentication: Option<Condition>,
     /// The APIs that make a port demand client certificates. They claim nothing, and are written for kept APIs too.
     pub(in crate::model) client_guards: Vec<(ApiPlan, Parents)>,
     /// The route's contributions to decision lists; empty without extensions.
@@ -102,9 +106,6 @@ impl Draft {
             .collect()
     }
 }
-
-/// The attached document that the APIs of a Gateway are made from (`None` without one), or why it cannot be used.
-pub(in crate::model) type Base = Result<Option<Arc<BaseDocument>>, ParentRefusal>;
 
 /// Certificates by host: those of every HTTPS listener that yields it, as far as they are for the host. Tyk would serve any
 /// other for the names in it alone.

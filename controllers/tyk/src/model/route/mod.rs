@@ -1,9 +1,9 @@
 //! The steps of a route that are the same with and without extensions.
 //!
 //! ```text
-//!  parentRefs   ──▶ parent     ──▶ the listeners and hosts ─┐
-//!  backendRefs  ──▶ backend    ──▶ addresses, by `weights` ─┼──▶ a planner, `plain` or `ranked` ──▶ draft
-//!  targetRefs   ──▶ definition ──▶ the attached document  ──┘
+//!  parentRefs           ──▶ parent     ──▶ the listeners and hosts  ─┐
+//!  backendRefs          ──▶ backend    ──▶ addresses, by `weights`  ─┼──▶ a planner, `plain` or `ranked` ──▶ draft
+//!  definition, filter   ──▶ protection ──▶ a document for each rule ─┘
 //! ```
 //!
 //! Both planners ask `closed_rules` which matches answer 500, and `size` whether the route is too large. `model::planning` runs
@@ -14,7 +14,9 @@ pub(super) mod backend_tls;
 pub(super) mod closed_rules;
 pub(super) mod definition;
 pub(super) mod draft;
+pub(super) mod filter;
 pub(super) mod parent;
+pub(super) mod protection;
 pub(super) mod redirect;
 pub(super) mod size;
 pub(super) mod weights;

@@ -1,6 +1,7 @@
 //! Decodes the filters of a rule, and refuses those that Tyk cannot apply or that are unsafe in a document.
 
 use gateway_api::httproutes as api;
+use routewright_crds::ROUTEWRIGHT_GROUP;
 
 use super::{
     FilterIndices, Filters, HeaderEdit, PathRewrite, Redirect, cors::read_cors, mirror::read_mirror,
@@ -9,22 +10,12 @@ use super::{
 use crate::{
     extension::Extension,
     objects::{
+        Kind,
         field::Field,
         problem::Quoted,
         text::{self, PathUse},
     },
 };
-
-/// A second line of one of these headers would change where a message ends or where it goes.
-const FRAMING: [&str; 7] = [
-    "Connection",
-    "Content-Length",
-    "Host",
-    "Te",
-    "Trailer",
-    "Transfer-Encoding",
-    "Upgrade",
-];
 
 /// Merges the filters of a rule.
 pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIndices) {
@@ -60,6 +51,7 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
                 (filters.redirect, places.redirect) = (read_redirect(settings, needs), index)
             }
             "requestMirror" => filters.mirrors.extend(read_mirror(settings, index)),
+            "extensionRef" => filters.authentication = read_extension(settings),
             "cors" => filters.cors = Some(read_cors(settings).into()),
             _ => {
                 (filters.host, filters.rewrite) = read_rewrite(settings, needs);
@@ -79,7 +71,10 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
 /// Whether a rule or one of its backends has a filter that may decide who gets access: ExternalAuth, ExtensionRef, or one of an
 /// unknown type.
 pub(super) fn might_protect(rule: Field<'_>) -> bool {
-    let is_custom = |at: Field<'_>| find_settings(&at.field("type").decode::<String>(), at).is_none();
+    let is_custom = |at: Field<'_>| {
+        let settings = find_settings(&at.field("type").decode::<String>(), at);
+        settings.is_none_or(|name| name == "extensionRef")
+    };
     let has_custom = |owner: Field<'_>| owner.field("filters").items().any(is_custom);
     // Reading the filters reports the refusals.
     let (is_found, _) =
@@ -107,10 +102,26 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
             "externalAuth",
             " and set authentication in an attached TykOasApiDefinition",
         ),
-        "ExtensionRef" => refuse("extensionRef", " and attach a TykOasApiDefinition to the route"),
+        "ExtensionRef" => Some("extensionRef"),
         "" => at.field("type").fail("must be set"),
         _ => refuse("type", ""),
     }
+}
+
+/// Returns the name of the AuthenticationFilter, and refuses a reference to any other kind.
+fn read_extension(at: Field<'_>) -> Option<Box<str>> {
+    let reference: api::HttpRouteRulesFiltersExtensionRef = at.decode_strict();
+    let kind = Kind::AuthenticationFilter.as_str();
+    if reference.group != ROUTEWRIGHT_GROUP || reference.kind != kind {
+        return at.overrule(format!(
+            "ExtensionRef is not supported for this group and kind; name the kind {kind} of the group {ROUTEWRIGHT_GROUP}, or \
+             remove the filter"
+        ));
+    }
+    if !text::is_object_name(&reference.name) {
+        return at.field("name").fail(format!("must be the name of an {kind}"));
+    }
+    Some(reference.name.into())
 }
 
 /// Reads a header modifier. Names become canonical; the first of two equal names counts, and `set` beats `remove`.
@@ -125,7 +136,7 @@ fn read_headers(at: Field<'_>, is_request: bool, needs: &Needs) -> HeaderEdit {
     for (list, values) in [("set", &mut edit.set), ("add", &mut edit.add)] {
         for at in at.field(list).items() {
             match read_header(at, is_request) {
-                Some((name, _)) if list == "add" && FRAMING.contains(&name.as_str()) => {
+                Some((name, _)) if list == "add" && text::FRAMING.contains(&name.as_str()) => {
                     at.field("name")
                         .refuse(format!("{name} cannot have a second value"));
                 }

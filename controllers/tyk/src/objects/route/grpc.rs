@@ -19,9 +19,11 @@ pub(super) fn refuse_others(rule: Field<'_>) {
         let type_ = filter.field("type");
         if !matches!(
             type_.text(),
-            Some("RequestHeaderModifier" | "ResponseHeaderModifier")
+            Some("RequestHeaderModifier" | "ResponseHeaderModifier" | "ExtensionRef")
         ) {
-            filter.refuse("only header modifiers are supported in a GRPCRoute; remove the filter");
+            filter.refuse(
+                "only header modifiers and ExtensionRef are supported in a GRPCRoute; remove the filter",
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::markers::PAUSE;
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, Key, Meta, Scope,
     field::{Field, non_empty},
-    meta::{has_annotation, own_annotations},
+    meta::{has_annotation, own_annotations, requires_authentication},
     text::parse_hostname,
 };
 
@@ -39,6 +39,7 @@ impl HttpRoute {
             ..Self::default()
         };
         route.is_paused = has_annotation(value, PAUSE);
+        route.requires_authentication = requires_authentication(value);
         if route.meta.deleting {
             route.held_by = Field::root(value, "metadata").field("finalizers").decode();
         }

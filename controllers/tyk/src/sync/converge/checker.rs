@@ -91,6 +91,26 @@ pub(in crate::sync) async fn list_member(
     sweep::list_own(&member.shared, &*client, installation).await
 }
 
+/// Reads one document of a member apart from its loop.
+pub(in crate::sync) async fn read_member(
+    member: &Member,
+    connection: &Connection,
+    id: &str,
+) -> Result<Option<serde_json::Value>, TykError> {
+    if let Some(Err(error)) = member.health() {
+        return Err(error);
+    }
+    let link = member
+        .progress()
+        .links
+        .choose(Some(&connection.context))
+        .and_then(|link| link.working());
+    match link {
+        Some(link) => link.client.get(id).await,
+        None => probe(&member.shared.seams, connection).await?.get(id).await,
+    }
+}
+
 impl Checker {
     pub(super) fn new(fleet: &Arc<Fleet>, member: &Arc<Member>) -> Self {
         Self {

@@ -30,7 +30,7 @@ mod pacing;
 mod sweep;
 
 use checker::Checker;
-pub(super) use checker::list_member;
+pub(super) use checker::{list_member, read_member};
 use marking::MarkingPlan;
 
 struct FinishedBatch {

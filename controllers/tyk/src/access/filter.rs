@@ -1,0 +1,316 @@
+//! Turns an AuthenticationFilter into what Tyk needs: the document of a definition, and for JWTs a policy.
+//!
+//! The policy belongs to the route that names the filter. It is one more document in the route's job, so Tyk loads both in one
+//! reload, and the route's finalizer removes both.
+
+use std::collections::BTreeMap;
+
+use routewright_crds::authentication::{ApiKeyAuthentication, JwtAuthentication, RequiredClaim};
+use serde_json::{Map, Value, json};
+
+use super::{
+    admission::FILTER_POLICY,
+    policy::{COUNTER_NAME, POLICY, POLICY_ID},
+    session::CLIENT,
+};
+use crate::{
+    digest::hash_fields,
+    objects::{AuthenticationFilter, Key, authentication_filter::AUTHORIZATION, document::fold_key},
+    translate::{EXTENSION, OasApi, identity},
+    verdict::{ApiPlan, RouteVerdict},
+};
+
+/// The name of the one security scheme.
+const SCHEME: &str = "filter";
+/// Leaves a quarter of a minute for a new signing key to be fetched.
+const JWKS_CACHE_SECONDS: i32 = 45;
+
+/// Returns Tyk's id of the policy that a route has for a filter.
+fn identify_policy(route: &Key, filter: &str) -> String {
+    let fields = [route.route_kind(), &route.namespace, &route.name, filter];
+    format!("{FILTER_POLICY}{}", hash_fields(fields, 10))
+}
+
+/// Returns the id under which sync and the route's annotation know that policy.
+pub(crate) fn identify_policy_document(route: &Key, filter: &str) -> String {
+    format!("{POLICY_ID}{}", identify_policy(route, filter))
+}
+
+/// The parts of a document in which the two kinds of credential differ.
+struct Scheme {
+    /// The entry of OpenAPI's `securitySchemes`.
+    declared: Value,
+    /// The entry of Tyk's.
+    settings: Value,
+    /// The variable of Tyk for each header to the backend.
+    headers: BTreeMap<String, String>,
+}
+
+fn describe_key(key: &ApiKeyAuthentication) -> Scheme {
+    let (place, name) = match (&key.header, &key.query, &key.cookie) {
+        (_, Some(name), _) => ("query", name.as_str()),
+        (_, _, Some(name)) => ("cookie", name.as_str()),
+        (header, ..) => ("header", header.as_deref().unwrap_or(AUTHORIZATION)),
+    };
+    let owner = key.owner_header.iter().cloned();
+    Scheme {
+        declared: json!({"type": "apiKey", "in": place, "name": name}),
+        settings: json!({"enabled": true}),
+        headers: owner
+            .map(|header| (header, format!("$tyk_meta.{CLIENT}")))
+            .collect(),
+    }
+}
+
+/// Lists a text, and the Boolean or number that it spells.
+fn list_meanings(text: &str) -> impl Iterator<Item = Value> {
+    let typed = serde_json::from_str(text).ok();
+    let typed = typed.filter(|value: &Value| value.is_boolean() || value.is_i64());
+    std::iter::once(Value::from(text)).chain(typed)
+}
+
+/// Lists Tyk's checks of one claim, by the claim's path.
+fn list_checks(claim: &RequiredClaim) -> Vec<(String, Value)> {
+    let (name, required) = (claim.name.clone(), json!({"type": "required"}));
+    match (&claim.one_of, &claim.contains) {
+        (Some(values), _) => {
+            let values: Value = values.iter().flat_map(|text| list_meanings(text)).collect();
+            vec![(name, json!({"type": "exact_match", "allowedValues": values}))]
+        }
+        // In a text, Tyk would find `admin` in `no-admin`. Only a list has a first entry.
+        (None, Some(values)) => vec![
+            (format!("{name}.0"), required),
+            (name, json!({"type": "contains", "allowedValues": values})),
+        ],
+        (None, None) => vec![(name, required)],
+    }
+}
+
+fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> Scheme {
+    let seconds = jwt.jwks_cache_seconds.unwrap_or(JWKS_CACHE_SECONDS);
+    let mut settings = json!({
+        "enabled": true,
+        "header": {"enabled": true, "name": AUTHORIZATION},
+        "signingMethod": jwt.signing_method.as_deref().unwrap_or("RSA").to_ascii_lowercase(),
+        "jwksURIs": [{"url": jwt.jwks_uri, "cacheTimeout": format!("{seconds}s")}],
+        "allowedIssuers": [jwt.issuer],
+        "allowedAudiences": jwt.audiences,
+        "identityBaseField": "sub",
+        // Otherwise Tyk looks up the claim `azp` among its own OAuth clients for every request.
+        "idpClientIdMappingDisabled": true,
+    });
+    let fields = enter(&mut settings, &[]);
+    match &jwt.scopes {
+        // A token without one of the scopes gets no policy, and so 403.
+        Some(scopes) => {
+            let scopes = scopes.any_of.iter();
+            let mapping: Value = scopes
+                .map(|scope| json!({"scope": scope, "policyId": policy}))
+                .collect();
+            let scopes =
+                json!({"claimName": "scope", "claims": ["scope", "scp"], "scopeToPolicyMapping": mapping});
+            set(fields, "scopes", scopes);
+        }
+        None => set(fields, "defaultPolicies", json!([policy])),
+    }
+    let checks: Map<String, Value> = jwt
+        .required_claims
+        .iter()
+        .flatten()
+        .flat_map(list_checks)
+        .collect();
+    if !checks.is_empty() {
+        set(fields, "customClaimValidation", checks.into());
+    }
+    let claims = jwt.claims_to_headers.iter().flatten();
+    Scheme {
+        declared: json!({"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}),
+        settings,
+        headers: claims
+            .map(|one| {
+                (
+                    one.header.clone(),
+                    format!("$tyk_context.jwt_claims_{}", one.claim),
+                )
+            })
+            .collect(),
+    }
+}
+
+/// Returns the value at a path, and makes an object of it and of everything on the way.
+fn enter<'a>(value: &'a mut Value, path: &[&str]) -> &'a mut Value {
+    if !value.is_object() {
+        *value = Map::new().into();
+    }
+    match (path.split_first(), value) {
+        (Some((first, rest)), Value::Object(map)) => enter(map.entry(*first).or_insert(Value::Null), rest),
+        (_, value) => value,
+    }
+}
+
+/// Replaces a field of an object. Tyk reads keys in any case, so the other spellings go.
+fn set(object: &mut Value, name: &str, value: Value) {
+    remove(object, name);
+    if let Some(map) = object.as_object_mut() {
+        map.insert(name.to_owned(), value);
+    }
+}
+
+fn remove(object: &mut Value, name: &str) {
+    if let Some(map) = object.as_object_mut() {
+        map.retain(|key, _| fold_key(key) != fold_key(name));
+    }
+}
+
+fn list_children(object: Option<&mut Value>) -> impl Iterator<Item = &mut Value> {
+    object
+        .and_then(Value::as_object_mut)
+        .into_iter()
+        .flat_map(Map::values_mut)
+}
+
+/// Removes what single operations of a definition say about authentication.
+fn remove_exemptions(document: &mut Value) {
+    for operation in list_children(document.get_mut("paths")).flat_map(|path| list_children(Some(path))) {
+        remove(operation, "security");
+    }
+    let pointer = format!("/{EXTENSION}/middleware/operations");
+    for settings in list_children(document.pointer_mut(&pointer)) {
+        remove(settings, "ignoreAuthentication");
+    }
+}
+
+/// Makes Tyk write these headers. Many servers read `X_User` as `X-User`, so the client's header goes in both spellings.
+fn add_headers(global: &mut Value, headers: &BTreeMap<String, String>) {
+    const NAME: &str = "transformRequestHeaders";
+    let theirs = global
+        .get(NAME)
+        .filter(|found| found.get("enabled") == Some(&Value::Bool(true)));
+    let read = |list: &str| {
+        theirs
+            .and_then(|found| found.get(list)?.as_array())
+            .cloned()
+            .unwrap_or_default()
+    };
+    let (mut added, mut removed) = (read("add"), read("remove"));
+    for (header, variable) in headers {
+        let is_same = |entry: &Value| {
+            let name = entry.get("name").and_then(Value::as_str);
+            name.is_some_and(|name| name.eq_ignore_ascii_case(header))
+        };
+        added.retain(|entry| !is_same(entry));
+        added.push(json!({"name": header, "value": variable}));
+        let mut spellings = vec![header.replace('_', "-"), header.replace('-', "_")];
+        spellings.dedup();
+        removed.extend(spellings.into_iter().map(Value::from));
+    }
+    set(
+        global,
+        NAME,
+        json!({"enabled": true, "add": added, "remove": removed}),
+    );
+}
+
+/// Builds the document for the rules of a route that name a valid filter. The filter replaces the authentication of the attached
+/// definition, whose `document` supplies everything else.
+pub(crate) fn build_document(filter: &AuthenticationFilter, route: &Key, mut document: Value) -> Value {
+    let spec = &filter.spec;
+    let scheme = match &spec.jwt {
+        Some(jwt) => describe_jwt(jwt, &identify_policy(route, &filter.meta.key.name)),
+        None => describe_key(&spec.api_key.clone().unwrap_or_default()),
+    };
+    remove_exemptions(&mut document);
+    set(enter(&mut document, &[]), "security", json!([{SCHEME: []}]));
+    set(
+        enter(&mut document, &["components"]),
+        "securitySchemes",
+        json!({SCHEME: scheme.declared}),
+    );
+    let authentication = json!({
+        "enabled": true,
+        "stripAuthorizationData": spec.keep_credential != Some(true),
+        "securitySchemes": {SCHEME: scheme.settings},
+    });
+    set(
+        enter(&mut document, &[EXTENSION, "server"]),
+        "authentication",
+        authentication,
+    );
+    if !scheme.headers.is_empty() {
+        let global = enter(&mut document, &[EXTENSION, "middleware", "global"]);
+        add_headers(global, &scheme.headers);
+        if spec.jwt.is_some() {
+            set(global, "contextVariables", json!({"enabled": true}));
+        }
+    }
+    document
+}
+
+/// The policy that a route has for one JWT filter in one Tyk.
+#[derive(Debug)]
+pub struct FilterPolicy<'a> {
+    /// The first API that uses the policy.
+    pub plan: &'a ApiPlan,
+    /// The filter.
+    pub filter: &'a Key,
+    /// The policy, as sync takes it.
+    pub document: OasApi,
+}
+
+fn find_jwt_filter(plan: &ApiPlan) -> Option<&AuthenticationFilter> {
+    let filter = plan.base.as_ref()?.filter.as_deref()?;
+    filter.spec.jwt.is_some().then_some(filter)
+}
+
+fn build_policy(filter: &AuthenticationFilter, plan: &ApiPlan, rights: Map<String, Value>) -> OasApi {
+    let (name, limit) = (
+        &filter.meta.key.name,
+        filter.spec.jwt.as_ref().and_then(|jwt| jwt.limit),
+    );
+    // Tyk's default limiter keeps a subject's old rate until this text sorts later. Other policies count in milliseconds.
+    let revision = filter
+        .meta
+        .created
+        .saturating_mul(1_000)
+        .saturating_add(filter.meta.generation);
+    let document = json!({POLICY: {
+        "id": identify_policy(&plan.route, name),
+        "name": format!("AuthenticationFilter {name} of {}", plan.route.route_title()),
+        "org_id": plan.connection.org,
+        "active": true,
+        "access_rights": rights,
+        // Without this, Tyk counts a subject's requests over all policies of one period.
+        "partitions": {"per_api": true},
+        "rate": limit.map_or(-1, |limit| limit.rate),
+        "per": limit.map_or(-1, |limit| limit.per),
+        "quota_max": -1,
+        "quota_renewal_rate": -1,
+        "last_updated": revision.to_string(),
+        // A subject has one session for all tenants, which may still hold another policy's name for its counter.
+        "meta_data": {COUNTER_NAME: ""},
+    }});
+    let id = identify_policy_document(&plan.route, name);
+    OasApi { id, document }
+}
+
+/// Lists the policies that the APIs of a route need.
+pub fn list_policies(verdict: &RouteVerdict) -> Vec<FilterPolicy<'_>> {
+    let mut found = BTreeMap::new();
+    for plan in &verdict.apis {
+        let Some(filter) = find_jwt_filter(plan) else {
+            continue;
+        };
+        let place = (plan.connection.tyk(), &filter.meta.key);
+        let (.., rights) = found.entry(place).or_insert_with(|| (plan, filter, Map::new()));
+        let id = identity(plan);
+        rights.insert(id.clone(), json!({"api_id": id, "versions": ["Default"]}));
+    }
+    found
+        .into_values()
+        .map(|(plan, filter, rights)| FilterPolicy {
+            plan,
+            filter: &filter.meta.key,
+            document: build_policy(filter, plan, rights),
+        })
+        .collect()
+}

@@ -1,0 +1,79 @@
+//! Decides whether an API in Tyk may stay while its route cannot be written, or gives way to one that answers 500.
+//!
+//! A fault keeps the last good documents. Those may be older than the protection that the route now has, and must not serve then.
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+use super::authentication::Authentication;
+use crate::{
+    objects::{Key, route::Method},
+    ranked::{Entrance, Leaf, RankedApi, Role},
+    verdict::{ApiPlan, OperationPlan, Spared, Standby},
+};
+
+/// The root key that names the definition of a document without authentication. Nothing else shows that it has had one.
+const DEFINITION: &str = "x-routewright-definition";
+
+/// Notes in the document of a definition where it comes from, unless it demands a credential.
+pub(crate) fn mark_definition(document: &mut Value, definition: &Key) {
+    let is_open = Authentication::of(document) == Authentication::Open;
+    if let Some(root) = document.as_object_mut().filter(|_| is_open) {
+        root.insert(DEFINITION.to_owned(), definition.to_string().into());
+    }
+}
+
+impl Standby {
+    /// Plans an API with the id and the entrance of `plan` that reaches no backend.
+    pub(crate) fn of(plan: &ApiPlan, spared: Spared) -> Self {
+        let leaf = Leaf {
+            keeps_path: true,
+            ..Leaf::default()
+        };
+        let ranked = plan.ranked.as_deref().map(|ranked| RankedApi {
+            role: Role::Leaf(Arc::new(leaf)),
+            ..ranked.clone()
+        });
+        let operations = Method::ALL.map(|method| (method, OperationPlan::default()));
+        let plan = ApiPlan {
+            targets: Vec::new(),
+            prefix: None,
+            operations: operations.into_iter().collect(),
+            base: None,
+            ranked: ranked.map(Box::new),
+            ..plan.clone()
+        };
+        Self { plan, spared }
+    }
+
+    /// Returns the standby for a plan that Tyk has refused, if that plan demands a credential.
+    pub(crate) fn of_refused(plan: &ApiPlan) -> Option<Self> {
+        let demanded = Authentication::of(&plan.base.as_ref()?.document.value());
+        (demanded != Authentication::Open).then(|| Self::of(plan, Spared::Protected))
+    }
+
+    fn spares(&self, document: &Value) -> bool {
+        let is_protected = || Authentication::of(document) != Authentication::Open;
+        match &self.spared {
+            Spared::Nothing => false,
+            Spared::Protected => is_protected(),
+            Spared::ProtectedOrFrom(definition) => {
+                is_protected()
+                    || document
+                        .get(DEFINITION)
+                        .is_some_and(|name| *name == definition.to_string())
+            }
+        }
+    }
+
+    /// Whether the standby must be written. `shown` has the document of each member that has one, and `is_complete` tells
+    /// whether every member has answered.
+    pub(crate) fn is_due(&self, shown: &[Value], is_complete: bool) -> bool {
+        // Requests for a missing public API would go to a shorter path, which may be open.
+        let ranked = self.plan.ranked.as_ref();
+        let is_public = ranked.is_none_or(|ranked| matches!(ranked.entrance, Entrance::Public(_)));
+        let is_missing = shown.is_empty() && is_complete;
+        (is_missing && is_public) || !shown.iter().all(|document| self.spares(document))
+    }
+}

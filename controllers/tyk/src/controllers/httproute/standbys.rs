@@ -1,0 +1,61 @@
+//! Asks Tyk which APIs of a route are open although they must not be, and returns their replacements. `access::standby` decides.
+
+use std::sync::Arc;
+
+use super::sync_plan::{TykTask, WantedApi, translate_api};
+use crate::{
+    client::TykErrorClass,
+    sync::{Done, PackedApi, Syncing, Trouble},
+    translate::identity,
+    verdict::{RouteVerdict, Spared, Standby},
+};
+
+/// The standbys that must be written.
+#[derive(Debug, Default)]
+pub(super) struct DueStandbys {
+    pub(super) apis: Vec<WantedApi>,
+    /// A member did not show a document that stays, so the route must ask again.
+    pub(super) is_unsure: bool,
+}
+
+pub(super) async fn find_due(sync: &dyn Syncing, standbys: &[Standby]) -> DueStandbys {
+    let mut due = DueStandbys::default();
+    for standby in standbys {
+        let id = identity(&standby.plan);
+        if due.apis.iter().any(|api| api.id == id) {
+            continue;
+        }
+        let mut is_due = standby.spared == Spared::Nothing;
+        if !is_due {
+            let answers = sync.read_copies(&standby.plan.connection, &id).await;
+            let has_errors = answers.iter().any(Result::is_err);
+            let is_complete = !answers.is_empty() && !has_errors;
+            let shown: Vec<_> = answers.into_iter().flatten().flatten().collect();
+            is_due = standby.is_due(&shown, is_complete);
+            due.is_unsure |= has_errors && !is_due;
+        }
+        due.apis
+            .extend(is_due.then(|| translate_api(&standby.plan, PackedApi::from)));
+    }
+    due
+}
+
+/// Lists a standby for each document with authentication that Tyk has refused. Tyk goes on serving the one before.
+pub(super) fn list_refused(verdict: &RouteVerdict, task: &TykTask, done: &Done) -> Vec<Standby> {
+    let is_refusal = |trouble: &Trouble| matches!(trouble, Trouble::Failed(error) if error.class == TykErrorClass::Refused);
+    let plans = verdict
+        .apis
+        .iter()
+        .filter(|plan| plan.base.is_some() && plan.connection.tyk() == task.connection.tyk());
+    let refused = plans.filter(|plan| done.troubled.get(&identity(plan)).is_some_and(is_refusal));
+    refused.filter_map(Standby::of_refused).collect()
+}
+
+impl DueStandbys {
+    pub(super) fn list_documents(&self) -> Vec<Arc<PackedApi>> {
+        self.apis
+            .iter()
+            .filter_map(|api| api.document.clone().ok())
+            .collect()
+    }
+}

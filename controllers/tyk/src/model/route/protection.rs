@@ -1,0 +1,339 @@
+//! Decides how each rule of a route is protected on one Gateway: by the attached definition, by its AuthenticationFilter, or by
+//! answering 500. The planners only carry that out.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use reconcile_kit::Condition;
+
+use super::{
+    closed_rules::{self, RuleClosing},
+    definition, filter,
+    parent::ParentRefusal,
+};
+use crate::{
+    access::{
+        self,
+        authentication::Authentication,
+        demands::{AUTHENTICATION, RuleDemand, format_demands},
+    },
+    markers::REQUIRE_AUTHENTICATION,
+    model::engine::{
+        facts::{Attached, DocumentFault, GatewayFacts},
+        graph::TargetKind,
+        view::View,
+    },
+    objects::{
+        HttpRoute,
+        route::{Filters, Match, Rule},
+    },
+    translate::needs::DefinitionNeeds,
+    verdict::{BaseDocument, Mode, Spared},
+};
+
+const ACME_PATH: &str = "/.well-known/acme-challenge/";
+
+/// The protection of one rule.
+#[derive(Clone, Debug, Default)]
+struct RuleProtection {
+    /// The document that its APIs are made from.
+    base: Option<Arc<BaseDocument>>,
+    /// The documents that may stay while the route's APIs are only kept; `None` for all.
+    spared: Option<Spared>,
+}
+
+/// The protection of a route on one Gateway.
+#[derive(Clone, Debug)]
+pub(in crate::model) struct Protection<'a> {
+    pub(in crate::model) definition: Option<&'a Attached>,
+    /// Why no API can be written: the route is paused, or its definition cannot be used.
+    pub(in crate::model) refusal: Option<ParentRefusal>,
+    /// One for each rule.
+    rules: Vec<RuleProtection>,
+    /// One for each rule.
+    pub(in crate::model) closings: Vec<RuleClosing>,
+}
+
+/// Whether a rule only answers the challenges of HTTP-01, as the route of cert-manager's solver does. A filter could lead elsewhere.
+fn is_acme_challenge(rule: &Rule) -> bool {
+    let is_token = |text: &str| {
+        !text.is_empty()
+            && text
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    let is_challenge = |one: &Match| {
+        one.refinement.as_ref().is_some_and(|found| found.is_exact)
+            && one.path.strip_prefix(ACME_PATH).is_some_and(is_token)
+    };
+    !rule.has_custom_filter && *rule.filters == Filters::default() && rule.matches.iter().all(is_challenge)
+}
+
+/// A redirect, and a rule that only closes a path, have nothing to protect.
+fn reaches_backend(rule: &Rule) -> bool {
+    !(rule.backends.is_empty() && rule.filters.mirrors.is_empty())
+}
+
+/// Whether two matches differ at most in method, headers and query. One API serves such matches, and it has one authentication.
+pub(in crate::model) fn share_path(one: &Match, other: &Match) -> bool {
+    fn describe(matched: &Match) -> (&str, bool, Option<&String>) {
+        let refinement = matched.refinement.as_deref();
+        let is_exact = refinement.is_some_and(|found| found.is_exact);
+        (
+            &matched.path,
+            is_exact,
+            refinement.and_then(|found| found.regex.as_ref()),
+        )
+    }
+    describe(one) == describe(other)
+}
+
+fn refuse_definition(attached: &Attached, fault: DocumentFault) -> ParentRefusal {
+    let message = |why| format!("TykOasApiDefinition {}: {why}", attached.definition);
+    match fault {
+        DocumentFault::Unresolved(why) => ParentRefusal::keep("BaseDocumentUnresolved", message(why)),
+        DocumentFault::Invalid(why) => ParentRefusal::keep("BaseDocumentInvalid", message(why)),
+        DocumentFault::Slip(why) => ParentRefusal::remove("BaseDocumentInvalid", message(why)),
+    }
+}
+
+/// Decides about the rules of one route on one Gateway.
+struct Protector<'a> {
+    view: &'a View<'a>,
+    route: &'a HttpRoute,
+    gateway: &'a GatewayFacts,
+    definition: Option<&'a Attached>,
+    /// The definition is the Gateway's.
+    is_inherited: bool,
+    is_paused: bool,
+    /// The definition's document, if it can be used.
+    base: Option<Arc<BaseDocument>>,
+    /// The document for each filter, so that its rules share one.
+    filtered: BTreeMap<&'a str, Arc<BaseDocument>>,
+}
+
+impl<'a> Protector<'a> {
+    fn is_exempt(&self, rule: &Rule) -> bool {
+        self.gateway.allows_acme && is_acme_challenge(rule)
+    }
+
+    fn apply_filter(&mut self, name: &'a str) -> Result<Arc<BaseDocument>, String> {
+        if let Some(known) = self.filtered.get(name) {
+            return Ok(Arc::clone(known));
+        }
+        let route = &self.route.meta.key;
+        let filter = filter::resolve(self.view, route, name).map_err(|(_, why)| why)?;
+        if self
+            .gateway
+            .connection
+            .as_ref()
+            .is_ok_and(|connection| connection.mode == Mode::Dashboard)
+        {
+            return Err(format!(
+                "AuthenticationFilter {} needs an open-source gateway, and Gateway {} is served through Tyk Dashboard; attach a \
+                 TykOasApiDefinition instead",
+                filter.meta.key, self.gateway.key
+            ));
+        }
+        let theirs = self.base.as_deref();
+        let document = theirs.map(|base| base.document.value()).unwrap_or_default();
+        let base = Arc::new(BaseDocument {
+            definition: theirs.map_or(&filter.meta.key, |base| &base.definition).clone(),
+            document: access::filter::build_document(filter, route, document).into(),
+            filter: Some(Box::new(filter.clone())),
+        });
+        self.filtered.insert(name, Arc::clone(&base));
+        Ok(base)
+    }
+
+    /// Explains that another rule has one of this rule's paths, and is protected differently.
+    fn find_clash(&self, index: usize, rule: &Rule) -> Option<String> {
+        let differs = |other: &Rule| {
+            other.filters.authentication != rule.filters.authentication
+                || self.is_exempt(other) != self.is_exempt(rule)
+        };
+        let mut others = self
+            .route
+            .rules
+            .iter()
+            .enumerate()
+            .filter(|(_, other)| differs(other));
+        others.find_map(|(at, other)| {
+            let is_shared = |own: &&Match| other.matches.iter().any(|theirs| share_path(own, theirs));
+            Some(format!(
+                "spec.rules[{index}].filters: spec.rules[{at}] has path {} too, and another authentication; give both rules the \
+                 same AuthenticationFilter, or different paths",
+                rule.matches.iter().find(is_shared)?.path
+            ))
+        })
+    }
+
+    /// Names the object that demands authentication of a rule.
+    fn find_demander(&self, rule: &Rule) -> Option<String> {
+        if self.route.requires_authentication {
+            return Some("the route".to_owned());
+        }
+        (self.gateway.requires_authentication && !self.is_exempt(rule))
+            .then(|| format!("Gateway {}", self.gateway.key))
+    }
+
+    fn protect(&mut self, index: usize, rule: &'a Rule) -> (RuleProtection, RuleClosing) {
+        let definition = self
+            .definition
+            .filter(|_| !(self.is_inherited && self.is_exempt(rule)));
+        let demander = self.find_demander(rule);
+        let filter = rule
+            .filters
+            .authentication
+            .as_deref()
+            .map(|name| self.apply_filter(name));
+        // A definition that cannot be used may have authentication. Its refusal decides then.
+        let is_open =
+            filter.is_none() && definition.is_none_or(|one| one.document.is_ok() && !one.asks_authentication);
+        let fault = match (&filter, &demander) {
+            (Some(Err(why)), _) => Some(format!("spec.rules[{index}].filters: {why}")),
+            (_, Some(demander)) if is_open && reaches_backend(rule) => Some(format!(
+                "spec.rules[{index}].filters: {demander} has the annotation {REQUIRE_AUTHENTICATION}, and the rule has no \
+                 authentication; name an AuthenticationFilter, or attach a TykOasApiDefinition that enables authentication"
+            )),
+            _ => self.find_clash(index, rule),
+        };
+        let spared = match definition {
+            _ if fault.is_some() => Some(Spared::Nothing),
+            _ if !reaches_backend(rule) => None,
+            _ if filter.is_some() || demander.is_some() => Some(Spared::Protected),
+            _ if self.is_paused => None,
+            Some(one) if one.asks_authentication => Some(Spared::Protected),
+            Some(one) if one.document.is_err() => Some(Spared::ProtectedOrFrom(one.definition.clone())),
+            _ => None,
+        };
+        let has_slip = definition.is_some_and(|one| matches!(one.document, Err(DocumentFault::Slip(_))));
+        let base = match filter {
+            _ if fault.is_some() => None,
+            Some(filtered) => filtered.ok(),
+            None => definition.and(self.base.clone()),
+        };
+        let is_required = fault.is_some() || demander.is_some() || has_slip;
+        (
+            RuleProtection { base, spared },
+            RuleClosing { fault, is_required },
+        )
+    }
+}
+
+impl<'a> Protection<'a> {
+    pub(in crate::model) fn decide(
+        view: &'a View<'a>,
+        route: &'a HttpRoute,
+        gateway: &'a GatewayFacts,
+        is_paused: bool,
+    ) -> Self {
+        let own = view.attached(TargetKind::Route, &route.meta.key);
+        // A fault of the Gateway's definition must not stop the renewal of a certificate.
+        let is_solver = gateway.allows_acme && route.rules.iter().all(is_acme_challenge);
+        let definition = own.or_else(|| {
+            view.attached(TargetKind::Gateway, &gateway.key)
+                .filter(|_| !is_solver)
+        });
+        let bound = definition.map(|attached| {
+            definition::bind(attached, &route.meta.key.namespace)
+                .map_err(|fault| refuse_definition(attached, fault))
+        });
+        let (base, refusal) = match bound.transpose() {
+            _ if is_paused => (None, Some(ParentRefusal::pause())),
+            Ok(base) => (base, None),
+            Err(refusal) => (None, Some(refusal)),
+        };
+        let mut protector = Protector {
+            view,
+            route,
+            gateway,
+            definition,
+            is_inherited: own.is_none(),
+            is_paused,
+            base,
+            filtered: BTreeMap::new(),
+        };
+        let rules = route.rules.iter().enumerate();
+        let (rules, closings) = rules.map(|(index, rule)| protector.protect(index, rule)).unzip();
+        Self {
+            definition,
+            refusal,
+            rules,
+            closings,
+        }
+    }
+
+    /// Returns the protection of a route that is refused as a whole. APIs that only answer 500 need no document.
+    pub(in crate::model) fn without_documents(&self) -> Self {
+        Self {
+            definition: None,
+            refusal: None,
+            rules: Vec::new(),
+            closings: self.closings.clone(),
+        }
+    }
+
+    /// Returns the document of a rule's APIs; `None` without one, and while no API is written.
+    pub(in crate::model) fn find_base(&self, rule: usize) -> Option<&Arc<BaseDocument>> {
+        self.rules
+            .get(rule)?
+            .base
+            .as_ref()
+            .filter(|_| self.refusal.is_none())
+    }
+
+    pub(in crate::model) fn find_spared(&self, rule: usize) -> Option<&Spared> {
+        self.rules.get(rule)?.spared.as_ref()
+    }
+
+    fn describe_rule(&self, index: usize, rule: &Rule, dropped: &[(usize, String)]) -> (RuleDemand, String) {
+        let base = self.find_base(index).filter(|_| rule.filters.redirect.is_none());
+        let demand = match dropped.iter().find(|(at, _)| *at == index) {
+            Some((_, why)) if closed_rules::is_closed(why) => RuleDemand::Closed,
+            Some(_) => RuleDemand::Dropped,
+            None => base.map_or(RuleDemand::NOTHING, |base| {
+                RuleDemand::Served(Authentication::of(&base.document.value()))
+            }),
+        };
+        let is_protected = matches!(demand, RuleDemand::Served(_)) && demand != RuleDemand::NOTHING;
+        let text = match base.filter(|_| is_protected) {
+            None => demand.to_string(),
+            Some(base) if DefinitionNeeds::of(&base.document.value()).has_open_operations => {
+                format!(
+                    "{demand} ({}, which leaves some operations open)",
+                    base.name_authentication()
+                )
+            }
+            Some(base) => format!("{demand} ({})", base.name_authentication()),
+        };
+        (demand, text)
+    }
+
+    /// Returns the condition that tells what each rule demands; `None` if no rule has protection.
+    pub(in crate::model) fn report(
+        &self,
+        route: &HttpRoute,
+        dropped: &[(usize, String)],
+    ) -> Option<Condition> {
+        if self
+            .rules
+            .iter()
+            .all(|rule| rule.base.is_none() && rule.spared.is_none())
+        {
+            return None;
+        }
+        let rules = route.rules.iter().enumerate();
+        let (demands, texts): (Vec<_>, Vec<_>) = rules
+            .map(|(index, rule)| self.describe_rule(index, rule, dropped))
+            .unzip();
+        let is_open = |demand: &RuleDemand| [RuleDemand::NOTHING, RuleDemand::Dropped].contains(demand);
+        (!demands.iter().all(is_open)).then(|| {
+            Condition::new(
+                AUTHENTICATION,
+                true,
+                "Enforced",
+                format_demands(texts.into_iter()),
+            )
+        })
+    }
+}

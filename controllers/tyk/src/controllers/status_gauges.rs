@@ -20,12 +20,13 @@ use crate::{
 };
 
 /// The conditions that are counted.
-const CONDITIONS: [&str; 6] = [
+const CONDITIONS: [&str; 7] = [
     "Accepted",
     "Connected",
     "PartiallyInvalid",
     "Programmed",
     "ResolvedRefs",
+    crate::access::demands::AUTHENTICATION,
     crate::model::LIMITED,
 ];
 
@@ -40,6 +41,7 @@ pub const REASONS: &[&str] = &[
     "BaseDocumentUnresolved",
     "Connected",
     "DataPlaneShared",
+    "Enforced",
     "EnvironmentUnresolved",
     "FilterNotFound",
     "HostnameConflict",

@@ -168,7 +168,12 @@ fn a_key_reports_policies_that_lift_each_others_limits_and_routes_that_take_no_k
         site.await_ready("TykSession", "shop/ada", "Ready:");
         assert_eq!(site.spend("keys", &key), [200, 200, 200, 429]);
         assert_eq!(site.spend("other", &key), [200, 200, 200, 403]);
-        site.edit_scheme("other", Some(yaml("{type: http, scheme: basic}")), |_| (), &[]);
+        site.edit_scheme(
+            "other",
+            Some(yaml("{type: http, scheme: basic}")),
+            |scheme| scheme["header"] = yaml("{enabled: true, name: Authorization}"),
+            &[],
+        );
         site.await_ready(
             "TykSession",
             "shop/ada",
@@ -221,7 +226,8 @@ fn a_route_is_resolved_only_while_its_valid_tokens_pass() {
             |scheme| scheme["signingMethod"] = json!("RS256"),
             &["gold"],
         );
-        expect("TokensRejected", "reads RS256 as hmac", false);
+        site.await_condition("tokens", "Accepted", "BaseDocumentInvalid");
+        await_text("[500]", || format!("{:?}", site.spend("tokens", &token)));
     });
 }
 

@@ -4,12 +4,11 @@
 use std::net::SocketAddr;
 
 use rcgen::{KeyPair, PKCS_RSA_SHA256};
-use routewright_tyk_double::Fault;
 use serde_json::{Value, json};
 
 use super::{
     access::{build, build_policy, build_rules},
-    operated::{Operated, Tyk, await_text, on_each_tyk},
+    operated::{Operated, await_text, on_each_tyk},
     pages::read_section,
     pages_beyond_routes::{publish_key, sign_token},
     site::{Cluster, context, route, yaml},
@@ -106,7 +105,7 @@ impl Operated {
 
     /// Waits until a condition of a route has `reason: message` like this, for the present generation.
     #[track_caller]
-    fn await_condition(&self, name: &str, type_: &str, start: &str) {
+    pub(super) fn await_condition(&self, name: &str, type_: &str, start: &str) {
         await_text(start, || {
             let route = self.server.get("HTTPRoute", "shop", name).unwrap();
             let mut all = route["status"]["parents"][0]["conditions"]
@@ -371,15 +370,13 @@ fn a_first_definition_that_tyk_refuses_closes_its_route() {
         site.add_rules("shop", build_rules(&["/"]));
         site.await_condition("shop", "Accepted", "Accepted");
         let mut document = yaml(KEYS);
-        document["x-tyk-api-gateway"]["upstream"] = yaml("{rateLimit: {enabled: true, rate: 5, per: 1}}");
-        if let Tyk::StandIn(running) = &site.tyk {
-            running.inject(Fault::on("PUT", "/tyk/apis/oas").status(400, "per: invalid type"));
-        }
+        // Only Tyk checks that an operation has `responses`.
+        document["paths"] = yaml("{/orders: {get: {}}}");
         site.server.create(build_config_map("shop/own", &document));
         site.server
             .create(build_definition("shop/own", "HTTPRoute", "shop"));
         site.await_condition("shop", "Accepted", "TranslationFailed");
-        assert_ne!(site.get_path("/", &[]).status, 200);
+        assert_eq!(site.get_path("/", &[]).status, 500);
         site.server.edit(
             "ConfigMap",
             "shop",
@@ -459,7 +456,7 @@ fn judge(cluster: &mut Cluster, rules: &str, annotations: Value) -> String {
 fn the_status_tells_what_each_rule_demands_and_why_it_is_closed() {
     let two = "[{matches: [{path: {value: /a}}], filters: FILTER, backendRefs: WEB}, {matches: [{path: {value: /b}}], backendRefs: WEB}]";
     let shared = "[{matches: [{method: POST}], filters: FILTER, backendRefs: WEB}, {backendRefs: WEB}, {matches: [{path: {value: /b}}], backendRefs: WEB}]";
-    let redirect = "[{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test, path: {type: ReplaceFullPath, replaceFullPath: /}}}]}]";
+    let redirect = "[{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test, path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}]";
     for extensions in ["all", ""] {
         for (rules, annotations, wanted) in [
             (

@@ -191,6 +191,7 @@ fn with_extensions_tyks_own_oauth_server_is_refused_with_field_and_remedy() {
     let mut document = build_document(&generate_key());
     let schemes = "/x-tyk-api-gateway/server/authentication/securitySchemes";
     *document.pointer_mut(schemes).unwrap() = yaml("{scopes: {enabled: true, header: {enabled: true}}}");
+    document["security"] = yaml("[{scopes: []}]");
     for (extensions, of_route, of_definition) in [
         ("", "Accepted", "Attached"),
         ("cors", "BaseDocumentInvalid", "DocumentInvalid"),

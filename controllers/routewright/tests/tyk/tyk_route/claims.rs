@@ -368,12 +368,18 @@ async fn what_changed_while_nobody_ran_is_written_first_and_is_nobodys_fault() {
 #[tokio::test(start_paused = true)]
 async fn a_change_that_is_not_written_yet_is_not_noted_as_written() {
     let mut bench = open().await;
+    close(&bench);
+    bench.settle().await;
     let before = bench.whole_annotation();
-    // given a change that Tyk does not take
+    // given a change that Tyk does not take, and that the status would not show
     bench
         .tyk
         .breaks(Some(routewright_tyk::client::TykErrorClass::Unreachable));
-    close(&bench);
+    let mut limited = oas();
+    limited["x-tyk-api-gateway"]["upstream"] =
+        json!({"rateLimit": {"enabled": true, "rate": 5, "per": "1s"}});
+    let data = json!({"data": {"oas.json": limited.to_string()}});
+    bench.server.edit("ConfigMap", "shop", "doc", data);
     bench.settle().await;
     assert!(
         !bench.whole_annotation().unwrap().contains('#'),
@@ -383,8 +389,24 @@ async fn a_change_that_is_not_written_yet_is_not_noted_as_written() {
     bench.tyk.breaks(None);
     bench.restart();
     bench.settle().await;
-    assert_eq!(authentication(&bench), json!(true));
+    let document = &bench.tyk.at(URL)[&ids(&["/a"])[0]];
+    assert_eq!(document["x-tyk-api-gateway"]["upstream"]["rateLimit"]["rate"], 5);
     assert_ne!(bench.whole_annotation(), before);
+    assert_eq!(bench.event("DriftMended"), NOTHING);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_protection_that_tyk_did_not_take_is_written_by_the_next_process() {
+    let mut bench = open().await;
+    bench
+        .tyk
+        .breaks(Some(routewright_tyk::client::TykErrorClass::Unreachable));
+    close(&bench);
+    bench.settle().await;
+    bench.tyk.breaks(None);
+    bench.restart();
+    bench.settle().await;
+    assert_eq!(authentication(&bench), json!(true));
     assert_eq!(bench.event("DriftMended"), NOTHING);
 }
 

@@ -10,7 +10,8 @@ use super::{
 
 everywhere!(
     what_may_pass_keeps_the_api_as_it_was_written_last,
-    what_may_pass_creates_no_api_where_there_is_none,
+    what_may_pass_lets_no_request_through_where_there_was_no_api,
+    a_faulty_first_definition_closes_the_open_apis,
     an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects_it,
     what_is_over_removes_the_api,
     a_rule_a_path_or_a_host_that_is_gone_takes_its_api_along,
@@ -40,27 +41,47 @@ pub(super) fn oas() -> Value {
 /// The reason that Accepted reports, and a function that sets up the obstacle.
 type Hindrance = (&'static str, fn(&Bench));
 
+/// Attaches the definition, unless it is there, and replaces its ConfigMap.
+fn set_document(bench: &Bench, document: Option<Value>) {
+    let [map, definition] = definition(document.clone().unwrap_or_default());
+    let has_map = bench.server.get("ConfigMap", "shop", "doc").is_some();
+    if has_map && document.is_some() {
+        bench
+            .server
+            .edit("ConfigMap", "shop", "doc", json!({"data": map["data"]}));
+    } else if has_map {
+        bench.server.delete("ConfigMap", "shop", "doc");
+    } else {
+        if document.is_some() {
+            bench.server.create(map);
+        }
+        bench.server.create(definition);
+    }
+}
+
+/// Lists the APIs that answer 500 in place of a backend.
+fn list_closed(bench: &Bench) -> Vec<String> {
+    let mut apis = bench.tyk.at(URL);
+    apis.retain(|_, api| api["x-tyk-api-gateway"]["upstream"]["url"] == "http://unresolved.backend.invalid");
+    apis.into_keys().collect()
+}
+
 fn keeps() -> Vec<Hindrance> {
     vec![
         ("EnvironmentUnresolved", |b| {
             b.server.delete("Secret", "tyk", "credential");
         }),
-        ("BaseDocumentUnresolved", |b| {
-            let [_, definition] = definition(oas());
-            b.server.create(definition);
-        }),
+        ("BaseDocumentUnresolved", |b| set_document(b, None)),
         ("BaseDocumentInvalid", |b| {
             let mut bad = oas();
             bad.as_object_mut().unwrap().remove("x-tyk-api-gateway");
-            definition(bad).into_iter().for_each(|o| drop(b.server.create(o)));
+            set_document(b, Some(bad));
         }),
         ("AttachmentConflict", |b| {
             let mut both = oas();
             both["paths"] =
                 json!({"/(?s).*": {"get": {"operationId": "x", "responses": {"200": {"description": "y"}}}}});
-            definition(both)
-                .into_iter()
-                .for_each(|o| drop(b.server.create(o)));
+            set_document(b, Some(both));
         }),
     ]
 }
@@ -109,6 +130,9 @@ fn reason(bench: &Bench) -> String {
 async fn what_may_pass_keeps_the_api_as_it_was_written_last(place: Where) {
     for (wanted, hinder) in keeps() {
         let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
+        set_document(&bench, Some(oas()));
+        bench.settle().await;
+        bench.tyk.writes();
         let before = bench.tyk.at(URL);
         hinder(&bench);
         bench.settle().await;
@@ -122,19 +146,40 @@ async fn what_may_pass_keeps_the_api_as_it_was_written_last(place: Where) {
     }
 }
 
-async fn what_may_pass_creates_no_api_where_there_is_none(place: Where) {
+async fn a_faulty_first_definition_closes_the_open_apis(place: Where) {
+    for (wanted, hinder) in keeps().into_iter().skip(1) {
+        let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
+        hinder(&bench);
+        bench.settle().await;
+        assert_eq!(reason(&bench), wanted);
+        assert_eq!(list_closed(&bench), ids(&["/a", "/b"]), "{wanted}");
+        bench.tyk.writes();
+        bench.restart();
+        bench.settle().await;
+        assert_eq!(bench.tyk.writes(), NOTHING, "{wanted}");
+    }
+}
+
+async fn what_may_pass_lets_no_request_through_where_there_was_no_api(place: Where) {
     for (wanted, hinder) in keeps() {
         let mut bench = Bench::at(&place).await;
         hinder(&bench);
         bench.server.create(route(&["/a"]));
         bench.settle().await;
         assert_eq!(reason(&bench), wanted);
+        // Without a connection, nothing can hold the path.
+        let is_held = wanted != "EnvironmentUnresolved";
+        let held = if is_held { ids(&["/a"]) } else { Vec::new() };
         assert_eq!(
-            (bench.tyk.ids(URL), bench.annotation()),
-            (vec![], None),
+            (&bench.tyk.ids(URL), &list_closed(&bench)),
+            (&held, &held),
             "{wanted}"
         );
-        assert!(!bench.has_finalizer(), "{wanted}");
+        assert_eq!(
+            (bench.annotation().is_some(), bench.has_finalizer()),
+            (is_held, is_held),
+            "{wanted}"
+        );
     }
 }
 
@@ -145,7 +190,7 @@ async fn an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects
     bench.server.create(definition);
     bench.server.create(route(&["/a"]));
     bench.settle().await;
-    assert_eq!(bench.tyk.ids(URL), NOTHING);
+    assert_eq!(list_closed(&bench), ids(&["/a"]));
     // when the ConfigMap comes, then the API comes with it
     bench.server.create(map);
     bench.settle().await;
@@ -163,7 +208,8 @@ async fn an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects
     // and a new path does not come into being unprotected, while an old one that the route gave up goes
     bench.edit(paths(&["/new"]));
     bench.settle().await;
-    assert_eq!(bench.tyk.ids(URL), NOTHING);
+    assert_eq!(bench.tyk.ids(URL), ids(&["/new"]));
+    assert_eq!(list_closed(&bench), ids(&["/new"]));
 }
 
 async fn what_is_over_removes_the_api(place: Where) {

@@ -220,7 +220,7 @@ pub(in crate::model) fn evaluate(
         Ok(base) => has_address_lists = DefinitionNeeds::of(&base.document.value()).has_address_lists,
         Err(DocumentFault::Unresolved(why)) => messages.push(("BaseDocumentUnresolved", why)),
         Err(DocumentFault::Invalid(why) | DocumentFault::Slip(why)) => {
-            messages.push(("DocumentInvalid", why))
+            messages.push(("DocumentInvalid", why));
         }
     }
     for (index, reference) in definition.targets.iter().enumerate() {
@@ -269,11 +269,8 @@ pub(in crate::model) fn evaluate(
     }
     let mut condition = summarize(messages);
     let ignored = (!warnings.is_empty()).then(|| messages::list(warnings));
-    for note in has_address_lists
-        .then_some(CHOSEN_ADDRESS)
-        .into_iter()
-        .chain(ignored.as_deref())
-    {
+    let address_note = has_address_lists.then_some(CHOSEN_ADDRESS);
+    for note in address_note.into_iter().chain(ignored.as_deref()) {
         condition.message = format!("{}; {note}", condition.message);
     }
     let notices = ignored.map(|message| Notice::warning("FieldsIgnored", message));

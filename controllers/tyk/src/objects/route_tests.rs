@@ -602,8 +602,13 @@ fn filters_request_mirror_cors_external_auth_and_extension_ref_are_not_supported
         ("ExternalAuth", "externalAuth"),
         ("ExtensionRef", "extensionRef"),
     ] {
+        let body = if type_ == "ExtensionRef" {
+            json!({"group": "example.com", "kind": "Guard", "name": "a"})
+        } else {
+            json!({"anything": [1]})
+        };
         refused(
-            filter(type_, field, json!({"anything": [1]})),
+            filter(type_, field, body),
             &format!("filters[0].{field}"),
             &format!("{type_} is not supported"),
         );

@@ -171,7 +171,7 @@ mod tests {
             let mut rivals = Rivals::default();
             rivals.replace(&[], &bid(1, false, one));
             rivals.replace(&[], &bid(2, true, other));
-            let meet = one == other || crate::model::host::overlap(one, other);
+            let meet = one == other || crate::model::common::hostname::overlap(one, other);
             assert_eq!(rivals.settle().len(), usize::from(meet), "{one:?} {other:?}");
         }
     }

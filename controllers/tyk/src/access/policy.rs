@@ -547,3 +547,37 @@ pub fn date_document(mut api: OasApi, rate_changed_at: i64) -> OasApi {
     }
     api
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn throttling_is_left_out_and_reported_only_where_no_try_can_pass() {
+        let managed = locate_tyk(&Key::new("shop", "public-tyk"));
+        let other = Connection {
+            url: "http://tyk.tyk:8080".to_owned(),
+            ..managed.clone()
+        };
+        for (connection, rate, wanted) in [(&managed, 1, -1), (&managed, 2, 5), (&other, 1, 5)] {
+            let spec = json!({"rate": rate, "per": 1, "throttle_interval": 1, "throttle_retry_limit": 5});
+            let object = json!({"metadata": {"namespace": "shop", "name": "gold"}, "spec": spec});
+            let policy: SecurityPolicy = serde_json::from_value(object).unwrap();
+            let route = Key::new("shop", "web");
+            let api = RouteApi {
+                route: route.clone(),
+                connection: Arc::new(connection.clone()),
+                id: "api".to_owned(),
+                admission: Admitted::Keys,
+            };
+            let granted = grant(&policy, &[(route, NamedRoute::Ours(Arc::default()))], &[api]);
+            let document = build_document(&policy, &granted.id, &granted.grants[0]).document;
+            assert_eq!(document[POLICY]["throttle_retry_limit"], wanted);
+            let reasons: Vec<_> = granted.faults.iter().map(|fault| fault.reason).collect();
+            assert_eq!(
+                reasons,
+                Vec::from_iter((wanted < 0).then_some("UnsupportedThrottling"))
+            );
+        }
+    }
+}

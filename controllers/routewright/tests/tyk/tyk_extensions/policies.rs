@@ -298,6 +298,43 @@ fn a_tyk_that_has_lost_a_refused_policy_gets_its_last_valid_state() {
 }
 
 #[test]
+fn a_policy_opens_the_keys_of_a_route_and_leaves_the_tokens_of_its_filter_alone() {
+    on_each_tyk(&json!({}), |site| {
+        let keys = format!("http://{}/keys", Echo::start("keys").authority);
+        let jwt = json!({"jwt": {"issuer": "https://login.test", "audiences": ["shop"], "jwksURI": keys}});
+        let mut rules = build_rules(&["/0", "/a"]);
+        for (number, (name, spec)) in [("token", jwt), ("key", json!({"apiKey": {}}))]
+            .into_iter()
+            .enumerate()
+        {
+            let mut filter = build("AuthenticationFilter", &format!("shop/{name}"), spec);
+            filter["apiVersion"] = json!("routewright.dev/v1alpha1");
+            site.server.create(filter);
+            let reference = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": name});
+            rules[number]["filters"] = json!([{"type": "ExtensionRef", "extensionRef": reference}]);
+        }
+        let mut route = crate::tyk_objects::route_named("both", "both.test", &[]);
+        route["spec"]["rules"] = rules.clone();
+        site.server.create(route);
+        site.add_policy("shop/gold", &["both"], json!({}));
+        let key = site.add_generated("ada");
+        assert_eq!(
+            ["both.test/a", "both.test/0"].map(|url| ask(site.http, url, &key)),
+            [200, 403]
+        );
+        site.server.edit(
+            "HTTPRoute",
+            "shop",
+            "both",
+            json!({"spec": {"rules": [rules[0]]}}),
+        );
+        let start =
+            "MixedAuthentication: spec.access_rights_array[0]: HTTPRoute shop/both takes only the JWTs";
+        site.await_ready("SecurityPolicy", "shop/gold", start);
+    });
+}
+
+#[test]
 fn a_policy_tells_a_closed_route_from_an_open_one() {
     let mut site = Operated::begin(None, &json!({}));
     site.stop();

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::tokens::POLICY;
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::wait::PATIENCE;
 use crate::base::{net, sh, times};
@@ -60,7 +61,9 @@ impl Gateway {
         documents: &[Value],
     ) -> Result<Self> {
         let _ = fs::remove_dir_all(folder);
-        fs::create_dir_all(folder.join("apps")).at("create", folder)?;
+        for name in ["apps", "policies"] {
+            fs::create_dir_all(folder.join(name)).at("create", folder)?;
+        }
         let store = find_free_address()?;
         let mut redis = sh::command("redis-server", ["--bind", "127.0.0.1", "--save", ""]);
         redis.args(["--port", &store.port().to_string()]);
@@ -75,7 +78,9 @@ impl Gateway {
             "use_db_app_configs": false, "allow_insecure_configs": true, "enable_analytics": false, "log_level": "warn",
             "storage": {"type": "redis", "host": "127.0.0.1", "port": store.port()},
             "enable_custom_domains": true, "ignore_canonical_mime_header_key": true, "max_idle_connections_per_host": 100,
-            "enable_http_profiler": true,
+            "enable_http_profiler": true, "policies": {"policy_source": "file", "policy_path": "policies"},
+            "hash_keys": true, "hash_key_function": "sha256", "enable_fixed_window_rate_limiter": true,
+            "local_session_cache": {"disable_cached_session_state": true},
             "http_server_options": {
                 "enable_strict_routes": true, "enable_path_prefix_matching": true, "enable_path_suffix_matching": true,
             },
@@ -96,7 +101,10 @@ impl Gateway {
             gateway.control("GET", "/ready", "").map_err(|e| e.to_string())
         })?;
         for document in documents {
-            gateway.control("POST", "/tyk/apis/oas", &document.to_string())?;
+            match document.get(POLICY) {
+                Some(policy) => gateway.control("POST", "/tyk/policies", &policy.to_string())?,
+                None => gateway.control("POST", "/tyk/apis/oas", &document.to_string())?,
+            }
         }
         // A blocking reload of thousands of APIs would outlast the client's timeout. The warm-up waits for the APIs.
         gateway.control("GET", "/tyk/reload/", "")?;

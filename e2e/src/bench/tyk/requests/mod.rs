@@ -3,6 +3,7 @@
 mod gateway;
 mod load;
 mod rows;
+mod tokens;
 
 use std::path::{Path, PathBuf};
 
@@ -12,6 +13,8 @@ use serde_json::json;
 use self::gateway::Gateway;
 use self::load::{Backend, Sample};
 use self::rows::{Row, Setup};
+use self::tokens::{Issuer, POLICY};
+use crate::base::env::read_variable;
 use crate::base::error::{Error, Result};
 use crate::base::sh::{self, say};
 use crate::bench::folder;
@@ -20,6 +23,8 @@ use crate::install::tyk::Which;
 
 /// Seconds of load for each row, and again for its baseline.
 const SECONDS: &str = "BENCH_SECONDS";
+/// A part of the names of the rows to measure.
+const ROWS: &str = "BENCH_ROWS";
 
 /// The figures of one row for one number of routes.
 #[derive(Debug, Serialize)]
@@ -50,20 +55,37 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
     let (operator, folder, backend) = (operator::binary()?, folder()?, Backend::start()?);
     let start =
         |name: &str, documents: &[_]| Gateway::start(&program, &templates, &folder.join(name), documents);
+    let (issuer, part) = (Issuer::start()?, read_variable(ROWS).unwrap_or_default());
+    let is_chosen = |row: &&Row| row.name.contains(&part);
+    let setups = Setup::ALL
+        .into_iter()
+        .filter(|setup| setup.rows().iter().any(|row| is_chosen(&row)));
+    let setups: Vec<Setup> = setups.collect();
+    if setups.is_empty() {
+        return Err(Error::other(format!("{ROWS}: no row has {part:?} in its name")));
+    }
     let mut all = Vec::new();
     for &routes in counts {
-        // A gateway of its own, because every loaded API slows Tyk's search for the others.
-        let baseline = start("tyk-baseline", &rows::write_by_hand(routes, backend.port))?;
-        for setup in Setup::ALL {
-            let documents = setup.translate(&operator, routes, backend.port)?;
+        for setup in &setups {
+            let tokens = setup.takes_tokens().then_some(&issuer);
+            // A gateway of its own, because every loaded API slows Tyk's search for the others.
+            let baseline = start("tyk-baseline", &rows::write_by_hand(routes, backend.port, tokens))?;
+            let documents = setup.translate(&operator, routes, backend.port, &issuer)?;
             let gateway = start("tyk-routes", &documents)?;
-            for row in setup.rows() {
+            for row in setup.rows().iter().filter(is_chosen) {
                 say(format!("{routes} routes: {}", row.name));
-                let (measured, baseline) = measure_row([&gateway, &baseline], row, routes, seconds, &folder)?;
+                let header = tokens.map_or(row.header, |issuer| issuer.header);
+                let (measured, baseline) = measure_row(
+                    [&gateway, &baseline],
+                    &Row { header, ..*row },
+                    routes,
+                    seconds,
+                    &folder,
+                )?;
                 all.push(Figures {
                     row: row.name,
                     routes,
-                    apis: documents.len(),
+                    apis: documents.iter().filter(|one| one.get(POLICY).is_none()).count(),
                     measured,
                     baseline,
                 });

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::tokens::{Issuer, POLICY};
 use crate::base::error::{Error, Result};
 use crate::base::sh;
 
@@ -13,6 +14,7 @@ const CANARY: usize = 1;
 const ORIGIN: &str = "https://page.test";
 
 /// One line of the table: the request that each host gets.
+#[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
     pub(super) path: &'static str,
@@ -52,6 +54,9 @@ pub(super) enum Setup {
     Definition,
     Rewrite,
     Neighbour,
+    /// An AuthenticationFilter for JWTs, without extensions.
+    DefaultTokens,
+    Tokens,
 }
 
 pub(super) fn name_host(n: usize) -> String {
@@ -137,7 +142,7 @@ fn build_definition(n: usize) -> [Value; 2] {
 }
 
 impl Setup {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 10] = [
         Self::Default,
         Self::LiteralHosts,
         Self::Plain,
@@ -146,7 +151,13 @@ impl Setup {
         Self::Definition,
         Self::Rewrite,
         Self::Neighbour,
+        Self::DefaultTokens,
+        Self::Tokens,
     ];
+
+    pub(super) fn takes_tokens(self) -> bool {
+        matches!(self, Self::DefaultTokens | Self::Tokens)
+    }
 
     pub(super) fn rows(self) -> &'static [Row] {
         match self {
@@ -174,6 +185,8 @@ impl Setup {
                 }
             }
             Self::Definition => const { &[build_row("attached definition")] },
+            Self::DefaultTokens => const { &[build_row("JWT filter, no extensions")] },
+            Self::Tokens => const { &[build_row("JWT filter")] },
             Self::Rewrite => const { &[build_row("prefix rewrite")] },
             Self::Neighbour => {
                 const {
@@ -189,7 +202,7 @@ impl Setup {
         }
     }
 
-    fn list_objects(self, n: usize, [stable, canary]: [u16; 2]) -> Vec<Value> {
+    fn list_objects(self, n: usize, [stable, canary]: [u16; 2], issuer: &Issuer) -> Vec<Value> {
         let to_stable = json!([{"name": "b0", "port": stable}]);
         let app = json!({"path": {"value": "/app"}});
         let plain = json!({"matches": [app], "backendRefs": to_stable});
@@ -211,6 +224,19 @@ impl Setup {
                     json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}]),
                 )]
             }
+            Self::DefaultTokens | Self::Tokens => {
+                let (kind, name) = ("AuthenticationFilter", format!("r{n}"));
+                let filter = json!({"type": "ExtensionRef", "extensionRef": {"group": "routewright.dev", "kind": kind, "name": name}});
+                vec![
+                    build_object(
+                        "routewright.dev/v1alpha1",
+                        kind,
+                        ("shop", &name),
+                        issuer.describe_filter(),
+                    ),
+                    own(json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}])),
+                ]
+            }
             Self::Definition => build_definition(n)
                 .into_iter()
                 .chain([own(json!([plain]))])
@@ -224,12 +250,18 @@ impl Setup {
     }
 
     /// Returns the documents that the operator would write, with loopback in place of the Services' names.
-    pub(super) fn translate(self, operator: &Path, routes: usize, ports: [u16; 2]) -> Result<Vec<Value>> {
+    pub(super) fn translate(
+        self,
+        operator: &Path,
+        routes: usize,
+        ports: [u16; 2],
+        issuer: &Issuer,
+    ) -> Result<Vec<Value>> {
         let mut objects = list_platform(ports);
-        objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports)));
+        objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports, issuer)));
         let mut command = sh::command(operator, ["translate", "-o", "json", "-f", "-"]);
         let extensions = match self {
-            Self::Default => None,
+            Self::Default | Self::DefaultTokens => None,
             Self::LiteralHosts => Some("--extensions=precedence"),
             _ => Some("--extensions=all"),
         };
@@ -239,32 +271,33 @@ impl Setup {
         for service in ["b0.shop", "b1.shop", "b1.lab"] {
             printed = printed.replace(&format!("{service}.svc.cluster.local"), "127.0.0.1");
         }
-        let mut printed: Value = printed
+        let printed: Value = printed
             .parse()
             .map_err(|e| Error::other(format!("translate printed no JSON: {e}")))?;
-        let apis = printed
-            .get_mut("apis")
-            .and_then(Value::as_array_mut)
-            .into_iter()
-            .flatten();
+        let list = |name: &str| printed.get(name).and_then(Value::as_array).into_iter().flatten();
+        let apis = list("apis").filter_map(|api| api.get("document").cloned());
         Ok(apis
-            .filter_map(|api| api.get_mut("document").map(Value::take))
+            .chain(list("policies").map(|policy| json!({POLICY: policy})))
             .collect())
     }
 }
 
-/// Builds one API for each host, without middleware.
-pub(super) fn write_by_hand(routes: usize, [stable, _]: [u16; 2]) -> Vec<Value> {
+/// Builds one API for each host, with no middleware but the checks of an `issuer`'s tokens.
+pub(super) fn write_by_hand(routes: usize, [stable, _]: [u16; 2], issuer: Option<&Issuer>) -> Vec<Value> {
     let build = |n| {
         let id = format!("by-hand-{n}");
-        json!({
+        let api = json!({
             "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
             "x-tyk-api-gateway": {
                 "info": {"id": id, "name": id, "state": {"active": true}},
                 "server": {"listenPath": {"value": "/app"}, "customDomain": {"enabled": true, "name": name_host(n)}},
                 "upstream": {"url": format!("http://127.0.0.1:{stable}"), "preserveHostHeader": {"enabled": true}},
             },
-        })
+        });
+        match issuer {
+            Some(issuer) => issuer.protect(&id, api).to_vec(),
+            None => vec![api],
+        }
     };
-    (0..routes).map(build).collect()
+    (0..routes).flat_map(build).collect()
 }

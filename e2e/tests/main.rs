@@ -31,6 +31,7 @@ mod tyk;
 mod tyk_access;
 mod tyk_fleet;
 mod tyk_managed;
+mod tyk_protected;
 mod tyk_quick_start;
 mod tyk_week;
 mod upgrade;

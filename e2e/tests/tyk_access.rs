@@ -16,19 +16,19 @@ use routewright_e2e::base::wait;
 use routewright_e2e::install::tyk::Which;
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::scenario::stage::Stage;
-use routewright_e2e::{Result, scenario};
+use routewright_e2e::{Result, Scenario, scenario};
 use serde_json::{Value, json};
 
 use crate::chart::release::{Release, SOON};
 use crate::tyk_managed::{Site, gateway, plain};
 
-const TYK_API: &str = "tyk.tyk.io/v1alpha1";
+pub(crate) const TYK_API: &str = "tyk.tyk.io/v1alpha1";
 /// The least number of requests during each event.
 const REQUESTS: usize = 2_000;
 const KEYS: usize = 1_000;
 
-struct Shop {
-    site: Site,
+pub(crate) struct Shop {
+    pub(crate) site: Site,
     /// Opens a connection for each request, so that the Service picks a Pod for each.
     client: reqwest::Client,
     entrance: Forward,
@@ -39,29 +39,8 @@ struct Shop {
 #[ignore = "needs a cluster and a Tyk Gateway"]
 async fn manifests_alone_admit_limit_and_revoke_clients() {
     scenario("manifests_alone_admit_limit_and_revoke_clients", async |s| {
-        let cluster = s.cluster;
-        let node = cluster.own_node()?;
-        let (program, templates) = Which::require()?;
-        cluster.gateway_crds("standard").await?;
-        let settings = load_images(cluster, Which::Real { program, templates }).await?;
-        let home = cluster.namespace("operator").await?;
-        let site = Site {
-            cluster,
-            stage: Stage::new(&s).await?,
-            release: Release::new(cluster, "routewright", home.name())?,
-            values: json!({"tyk": {"managed": {"enabled": true, "settings": settings}, "sessions": {"enabled": true}}}),
-        };
-        site.prepare_namespace().await?;
-        site.release.install(site.values.clone()).await?;
-        site.stage.apply(gateway("public", json!([plain(80)]))).await?;
-        let programmed = site.wait_for_programmed("public", None).await?;
-        let address = programmed["status"]["addresses"][0]["value"].as_str().unwrap().parse().unwrap();
-        let shop = Shop {
-            site,
-            client: reqwest::Client::builder().no_proxy().pool_max_idle_per_host(0).timeout(Duration::from_secs(30)).build().unwrap(),
-            entrance: Forward::open(&node.netns()?, 0, SocketAddr::new(address, 80))?,
-            signer: KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap(),
-        };
+        let home = s.cluster.namespace("operator").await?;
+        let shop = Shop::open(&s, home.name()).await?;
         shop.protect_routes().await?;
         shop.meet_the_limits().await?;
         shop.change_under_traffic().await?;
@@ -79,11 +58,11 @@ fn encode(bytes: &[u8]) -> String {
     json!(ByteString(bytes.to_vec())).as_str().unwrap().to_owned()
 }
 
-fn decode(text: &Value) -> String {
+pub(crate) fn decode(text: &Value) -> String {
     String::from_utf8(serde_json::from_value::<ByteString>(text.clone()).unwrap().0).unwrap()
 }
 
-fn tally(statuses: impl IntoIterator<Item = u16>) -> BTreeMap<u16, usize> {
+pub(crate) fn tally(statuses: impl IntoIterator<Item = u16>) -> BTreeMap<u16, usize> {
     let mut counts = BTreeMap::new();
     statuses
         .into_iter()
@@ -92,7 +71,44 @@ fn tally(statuses: impl IntoIterator<Item = u16>) -> BTreeMap<u16, usize> {
 }
 
 impl Shop {
-    async fn apply(&self, api: &str, kind: &str, name: &str, spec: Value) -> Result<Value> {
+    /// Installs the operator into the namespace `home`, and publishes the Gateway `public` for the routes of all namespaces.
+    pub(crate) async fn open(s: &Scenario, home: &str) -> Result<Self> {
+        let cluster = s.cluster;
+        let node = cluster.own_node()?;
+        let (program, templates) = Which::require()?;
+        cluster.gateway_crds("standard").await?;
+        let settings = load_images(cluster, Which::Real { program, templates }).await?;
+        let site = Site {
+            cluster,
+            stage: Stage::new(s).await?,
+            release: Release::new(cluster, "routewright", home)?,
+            values: json!({"tyk": {"managed": {"enabled": true, "settings": settings}, "sessions": {"enabled": true}}}),
+        };
+        site.prepare_namespace().await?;
+        site.release.install(site.values.clone()).await?;
+        let mut listener = plain(80);
+        listener["allowedRoutes"] = json!({"namespaces": {"from": "All"}});
+        site.stage.apply(gateway("public", json!([listener]))).await?;
+        let programmed = site.wait_for_programmed("public", None).await?;
+        let address = programmed["status"]["addresses"][0]["value"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap();
+        Ok(Self {
+            site,
+            client: reqwest::Client::builder()
+                .no_proxy()
+                .pool_max_idle_per_host(0)
+                .timeout(Duration::from_secs(30))
+                .build()
+                .unwrap(),
+            entrance: Forward::open(&node.netns()?, 0, SocketAddr::new(address, 80))?,
+            signer: KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap(),
+        })
+    }
+
+    pub(crate) async fn apply(&self, api: &str, kind: &str, name: &str, spec: Value) -> Result<Value> {
         self.site
             .stage
             .apply(json!({"apiVersion": api, "kind": kind, "metadata": {"name": name}, "spec": spec}))
@@ -148,7 +164,7 @@ impl Shop {
             .await
     }
 
-    async fn await_ready(&self, kind: &str, name: &str) -> Result<()> {
+    pub(crate) async fn await_ready(&self, kind: &str, name: &str) -> Result<()> {
         let is_ready = |object: &Value| {
             let ready = &object["status"]["conditions"][0];
             (ready["status"] == "True" && ready["observedGeneration"] == object["metadata"]["generation"])
@@ -210,13 +226,17 @@ impl Shop {
         ])
     }
 
-    /// Returns the status of a request; 0 for no answer.
-    async fn ask(&self, route: &str, path: &str, credential: &str) -> u16 {
+    pub(crate) fn build_request(&self, route: &str, path: &str, credential: &str) -> reqwest::RequestBuilder {
         let request = self.client.get(format!("http://{}{path}", self.entrance.local()));
-        let request = request
+        request
             .header("Host", format!("{route}.test"))
-            .header("Authorization", credential);
-        request.send().await.map_or(0, |answer| answer.status().as_u16())
+            .header("Authorization", credential)
+    }
+
+    /// Returns the status of a request; 0 for no answer.
+    pub(crate) async fn ask(&self, route: &str, path: &str, credential: &str) -> u16 {
+        let answer = self.build_request(route, path, credential).send().await;
+        answer.map_or(0, |answer| answer.status().as_u16())
     }
 
     /// A rate and a quota count over both paths and both Pods.

@@ -137,6 +137,7 @@ pub(super) static PARTS: [SuitePart; 15] = [
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
+        scenarios("tyk_protected::"),
         scenarios("tyk_access::"),
         tests("tyk", ""),
         tests("gateway_contract", ""),

@@ -21,6 +21,8 @@ pub const VALKEY: &str = "routewright.test/valkey:prebuilt";
 pub const TRAEFIK: &str = "routewright.test/traefik:prebuilt";
 /// Garage 2.2.
 pub const PREBUILT_GARAGE: &str = "routewright.test/garage:prebuilt";
+/// The OpenID provider.
+pub const OPENID_PROVIDER: &str = "routewright.test/openid-provider:built";
 /// The echo server.
 pub const TESTAPP: &str = "routewright.test/testapp:1";
 /// Garage.
@@ -342,6 +344,7 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
         Part::Pause => Image::new("registry.k8s.io/coredns/coredns:v1.12.2").program(&file, "/pause"),
         Part::ApiServer => Image::new(API_SERVER).program(&file, "/kube-apiserver").user(""),
         Part::Valkey => Image::new(VALKEY).program(&file, "/valkey-server"),
+        Part::OpenIdProvider => Image::new(OPENID_PROVIDER).program(&file, "/server"),
         Part::Traefik => Image::new(TRAEFIK).program(&file, "/traefik"),
         Part::PrebuiltGarage => Image::new(PREBUILT_GARAGE).program(&file, "/garage"),
         Part::TestApp => Image::new(TESTAPP).program(&file, "/app").port(8080),

@@ -20,6 +20,8 @@ pub const GARAGE: &str = "2.5.0";
 const LUA: &str = "v1.1.1";
 /// Version of Envoy Gateway.
 pub const ENVOY_GATEWAY: &str = "v1.9.1";
+/// Version of the library zitadel/oidc.
+const OIDC: &str = "v3.53.0";
 const ACTIONLINT: &str = "v1.7.12";
 /// Version of kind. A later one may drop cgroup v1.
 pub(super) const KIND: &str = "v0.32.0";
@@ -61,6 +63,8 @@ pub enum Part {
     GatewayApi,
     /// Envoy Gateway, a peer of the benchmarks.
     EnvoyGateway,
+    /// The example server of the library zitadel/oidc, as an OpenID provider.
+    OpenIdProvider,
 }
 
 /// A step of a recipe. Everything in it is part of the cache key.
@@ -105,7 +109,7 @@ pub(super) enum Step {
 
 impl Part {
     /// Every part.
-    pub const ALL: [Part; 17] = [
+    pub const ALL: [Part; 18] = [
         Part::Kind,
         Part::NodeImage,
         Part::Kubectl,
@@ -123,6 +127,7 @@ impl Part {
         Part::GatewayApi,
         Part::EnvoyGateway,
         Part::Valkey,
+        Part::OpenIdProvider,
     ];
 
     /// Name in messages and folder names.
@@ -145,6 +150,7 @@ impl Part {
             Part::Actionlint => "actionlint",
             Part::GatewayApi => "gateway-api",
             Part::EnvoyGateway => "envoy-gateway",
+            Part::OpenIdProvider => "openid-provider",
         }
     }
 
@@ -168,6 +174,7 @@ impl Part {
             Part::Actionlint => &["actionlint"],
             Part::GatewayApi => &["conformance.test", "echo-basic"],
             Part::EnvoyGateway => &["envoy-gateway"],
+            Part::OpenIdProvider => &["server"],
         }
     }
 
@@ -274,6 +281,7 @@ impl Part {
                 member: "envoy",
                 output: "envoy",
             }],
+            Part::OpenIdProvider => vec![install("github.com/zitadel/oidc/v3/example/server", OIDC)],
             Part::Lua => vec![install("github.com/yuin/gopher-lua/cmd/glua", LUA)],
             Part::Actionlint => vec![install("github.com/rhysd/actionlint/cmd/actionlint", ACTIONLINT)],
             Part::Garage => vec![Step::CargoInstall {

@@ -106,7 +106,7 @@ impl Operated {
         self.read_generated(name)
     }
 
-    fn read_generated(&self, name: &str) -> String {
+    pub(super) fn read_generated(&self, name: &str) -> String {
         let secret = self
             .server
             .get("Secret", "shop", &format!("{name}-tyk-key"))

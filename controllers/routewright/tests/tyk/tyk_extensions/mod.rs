@@ -17,6 +17,7 @@ mod listeners;
 mod matching;
 mod mirrors;
 mod operated;
+mod orders;
 mod pages;
 pub(crate) mod pages_beyond_routes;
 mod pki;

@@ -37,7 +37,7 @@ pub(crate) fn identify_policy_document(route: &Key, filter: &str) -> String {
 }
 
 /// The parts of a document in which the two kinds of credential differ.
-struct Scheme {
+struct FilterScheme {
     /// The entry of OpenAPI's `securitySchemes`.
     declared: Value,
     /// The entry of Tyk's.
@@ -46,14 +46,14 @@ struct Scheme {
     headers: BTreeMap<String, String>,
 }
 
-fn describe_key(key: &ApiKeyAuthentication) -> Scheme {
+fn describe_key(key: &ApiKeyAuthentication) -> FilterScheme {
     let (place, name) = match (&key.header, &key.query, &key.cookie) {
         (_, Some(name), _) => ("query", name.as_str()),
         (_, _, Some(name)) => ("cookie", name.as_str()),
         (header, ..) => ("header", header.as_deref().unwrap_or(AUTHORIZATION)),
     };
     let owner = key.owner_header.iter().cloned();
-    Scheme {
+    FilterScheme {
         declared: json!({"type": "apiKey", "in": place, "name": name}),
         settings: json!({"enabled": true}),
         headers: owner
@@ -86,7 +86,7 @@ fn list_checks(claim: &RequiredClaim) -> Vec<(String, Value)> {
     }
 }
 
-fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> Scheme {
+fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> FilterScheme {
     let seconds = jwt.jwks_cache_seconds.unwrap_or(JWKS_CACHE_SECONDS);
     let mut settings = json!({
         "enabled": true,
@@ -123,7 +123,7 @@ fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> Scheme {
         set(fields, "customClaimValidation", checks.into());
     }
     let claims = jwt.claims_to_headers.iter().flatten();
-    Scheme {
+    FilterScheme {
         declared: json!({"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}),
         settings,
         headers: claims

@@ -227,7 +227,7 @@ fn a_route_is_resolved_only_while_its_valid_tokens_pass() {
             &["gold"],
         );
         site.await_condition("tokens", "Accepted", "BaseDocumentInvalid");
-        await_text("[500]", || format!("{:?}", site.spend("tokens", &token)));
+        await_text("[500]", || format!("{:?}", site.spend::<1>("tokens", &token)));
     });
 }
 

@@ -108,6 +108,7 @@ impl<'a> PlainPlanner<'a, '_> {
         };
         let claimants: Vec<_> = hosts.iter().map(claimant).collect();
         for (path, group) in &groups {
+            let first_rule = group.rules.first();
             let plan = ApiPlan {
                 route: route.meta.key.clone(),
                 gateway: gateway.key.clone(),
@@ -120,11 +121,7 @@ impl<'a> PlainPlanner<'a, '_> {
                 targets: targets(route, group.backends, self.resolved),
                 prefix: group.prefix.clone(),
                 operations: group.operations.clone().into(),
-                base: group
-                    .rules
-                    .first()
-                    .and_then(|rule| protection.find_base(*rule))
-                    .cloned(),
+                base: first_rule.and_then(|rule| protection.find_base(*rule)).cloned(),
                 ranked: None,
             };
             if draft.refusal.is_none() {
@@ -133,10 +130,8 @@ impl<'a> PlainPlanner<'a, '_> {
             for ((host, parents), claimant) in hosts.iter().zip(&claimants) {
                 let mut plan = plan.clone();
                 plan.host = (*host).clone();
-                plan.certificates = host
-                    .as_ref()
-                    .and_then(|host| certificates.get(host).cloned())
-                    .unwrap_or_default();
+                let own = host.as_ref().and_then(|host| certificates.get(host));
+                plan.certificates = own.cloned().unwrap_or_default();
                 let place = Arc::new(ApiAddress {
                     site: Arc::clone(site),
                     host: host.as_deref().map(Into::into),

@@ -37,7 +37,7 @@ pub(in crate::model) fn choose(view: &View<'_>, target: TargetKind, key: &Key) -
 }
 
 /// A document as its author wrote it.
-struct Written<'a> {
+struct WrittenDocument<'a> {
     document: &'a Document,
     /// The ConfigMap and the key, for messages.
     place: String,
@@ -47,7 +47,7 @@ struct Written<'a> {
 fn find_document<'a>(
     view: &View<'a>,
     definition: &TykOasApiDefinition,
-) -> Result<Written<'a>, DocumentFault> {
+) -> Result<WrittenDocument<'a>, DocumentFault> {
     let own = &definition.meta.key;
     if !definition.problems.is_empty() {
         let problems = messages::list(definition.problems.iter().map(ToString::to_string));
@@ -93,7 +93,7 @@ fn find_document<'a>(
         Some(Ok(document)) => document,
     };
     let place = format!("ConfigMap {name}, key {key}");
-    Ok(Written { document, place })
+    Ok(WrittenDocument { document, place })
 }
 
 fn read(view: &View<'_>, definition: &TykOasApiDefinition) -> Attached {
@@ -105,7 +105,7 @@ fn read(view: &View<'_>, definition: &TykOasApiDefinition) -> Attached {
         warnings: Vec::new(),
         policies: None,
     };
-    let Written { document, place } = match find_document(view, definition) {
+    let WrittenDocument { document, place } = match find_document(view, definition) {
         Ok(written) => written,
         Err(fault) => return unread(fault),
     };

@@ -1,6 +1,8 @@
 //! Plans the APIs of a route on one Gateway with extensions: every match of every rule on every host, each with a claim of its
 //! own. Without extensions, `plain` groups the rules by path instead.
 
+mod offers;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -562,51 +564,6 @@ impl<'a> Matching<'a> {
             (branches, kept.is_conditional()),
             Some(front),
         );
-    }
-
-    fn offer(
-        &self,
-        draft: &mut DraftGateway,
-        host: &HostPlan<'_>,
-        (choice, claim): (&Choice<'_>, Claim),
-        (branches, is_conditional): (Vec<Branch>, bool),
-        front: Option<Front>,
-    ) {
-        let contribution = Contribution {
-            place: Place::new(
-                host.site,
-                host.frame.host.as_deref(),
-                &choice.matched.path,
-                choice.kind(),
-            ),
-            claimant: Arc::clone(&host.claimant),
-            position: choice.position,
-            specificity: choice.specificity(),
-            branches,
-            is_conditional,
-            has_selector: matches!(front, Some(Front::Selector)),
-            pattern: choice.find_pattern().map(Box::new),
-        };
-        let plan_front = |front: Front| {
-            let (key, role) = match front {
-                Front::Selector => (choice.name_front(), Role::Selector(Arc::default())),
-                Front::Forwarder(role) => (append(&choice.name_place(), FORWARDER), role),
-            };
-            let entrance = Entrance::Public(self.build_entrance(choice.kind(), choice.port));
-            ApiPlan {
-                path: choice.matched.path.clone(),
-                ..derive_plan(&host.frame, &key, entrance, role)
-            }
-        };
-        draft
-            .rules
-            .insert(claim.place.path.to_string(), vec![choice.position.0]);
-        draft.offers.push(Offer {
-            contribution: Arc::new(contribution),
-            parents: Arc::clone(&host.parents),
-            claim: Some(claim),
-            front: front.map(plan_front),
-        });
     }
 }
 

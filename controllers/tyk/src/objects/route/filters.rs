@@ -10,7 +10,6 @@ use super::{
 use crate::{
     extension::Extension,
     objects::{
-        Kind,
         field::Field,
         problem::Quoted,
         text::{self, PathUse},
@@ -111,7 +110,7 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
 /// Returns the name of the AuthenticationFilter, and refuses a reference to any other kind.
 fn read_extension(at: Field<'_>) -> Option<Box<str>> {
     let reference: api::HttpRouteRulesFiltersExtensionRef = at.decode_strict();
-    let kind = Kind::AuthenticationFilter.as_str();
+    let kind = "AuthenticationFilter";
     if reference.group != ROUTEWRIGHT_GROUP || reference.kind != kind {
         return at.overrule(format!(
             "ExtensionRef is not supported for this group and kind; name the kind {kind} of the group {ROUTEWRIGHT_GROUP}, or \

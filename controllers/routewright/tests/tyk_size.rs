@@ -282,7 +282,7 @@ async fn a_large_document_for_many_apis_is_refused_before_it_takes_memory() {
             16,
             16,
             30_000,
-            "2097152 are the most: 256 APIs, each with the 60063 bytes of TykOasApiDefinition t/d",
+            "2097152 are the most: 256 APIs, each with the 60096 bytes of TykOasApiDefinition t/d",
         ),
         // The most that one route may come to.
         (16, 2, 30_000, "32 APIs"),

@@ -51,7 +51,7 @@ fn the_documents_of_a_route_are_bounded_in_bytes() {
     assert!(apis.all(|plan| plan.base.is_none() && plan.targets.is_empty()));
     let told = message(&world.parent("r").conditions, "Accepted");
     for words in [
-        "bytes of documents in Tyk, 2097152 are the most: 256 APIs, each with the 61475 bytes of TykOasApiDefinition shop/d",
+        "bytes of documents in Tyk, 2097152 are the most: 256 APIs, each with the 61511 bytes of TykOasApiDefinition shop/d",
         "split the route",
         "attach a smaller document",
     ] {

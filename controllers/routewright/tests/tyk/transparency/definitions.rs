@@ -209,7 +209,7 @@ impl Definition {
 }
 
 /// Completes a key or a policy with access to these APIs.
-fn grant_access(ids: &[String], mut holder: Value) -> Value {
+pub(super) fn grant_access(ids: &[String], mut holder: Value) -> Value {
     let rights = ids.iter().map(|id| {
         (
             id.clone(),

@@ -12,6 +12,7 @@ mod judge;
 mod limits;
 mod oracle;
 mod ports;
+mod protected;
 mod protocols;
 mod request;
 mod scenario;
@@ -19,6 +20,7 @@ mod scenario;
 #[allow(dead_code, clippy::duplicate_mod)]
 #[path = "../tyk_extensions/site.rs"]
 mod site;
+mod slips;
 mod stage;
 mod tally;
 mod translation;

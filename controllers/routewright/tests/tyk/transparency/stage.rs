@@ -78,7 +78,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    fn start(given: Option<&tyk_gateway::Given>, variant: Mode) -> Self {
+    pub(super) fn start(given: Option<&tyk_gateway::Given>, variant: Mode) -> Self {
         let (mode, extensions) = match variant {
             Mode::Default => (variant, ""),
             Mode::Protocols => (Mode::Full, "all,grpc-routes,backend-tls,session-persistence"),
@@ -242,8 +242,12 @@ impl Stage {
     }
 
     pub(super) fn translate<'a>(&self, scenarios: impl IntoIterator<Item = &'a Scenario>) -> Translation {
+        self.translate_objects(scenarios.into_iter().flat_map(Scenario::list_objects))
+    }
+
+    pub(super) fn translate_objects(&self, own: impl IntoIterator<Item = Value>) -> Translation {
         let mut objects = self.platform.clone();
-        objects.extend(scenarios.into_iter().flat_map(Scenario::list_objects));
+        objects.extend(own);
         let translation = Translation::run(&objects, self.extensions).unwrap();
         assert!(translation.is_class_accepted());
         translation

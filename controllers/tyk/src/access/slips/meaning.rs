@@ -8,7 +8,7 @@ use base64::{
 };
 use serde_json::Value;
 
-use super::findings::Inspection;
+use super::{fields::find_protective, findings::Inspection};
 use crate::{
     access::schemes::{Scheme, SchemeKind, Schemes, is_enabled, list_entries, read, read_list, read_text},
     objects::{
@@ -265,7 +265,9 @@ fn inspect_middleware(document: &Value, found: &mut Inspection) {
         if !ids.contains(id.as_str()) {
             let path = format!("{EXTENSION}.middleware.operations.{}", Quoted(id));
             let message = "no operation in paths has this operationId, so Tyk ignores these settings; use one id in both places";
-            found.record(is_enabled(read(settings, &["scopeCheck"])), &path, message);
+            let is_slip =
+                is_enabled(read(settings, &["scopeCheck"])) || find_protective(id, settings).is_some();
+            found.record(is_slip, &path, message);
         }
     }
     if !is_enabled(read(middleware, &["global", "contextVariables"]))

@@ -110,6 +110,16 @@ fn a_misspelt_or_misplaced_key_of_the_authentication_is_a_slip() {
         ("scopeCheck", "scopesCheck", "list.scopesCheck: "),
         ("{list:", "{lsit:", "operations.lsit: "),
         (
+            "{list:",
+            "{jtiValidation: {enabled: true}, list:",
+            "operations.jtiValidation: ",
+        ),
+        (
+            "server:",
+            "info: {state: {allowedIssuers: [hunter2]}}\n  server:",
+            "state.allowedIssuers: ",
+        ),
+        (
             "server:",
             "server:\n    clientCertificates: {allowlist: [hunter2]}",
             "clientCertificates.enabled: ",

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::authentication::{Authentication, list_jwt_policies};
+use super::{
+    authentication::{Authentication, list_jwt_policies},
+    schemes::Schemes,
+};
 use crate::translate::EXTENSION;
 
 /// Begins the id of the policy that an AuthenticationFilter brings along.
@@ -13,7 +16,7 @@ pub(super) const FILTER_POLICY: &str = "routewright-filter-";
 /// The clients that an API lets in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admitted {
-    /// All clients, without a credential.
+    /// All clients, without a key or a token.
     Open,
     /// Those with a key.
     Keys,
@@ -42,6 +45,8 @@ impl Admitted {
         match Authentication::of(document) {
             Authentication::Open => Self::Open,
             Authentication::Both => Self::Mixed,
+            // A client certificate alone gives no session, so no policy applies.
+            Authentication::Key if !Schemes::of(document).is_enabled() => Self::Open,
             Authentication::Key if takes_plain_keys(document) => Self::Keys,
             Authentication::Key => Self::OtherSessions,
             Authentication::Jwt => {
@@ -130,6 +135,12 @@ mod tests {
             "security": security,
             EXTENSION: {"server": {"authentication": settings}},
         }))
+    }
+
+    #[test]
+    fn no_policy_applies_to_an_api_that_only_demands_a_client_certificate() {
+        let document = json!({EXTENSION: {"server": {"clientCertificates": {"enabled": true}}}});
+        assert_eq!(Admitted::of(&document), Admitted::Open);
     }
 
     #[test]

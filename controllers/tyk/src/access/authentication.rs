@@ -22,7 +22,7 @@ impl Authentication {
     /// Reads the document of a definition or of an API.
     pub fn of(document: &Value) -> Self {
         let schemes = Schemes::of(document);
-        if !is_enabled(schemes.authentication) {
+        if !schemes.is_enabled() {
             let extension = document.get(EXTENSION).unwrap_or(&Value::Null);
             let needs_certificate = is_enabled(read(extension, &["server", "clientCertificates"]));
             return if needs_certificate { Self::Key } else { Self::Open };

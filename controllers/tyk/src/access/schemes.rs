@@ -116,6 +116,11 @@ impl<'a> Schemes<'a> {
         }
     }
 
+    /// Whether Tyk checks any scheme.
+    pub(super) fn is_enabled(&self) -> bool {
+        is_enabled(self.authentication)
+    }
+
     pub(super) fn find(&self, name: &'a str) -> Scheme<'a> {
         Scheme {
             name,

@@ -9,7 +9,7 @@ use super::{
     findings::Inspection,
 };
 use crate::{
-    access::schemes::{SchemeKind, Schemes, is_enabled, list_entries, read},
+    access::schemes::{SchemeKind, Schemes, list_entries, read},
     objects::{
         Quoted,
         document::{EXTENSION, fold_key},
@@ -196,7 +196,7 @@ impl<'a> Walk<'a, '_> {
             return parent.zone;
         }
         // Without Tyk's authentication, the schemes of OpenAPI may describe the backend's own check.
-        if parent.path.starts_with(EXTENSION) || is_enabled(self.schemes.authentication) {
+        if parent.path.starts_with(EXTENSION) || self.schemes.is_enabled() {
             Zone::Guarded
         } else {
             Zone::Plain

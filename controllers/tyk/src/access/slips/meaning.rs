@@ -22,7 +22,7 @@ const PLACES: [&str; 3] = ["header", "query", "cookie"];
 
 pub(super) fn inspect_meaning(document: &Value, schemes: &Schemes<'_>, found: &mut Inspection) {
     inspect_middleware(document, found);
-    if !is_enabled(schemes.authentication) {
+    if !schemes.is_enabled() {
         if schemes.requirements.iter().any(|names| !names.is_empty()) {
             let message = format!(
                 "Tyk does not check these requirements; unless the backend does, set {AUTHENTICATION}.enabled to true"

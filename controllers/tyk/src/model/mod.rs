@@ -32,6 +32,7 @@
 //! `declared_limits` names what Tyk still does differently.
 
 mod acceptance;
+mod applied;
 mod common;
 mod context_use;
 mod declared_limits;
@@ -47,6 +48,7 @@ mod route;
 #[cfg(test)]
 mod tests;
 
+pub use applied::AppliedDefinition;
 pub use common::hostname::intersect as intersect_hosts;
 pub use declared_limits::LIMITED;
 pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};

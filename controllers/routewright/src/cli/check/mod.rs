@@ -2,6 +2,7 @@
 
 mod cluster;
 mod connections;
+mod definitions;
 mod grants;
 mod listed_settings;
 mod permissions;
@@ -45,7 +46,7 @@ pub struct CheckArgs {
 }
 
 const AFTER_HELP: &str = "\
-With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters and grants.
+With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters, grants and routes.
 The token of a GarageCluster without conditions is tried only in the namespace that you name.
 
 Marks: ✓ passed, ✗ failed, ! warning, ? not checked
@@ -179,6 +180,10 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
             grants::check_grants(snapshot, namespace.unwrap_or_default()),
         ),
         ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
+        (
+            "Routes",
+            definitions::check_definitions(snapshot, installations, namespace.unwrap_or_default()),
+        ),
     ];
     let sections = sections.into_iter().filter(|(_, checks)| !checks.is_empty());
     let sections: Vec<_> = sections

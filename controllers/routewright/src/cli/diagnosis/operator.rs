@@ -1,6 +1,6 @@
 //! Finds the installations of Routewright in a cluster, and judges their Pods, leader, controllers and watches.
 
-use routewright_tyk::{CONTROLLER_NAME, objects::Key};
+use routewright_tyk::{CONTROLLER_NAME, Settings, objects::Key};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -147,6 +147,23 @@ impl<'a> Installation<'a> {
     /// Returns the controllerName that the installation serves.
     pub fn controller_name(&self) -> &'a str {
         self.setting("TYK_CONTROLLER_NAME").unwrap_or(CONTROLLER_NAME)
+    }
+
+    /// Returns the settings of the model; `None` if Tyk is off, or an extension is unknown to this program.
+    pub fn read_tyk_settings(&self) -> Option<Settings> {
+        if !self.is_enabled("ENABLE_TYK") {
+            return None;
+        }
+        Some(Settings {
+            controller_name: self.controller_name().to_owned(),
+            cluster_domain: self
+                .setting("CLUSTER_DOMAIN")
+                .unwrap_or("cluster.local")
+                .to_owned(),
+            extensions: self.setting("TYK_EXTENSIONS").unwrap_or_default().parse().ok()?,
+            manages_data_planes: self.is_enabled("ENABLE_TYK_MANAGED"),
+            has_policies: self.is_enabled("ENABLE_TYK_POLICIES"),
+        })
     }
 
     /// Returns the watched namespaces; empty for all.

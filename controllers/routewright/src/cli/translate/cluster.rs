@@ -94,16 +94,7 @@ fn read_settings(snapshot: &Snapshot) -> Option<Settings> {
     let mut found = find_installations(snapshot).ok()?;
     found.retain(|one| one.is_enabled("ENABLE_TYK"));
     let [one] = found.as_slice() else { return None };
-    Some(Settings {
-        controller_name: one.controller_name().to_owned(),
-        cluster_domain: one
-            .setting("CLUSTER_DOMAIN")
-            .unwrap_or("cluster.local")
-            .to_owned(),
-        extensions: one.setting("TYK_EXTENSIONS").unwrap_or_default().parse().ok()?,
-        manages_data_planes: one.is_enabled("ENABLE_TYK_MANAGED"),
-        has_policies: one.is_enabled("ENABLE_TYK_POLICIES"),
-    })
+    one.read_tyk_settings()
 }
 
 /// Returns the Secrets and ConfigMaps that objects for Tyk name. These two kinds are never listed.

@@ -16,7 +16,7 @@ const CONTEXTS: &str = "operatorcontexts.tyk.tyk.io";
 
 /// Puts a front before the API server for the answers that it lacks: this version, the selection of running Pods (all
 /// Pods here run), and the proxy to an open-source Tyk without APIs.
-async fn add_front(terminal: &Terminal, version: &'static str) {
+pub(super) async fn add_front(terminal: &Terminal, version: &'static str) {
     let service = terminal.server.service_as("operator");
     let router = Router::new().fallback(move |request: Request| {
         let service = service.clone();

@@ -2,6 +2,7 @@
 //! played on a real cluster, in e2e/tests/diagnose.
 
 mod bad_input;
+mod closing;
 mod commands;
 mod findings;
 mod handshakes;

@@ -1,0 +1,112 @@
+//! The routes that `check` lists because this version closes them.
+
+use serde_json::{Value, json};
+
+use super::{
+    commands::{accept_platform, add_route, condition},
+    findings::add_front,
+    terminal::Terminal,
+};
+
+/// Attaches a definition to a target. Without an extension, the definition gets no ConfigMap.
+fn attach(terminal: &Terminal, (kind, namespace, name): (&str, &str, &str), extension: Option<Value>) {
+    let metadata = json!({"namespace": namespace, "name": name});
+    if let Some(extension) = extension {
+        let data = json!({"oas": json!({"x-tyk-api-gateway": extension}).to_string()});
+        terminal
+            .server
+            .create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}));
+    }
+    let spec = json!({
+        "tykOAS": {"configmapRef": {"name": name, "keyName": "oas"}},
+        "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": kind, "name": name}],
+    });
+    terminal.server.create(
+        json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykOasApiDefinition", "metadata": metadata, "spec": spec}),
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_lists_each_route_that_an_upgrade_closes_and_still_passes() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let accepted = condition("Accepted", "True", "Accepted", "");
+    let refused = condition(
+        "Accepted",
+        "False",
+        "TranslationFailed",
+        "Tyk refuses rateLimit.per",
+    );
+    let sound = json!({"server": {"authentication": {"enabled": true}}});
+    add_route(&terminal, 0, accepted.clone());
+    attach(&terminal, ("HTTPRoute", "shop", "r0"), Some(sound.clone()));
+    terminal
+        .run("check --pre --no-probe")
+        .await
+        .has(0, &["closes no route"]);
+
+    // Route 1 inherits the slip of its Gateway, and route 0 has a definition of its own.
+    add_route(&terminal, 1, accepted.clone());
+    attach(
+        &terminal,
+        ("Gateway", "infra", "edge"),
+        Some(sound["server"].clone()),
+    );
+    for (number, status, extension) in [
+        (
+            2,
+            &accepted,
+            Some(json!({"server": {"authentification": {"enabled": true}}})),
+        ),
+        (3, &accepted, None),
+        (4, &refused, Some(sound)),
+        (5, &refused, Some(json!({}))),
+        (
+            6,
+            &accepted,
+            Some(json!({"upstream": {"rateLimt": {"enabled": true}}})),
+        ),
+    ] {
+        add_route(&terminal, number, status.clone());
+        attach(&terminal, ("HTTPRoute", "shop", &format!("r{number}")), extension);
+    }
+    let printed = terminal.run("check --pre --no-probe -o json").await;
+    let sections = printed.has(0, &[]).json()["sections"].take();
+    let section = sections
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|one| one["name"] == "Routes");
+    let links = section.unwrap()["checks"].as_array().unwrap();
+    let wanted = [
+        (
+            "r1",
+            "WouldClose",
+            "TykOasApiDefinition infra/edge: ConfigMap infra/edge, key oas: x-tyk-api-gateway.authentication: ",
+        ),
+        (
+            "r2",
+            "WouldClose",
+            "server.authentification: Tyk does not know this key; write authentication",
+        ),
+        ("r3", "MayClose", "spec.tykOAS.configmapRef: ConfigMap shop/r3"),
+        (
+            "r4",
+            "MayClose",
+            "TykOasApiDefinition shop/r4: Tyk refuses rateLimit.per",
+        ),
+    ];
+    assert_eq!(links.len(), wanted.len(), "{links:#?}");
+    for (link, (route, reason, part)) in links.iter().zip(wanted) {
+        assert_eq!(
+            [&link["subject"], &link["reason"]],
+            [&json!(format!("HTTPRoute shop/{route}")), &json!(reason)]
+        );
+        assert!(link["message"].as_str().unwrap().contains(part), "{link}");
+        let is_conditional = link["remedy"]
+            .to_string()
+            .contains("unless its APIs in Tyk already demand");
+        assert_eq!(is_conditional, reason == "MayClose", "{link}");
+    }
+}

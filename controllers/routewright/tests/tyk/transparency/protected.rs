@@ -3,9 +3,10 @@
 //! A credential is wrong if the sound document rejects it. A dropped key may admit a wrong credential, because no program can
 //! tell it from a choice, but never an anonymous client.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, net::TcpListener};
 
 use rcgen::{KeyPair, PKCS_RSA_SHA256};
+use routewright_tyk::translate::UNRESOLVED;
 use serde_json::{Value, json};
 
 use super::{
@@ -110,14 +111,25 @@ fn ask(stage: &Stage, number: usize, credential: Option<&str>) -> u16 {
     answer.map_or(0, |answer| answer.status)
 }
 
+/// Starts a server that ends every connection, and returns its URL. It replaces the upstream of a closed route, whose name
+/// would cost a query to the machine's resolver for each request.
+fn start_dead_end() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    url
+}
+
 fn play(stage: &Stage) {
     let key = KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap();
     let sound = prepare_documents(&publish_key(&key));
     let slips = choose(&sound);
     let translation = translate(stage, &sound, &slips);
+    let dead_end = start_dead_end();
     // Tyk refuses some documents, and their routes then have no API.
     for document in translation.documents.values() {
-        stage.post("/tyk/apis/oas", document);
+        let document = document.to_string().replace(UNRESOLVED, &dead_end);
+        stage.post("/tyk/apis/oas", &document.parse().unwrap());
     }
     let ids: Vec<String> = translation.documents.keys().cloned().collect();
     stage.gateway.reload();

@@ -131,7 +131,12 @@ fn play(stage: &Stage) {
         let document = document.to_string().replace(UNRESOLVED, &dead_end);
         stage.post("/tyk/apis/oas", &document.parse().unwrap());
     }
-    let ids: Vec<String> = translation.documents.keys().cloned().collect();
+    // Tyk writes a key once for each of its APIs, so the closed ones stay out.
+    let served = translation
+        .documents
+        .iter()
+        .filter(|(_, document)| document.to_string().contains(&stage.backend));
+    let ids: Vec<String> = served.map(|(id, _)| id.clone()).collect();
     stage.gateway.reload();
     let credentials = list_credentials(stage, &ids, &key);
     stage.post(
@@ -203,7 +208,10 @@ fn an_api_keeps_every_check_after_a_single_slip() {
         let folded: Value = document.to_string().to_lowercase().parse().unwrap();
         let found = folded.pointer(pointer.trim_end_matches("/*"))?;
         match pointer.ends_with('*') {
-            true => found.as_object()?.values().next().cloned(),
+            true => found
+                .as_object()?
+                .values()
+                .find_map(|rule| Some(json!([rule.get("type")?, rule.get("allowedvalues")?]))),
             false => Some(found.clone()),
         }
     };

@@ -10,7 +10,9 @@ use serde_json::Value;
 
 use super::{fields::find_protective, findings::Inspection};
 use crate::{
-    access::schemes::{Scheme, SchemeKind, Schemes, is_enabled, list_entries, read, read_list, read_text},
+    access::schemes::{
+        Scheme, SchemeKind, Schemes, find_key, is_enabled, list_entries, read, read_list, read_text,
+    },
     objects::{
         Quoted,
         document::{CLAIM, EXTENSION},
@@ -212,7 +214,8 @@ fn inspect_signature(settings: &Value, path: &str, found: &mut Inspection) {
         found.record(true, &format!("{path}.source"), message);
     } else if key_sets.is_empty() && source.is_empty() {
         let message = "has neither jwksURIs nor source, so Tyk accepts only tokens that name a key with its own secret; add one of them";
-        found.record(false, path, message);
+        // An author who wrote the key meant a key set.
+        found.record(find_key(settings, "jwksURIs").is_some(), path, message);
     }
 }
 

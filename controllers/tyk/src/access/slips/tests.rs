@@ -206,6 +206,7 @@ fn a_scheme_that_tyk_would_not_use_as_written_is_a_slip() {
         ("rsa", "RS256", "token.signingMethod: "),
         ("signingMethod: rsa", "", "token.signingMethod: "),
         (SIGNATURE, PUBLIC_KEY, "token.signingMethod: "),
+        (KEY_SETS, "jwksURIs:", "token: has neither jwksURIs nor source"),
         (KEY_SETS, "source: hunter2", "token.source: "),
         ("https://", "", "jwksURIs[0].url: "),
         ("contains", "contain", "role.type: "),

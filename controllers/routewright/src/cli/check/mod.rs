@@ -161,6 +161,7 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
             scope.namespace,
         ),
     };
+    let namespace = namespace.unwrap_or_default();
     let sections = [
         ("Kubernetes", vec![cluster::check_kubernetes(snapshot)]),
         ("CRDs", crds),
@@ -168,21 +169,13 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
         ("Permissions", permissions),
         (
             "Garage",
-            connections::check_garage(
-                snapshot,
-                namespace.unwrap_or_default(),
-                scope.namespace,
-                scope.allows_probes,
-            ),
+            connections::check_garage(snapshot, namespace, scope.namespace, scope.allows_probes),
         ),
-        (
-            "Grants",
-            grants::check_grants(snapshot, namespace.unwrap_or_default()),
-        ),
+        ("Grants", grants::check_grants(snapshot, namespace)),
         ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
         (
             "Routes",
-            definitions::check_definitions(snapshot, installations, namespace.unwrap_or_default()),
+            definitions::check_definitions(snapshot, installations, namespace),
         ),
     ];
     let sections = sections.into_iter().filter(|(_, checks)| !checks.is_empty());

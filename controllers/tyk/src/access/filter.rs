@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     admission::FILTER_POLICY,
-    policy::{COUNTER_NAME, POLICY, POLICY_ID},
+    policy::{COUNTER_NAME, POLICY, POLICY_ID, build_right},
     session::CLIENT,
 };
 use crate::{
@@ -302,8 +302,7 @@ pub fn list_policies(verdict: &RouteVerdict) -> Vec<FilterPolicy<'_>> {
         };
         let place = (plan.connection.tyk(), &filter.meta.key);
         let (.., rights) = found.entry(place).or_insert_with(|| (plan, filter, Map::new()));
-        let id = identity(plan);
-        rights.insert(id.clone(), json!({"api_id": id, "versions": ["Default"]}));
+        rights.extend([build_right(&identity(plan))]);
     }
     found
         .into_values()

@@ -503,9 +503,7 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
         .iter()
         .map(String::as_str)
         .chain(grant.apis.is_empty().then_some(NO_API));
-    let rights: Map<String, Value> = apis
-        .map(|api| (api.to_owned(), json!({"api_id": api, "versions": ["Default"]})))
-        .collect();
+    let rights: Map<String, Value> = apis.map(build_right).collect();
     // A subject has one session for all tenants, in which the metadata of each policy stays.
     let is_jwt = id == identify_jwt_policy(&Key::of(policy));
     let mut metadata = spec.meta_data.clone().unwrap_or_default();
@@ -537,6 +535,11 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
     }});
     let id = format!("{POLICY_ID}{id}");
     OasApi { id, document }
+}
+
+/// Builds the entry of `access_rights` that opens an API.
+pub(super) fn build_right(api: &str) -> (String, Value) {
+    (api.to_owned(), json!({"api_id": api, "versions": ["Default"]}))
 }
 
 /// Adds the time of the last change of the rate, in milliseconds since 1970. Tyk's default limiter keeps the old rate for a client

@@ -154,6 +154,11 @@ pub enum Trouble {
 }
 
 impl Trouble {
+    /// Whether Tyk has answered, and does not take the document.
+    pub(crate) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Failed(error) if error.class == TykErrorClass::Refused)
+    }
+
     /// Its name in traces.
     pub fn label(&self) -> &'static str {
         match self {

@@ -200,9 +200,7 @@ fn a_generated_key_follows_its_route_and_policy_and_goes_with_its_object() {
             ("HTTPRoute", "Ready:"),
         ] {
             let spec = json!({"access_rights_array": [{"kind": kind, "name": "keys"}]});
-            site.server
-                .edit("SecurityPolicy", "shop", "gold", json!({"spec": spec}));
-            site.await_ready("SecurityPolicy", "shop/gold", reason);
+            site.edit_policy("gold", spec, reason);
             assert_eq!(ask(port, "keys.test/a", &key), 200);
         }
         for (active, reason, status) in [(false, "PolicyInactive", 403), (true, "Ready:", 200)] {

@@ -90,13 +90,7 @@ fn apply_shop_and_neighbour(site: &mut Site, header: &str) {
 fn authentication_applies_on_every_way_to_a_leaf() {
     on_each_gateway("header-match", |site| {
         apply_shop_and_neighbour(site, "x-other");
-        let open: Vec<String> = site
-            .cluster
-            .verdict("red/shop")
-            .apis
-            .iter()
-            .map(identity)
-            .collect();
+        let open = site.cluster.list_ids("red/shop");
         site.apply(with_key());
         let plans = site.cluster.verdict("red/shop").apis.iter();
         assert!(

@@ -1,7 +1,7 @@
 //! Claims and metadata as request headers, with the document of the manual. Only a real gateway verifies tokens.
 
 use rcgen::{KeyPair, PKCS_RSA_SHA256};
-use routewright_tyk::{access::authentication::Authentication, translate::identity};
+use routewright_tyk::access::authentication::Authentication;
 use serde_json::{Value, json};
 
 use super::{
@@ -43,13 +43,7 @@ fn serve(site: &mut Site, document: &Value, rules: &str) -> Vec<String> {
     );
     site.apply([map, definition, shop]);
     assert_eq!(site.cluster.list_troubles(), [""; 0], "{rules}");
-    let ids: Vec<String> = site
-        .cluster
-        .verdict("red/shop")
-        .apis
-        .iter()
-        .map(identity)
-        .collect();
+    let ids = site.cluster.list_ids("red/shop");
     let rights: Value = ids
         .iter()
         .map(|id| (id, json!({"api_id": id, "versions": ["Default"]})))

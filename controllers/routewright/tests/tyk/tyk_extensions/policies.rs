@@ -27,7 +27,7 @@ impl Operated {
     }
 
     #[track_caller]
-    fn edit_policy(&self, name: &str, spec: Value, start: &str) {
+    pub(super) fn edit_policy(&self, name: &str, spec: Value, start: &str) {
         self.server
             .edit("SecurityPolicy", "shop", name, json!({"spec": spec}));
         self.await_ready("SecurityPolicy", &format!("shop/{name}"), start);

@@ -132,6 +132,10 @@ impl Cluster {
         self.model.route(&parse_key(route)).unwrap()
     }
 
+    pub(crate) fn list_ids(&self, route: &str) -> Vec<String> {
+        self.verdict(route).apis.iter().map(identity).collect()
+    }
+
     /// Returns `type=reason: message` for each condition of a route's first parent but its limits, one per line.
     pub(crate) fn conditions(&self, route: &str) -> String {
         let conditions = self.verdict(route).parents[0].conditions.iter();

@@ -23,7 +23,7 @@ use crate::{
         record::{AccessRecord, Written, name_marker},
     },
     annotation::TykPlace,
-    client::{TykError, TykErrorClass},
+    client::TykError,
     objects::Key,
     sync::{Done, Job, PackedApi, Trouble, Untouched},
     translate::Owner,
@@ -271,11 +271,8 @@ fn build_tasks(
 }
 
 /// Whether Tyk has answered, and does not have the policy.
-fn is_refusal(trouble: &Trouble) -> bool {
-    match trouble {
-        Trouble::Failed(error) => error.class == TykErrorClass::Refused,
-        other => matches!(other, Trouble::Foreign { .. }),
-    }
+fn is_unstored(trouble: &Trouble) -> bool {
+    trouble.is_refusal() || matches!(trouble, Trouble::Foreign { .. })
 }
 
 impl PolicyTask {
@@ -412,7 +409,7 @@ impl PolicyEffects {
                 continue;
             };
             run.left.extend(task.judge(&done, &mut run.failures)?);
-            run.is_unstored |= done.troubled.values().any(is_refusal);
+            run.is_unstored |= done.troubled.values().any(is_unstored);
             let is_loaded = done.troubled.is_empty();
             run.copies
                 .extend(

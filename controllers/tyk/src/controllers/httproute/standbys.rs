@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::sync_plan::{TykTask, WantedApi, translate_api};
 use crate::{
-    client::TykErrorClass,
     sync::{Done, PackedApi, Syncing, Trouble},
     translate::identity,
     verdict::{RouteVerdict, Spared, Standby},
@@ -42,12 +41,15 @@ pub(super) async fn find_due(sync: &dyn Syncing, standbys: &[Standby]) -> DueSta
 
 /// Lists a standby for each document with authentication that Tyk has refused. Tyk goes on serving the one before.
 pub(super) fn list_refused(verdict: &RouteVerdict, task: &TykTask, done: &Done) -> Vec<Standby> {
-    let is_refusal = |trouble: &Trouble| matches!(trouble, Trouble::Failed(error) if error.class == TykErrorClass::Refused);
     let plans = verdict
         .apis
         .iter()
         .filter(|plan| plan.base.is_some() && plan.connection.tyk() == task.connection.tyk());
-    let refused = plans.filter(|plan| done.troubled.get(&identity(plan)).is_some_and(is_refusal));
+    let refused = plans.filter(|plan| {
+        done.troubled
+            .get(&identity(plan))
+            .is_some_and(Trouble::is_refusal)
+    });
     refused.filter_map(Standby::of_refused).collect()
 }
 

@@ -96,6 +96,10 @@ fn refuse_definition(attached: &Attached, fault: DocumentFault) -> ParentRefusal
     }
 }
 
+fn describe_plainly(demand: RuleDemand) -> (RuleDemand, String) {
+    (demand, demand.to_string())
+}
+
 /// Decides about the rules of one route on one Gateway.
 struct Protector<'a> {
     view: &'a View<'a>,
@@ -288,25 +292,25 @@ impl<'a> Protection<'a> {
 
     fn describe_rule(&self, index: usize, rule: &Rule, dropped: &[(usize, String)]) -> (RuleDemand, String) {
         let base = self.find_base(index).filter(|_| rule.filters.redirect.is_none());
-        let demand = match dropped.iter().find(|(at, _)| *at == index) {
-            Some((_, why)) if closed_rules::is_closed(why) => RuleDemand::Closed,
-            Some(_) => RuleDemand::Dropped,
-            None => base.map_or(RuleDemand::NOTHING, |base| {
-                RuleDemand::Served(Authentication::of(&base.document.value()))
-            }),
-        };
-        let is_protected = matches!(demand, RuleDemand::Served(_)) && demand != RuleDemand::NOTHING;
-        let text = match base.filter(|_| is_protected) {
-            None => demand.to_string(),
-            Some(base) if DefinitionNeeds::of(&base.document.value()).has_open_operations => {
-                format!(
-                    "{demand} ({}, which leaves some operations open)",
-                    base.name_authentication()
-                )
+        let base = match (dropped.iter().find(|(at, _)| *at == index), base) {
+            (Some((_, why)), _) if closed_rules::is_closed(why) => {
+                return describe_plainly(RuleDemand::Closed);
             }
-            Some(base) => format!("{demand} ({})", base.name_authentication()),
+            (Some(_), _) => return describe_plainly(RuleDemand::Dropped),
+            (None, None) => return describe_plainly(RuleDemand::NOTHING),
+            (None, Some(base)) => base,
         };
-        (demand, text)
+        let document = base.document.value();
+        let demand = RuleDemand::Served(Authentication::of(&document));
+        if demand == RuleDemand::NOTHING {
+            return describe_plainly(demand);
+        }
+        let note = if DefinitionNeeds::of(&document).has_open_operations {
+            ", which leaves some operations open"
+        } else {
+            ""
+        };
+        (demand, format!("{demand} ({}{note})", base.name_authentication()))
     }
 
     /// Returns the condition that tells what each rule demands; `None` if no rule has protection.

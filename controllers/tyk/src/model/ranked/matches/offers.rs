@@ -7,7 +7,7 @@ use super::{
     Matching, Offer, Place, Role, append, derive_plan,
 };
 
-impl<'a> Matching<'a> {
+impl Matching<'_> {
     pub(super) fn offer(
         &self,
         draft: &mut DraftGateway,

@@ -40,7 +40,7 @@ struct Tenants {
     garage: Garage,
     stage: Stage,
     key: Key,
-    _operator: Operator,
+    operator: Operator,
 }
 
 impl Tenants {
@@ -74,7 +74,7 @@ impl Tenants {
             key: garage.create_key("author").await?,
             garage,
             stage,
-            _operator: operator,
+            operator,
         })
     }
 
@@ -216,6 +216,23 @@ async fn check_adoption(tenants: &Tenants) -> Result<()> {
     Ok(())
 }
 
+/// The adopted site keeps serving under a refused error document, and then without an operator.
+async fn check_refusal_and_outage(tenants: &Tenants) -> Result<()> {
+    let host = format!("legacy{ROOT}");
+    for (document, reason) in [("index.html", "BucketReady"), ("not found.html", "InvalidRules")] {
+        let website = json!({"enabled": true, "indexDocument": "404.html", "errorDocument": document});
+        assert!(tenants.edit("legacy", &json!({"website": website})).await?);
+        assert_eq!(tenants.await_verdict("legacy").await?[0], reason);
+        assert_eq!(tenants.garage.web(&host, "/").await?.text(), "404.html");
+        assert_eq!(tenants.garage.web(&host, "/missing").await?.text(), "index.html");
+    }
+    tenants.operator.pause()?;
+    let answer = tenants.garage.web(&host, "/").await;
+    tenants.operator.resume()?;
+    assert_eq!(answer?.text(), "404.html");
+    Ok(())
+}
+
 fn list_names() -> impl Iterator<Item = String> {
     (0..BUCKETS).map(|number| format!("site-{number:02}"))
 }
@@ -256,7 +273,8 @@ async fn no_spec_ends_garage_or_the_site_of_a_neighbour() {
             assert!(tally.get(outcome) >= Some(&20), "{outcome}: {tally:?}");
         }
         // And an adoption brings no such value along
-        check_adoption(&tenants).await
+        check_adoption(&tenants).await?;
+        check_refusal_and_outage(&tenants).await
     })
     .await;
 }

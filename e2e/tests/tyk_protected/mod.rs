@@ -36,7 +36,7 @@ spec:
       - {claim: department, header: X-Department}
     limit: {rate: RATE, per: 86400}
 ";
-/// So many answers in a row have almost surely come from both Pods.
+/// A series of this many requests almost surely reaches both Pods.
 const BOTH_PODS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

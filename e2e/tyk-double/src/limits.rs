@@ -14,7 +14,7 @@ use crate::{
 /// The counters of a stand-in without Redis, each with its end in seconds since 1970.
 pub(crate) type Counters = HashMap<String, (i64, i64)>;
 
-/// So many requests in so many seconds.
+/// A limit allows a number of requests in each period.
 #[derive(Clone, Copy)]
 struct Allowance {
     requests: i64,

@@ -351,6 +351,11 @@ fn a_first_definition_that_cannot_be_read_closes_its_route_and_a_later_fault_doe
             // The last good document stays, also for an operator that has never seen it.
             site.stop();
             site.server.delete("ConfigMap", "shop", name);
+            assert_eq!(
+                site.get_path(&path, &[]).status,
+                status,
+                "{name}, without an operator"
+            );
             site.start();
             site.await_condition(name, "Accepted", "BaseDocumentUnresolved");
             assert_eq!(site.get_path(&path, &[]).status, status, "{name}");
@@ -384,6 +389,28 @@ fn a_first_definition_that_tyk_refuses_closes_its_route() {
             json!({"data": {"oas": yaml(KEYS).to_string()}}),
         );
         site.await_anonymous("/", 401);
+    });
+}
+
+#[test]
+fn an_edit_that_is_invalid_or_that_tyk_refuses_keeps_the_last_good_documents() {
+    with_each_planner(|site| {
+        site.server.create(build_config_map("shop/own", &yaml(KEYS)));
+        site.server
+            .create(build_definition("shop/own", "HTTPRoute", "shop"));
+        site.add_rules("shop", build_rules(&["/"]));
+        site.await_anonymous("/", 401);
+        let mut refused = yaml(KEYS);
+        refused["paths"] = yaml("{/orders: {get: {}}}");
+        for (text, reason) in [
+            ("{".to_owned(), "BaseDocumentInvalid"),
+            (refused.to_string(), "TranslationFailed"),
+        ] {
+            site.server
+                .edit("ConfigMap", "shop", "own", json!({"data": {"oas": text}}));
+            site.await_condition("shop", "Accepted", reason);
+            assert_eq!(site.get_path("/", &[]).status, 401, "{reason}");
+        }
     });
 }
 

@@ -478,6 +478,9 @@ fn a_crd_of_another_group_needs_its_file_and_nothing_else() {
         crds(&["crds.tyk.enabled=true", "crds.garage.enabled=false"]),
         tyk.into()
     );
+    let filters = "authenticationfilters.routewright.dev";
+    assert!(crds(&["tyk.policies.enabled=true"]).contains(filters));
+    assert!(!crds(&["tyk.policies.enabled=true", "crds.routewright.enabled=false"]).contains(filters));
     // And all are kept, or none
     let kept = |sets: &[&str]| -> BTreeSet<String> {
         let objects = render_of(&folder, sets).unwrap();

@@ -42,10 +42,10 @@ pub struct HttpRoute {
     /// The route has the annotation [`crate::markers::REQUIRE_AUTHENTICATION`].
     pub requires_authentication: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
-    pub(crate) held_by: Vec<String>,
+    pub(crate) held_by: Box<[String]>,
     /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for
     /// any other: they list its APIs.
-    pub(crate) marks: Vec<(String, String)>,
+    pub(crate) marks: Box<[(String, String)]>,
 }
 
 /// One entry of spec.parentRefs, as the user wrote it, group and kind defaulted.

@@ -103,6 +103,19 @@ impl Operated {
         });
     }
 
+    #[track_caller]
+    fn await_warning(&self, reason: &str, kind: &str, part: &str) {
+        await_text("true", || {
+            let events = self.server.list("Event", "shop");
+            let mut warnings = events
+                .iter()
+                .filter(|event| event["type"] == "Warning" && event["reason"] == reason);
+            warnings
+                .any(|event| event["regarding"]["kind"] == kind && event["note"].to_string().contains(part))
+                .to_string()
+        });
+    }
+
     /// Waits until a condition of a route has `reason: message` like this, for the present generation.
     #[track_caller]
     pub(super) fn await_condition(&self, name: &str, type_: &str, start: &str) {
@@ -382,6 +395,7 @@ fn a_first_definition_that_tyk_refuses_closes_its_route() {
             .create(build_definition("shop/own", "HTTPRoute", "shop"));
         site.await_condition("shop", "Accepted", "TranslationFailed");
         assert_eq!(site.get_path("/", &[]).status, 500);
+        site.await_warning("PathsClosed", "HTTPRoute", "answers 500");
         site.server.edit(
             "ConfigMap",
             "shop",

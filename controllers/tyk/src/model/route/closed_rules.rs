@@ -49,12 +49,12 @@ impl Closing<'_> {
     }
 
     /// Lists the matches to close. `is_spared` exempts a match that only a definition protects.
-    pub(in crate::model) fn list_matches<'r>(
+    pub(in crate::model) fn list_matches(
         self,
         index: usize,
-        rule: &'r Rule,
+        rule: &Rule,
         is_spared: impl Fn(&Match) -> bool,
-    ) -> Vec<&'r Match> {
+    ) -> Vec<&Match> {
         // A client that leaves out a header or a parameter reaches the wider rule anyway.
         let has_values = |one: &Match| {
             let refinement = one.refinement.as_deref();

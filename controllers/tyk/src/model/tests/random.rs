@@ -379,7 +379,7 @@ pub(super) fn route_object(r: &mut Random, namespace: &str, name: &str) -> HttpR
     }
     o.meta.deleting = r.chance(5);
     if o.meta.deleting && r.chance(60) {
-        o.held_by = vec![FINALIZER.to_owned()];
+        o.held_by = [FINALIZER.to_owned()].into();
     }
     o
 }

@@ -1083,7 +1083,7 @@ fn sharing_a_data_plane_is_a_test_of_pairs() {
 fn a_deleted_route_holds_its_claim_until_it_is_gone_and_wants_no_apis() {
     let mut old = older("old", 1);
     old.meta.deleting = true;
-    old.held_by = vec![FINALIZER.into()];
+    old.held_by = [FINALIZER.into()].into();
     let world = World::new().with(old).with(older("young", 2));
     assert_eq!(disposition(&world, "old"), Disposition::Remove);
     assert!(world.places("old").is_empty());
@@ -1096,18 +1096,18 @@ fn a_deleted_route_that_only_others_hold_back_holds_no_claim() {
     // given a route that is being deleted and has its APIs in Tyk, as its finalizer says
     let mut old = older("old", 1);
     old.meta.deleting = true;
-    old.held_by = vec![FINALIZER.into(), "example.org/backup".into()];
+    old.held_by = [FINALIZER.into(), "example.org/backup".into()].into();
     let mut world = World::new().with(old.clone()).with(older("young", 2));
     assert!(outdone(&world, "young"));
     // when it was let go here, and is still there
-    old.held_by = vec!["example.org/backup".into()];
+    old.held_by = ["example.org/backup".into()].into();
     let changes = world.put(old.clone());
     // then its place is free
     assert!(changes.routes.contains(&key("shop", "young")));
     assert_eq!(world.places("young"), ["a.example.com /"]);
     assert!(!outdone(&world, "young"));
     // and another installation's finalizer counts as foreign
-    old.held_by = vec![format!("{FINALIZER}-157e5edb")];
+    old.held_by = [format!("{FINALIZER}-157e5edb")].into();
     world.put(old);
     assert!(!outdone(&world, "young"));
 }
@@ -1126,10 +1126,10 @@ fn a_deleted_route_holds_only_the_places_where_it_remembers_apis() {
     let digest = api.connection.digest();
     let mut old = older("old", 1);
     old.meta.deleting = true;
-    old.held_by = vec![FINALIZER.into()];
+    old.held_by = [FINALIZER.into()].into();
     let remember = |old: &HttpRoute, text: String| {
         let mut old = old.clone();
-        old.marks = vec![(ANNOTATION.into(), text)];
+        old.marks = [(ANNOTATION.into(), text)].into();
         old
     };
     world.put(older("young", 2));

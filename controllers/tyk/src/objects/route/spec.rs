@@ -46,7 +46,6 @@ impl HttpRoute {
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
         if route.meta.deleting || route.rules.iter().any(Rule::may_split) {
             route.marks = own_annotations(value).into_iter().collect();
-            route.marks.shrink_to_fit();
         }
         route
     }

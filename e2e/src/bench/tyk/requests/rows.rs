@@ -34,7 +34,7 @@ const fn build_row(name: &'static str) -> Row {
 
 impl Row {
     /// Returns the same request for the hand-written APIs, which have one path and one backend.
-    pub(super) fn to_baseline(&self) -> Self {
+    pub(super) fn to_baseline(self) -> Self {
         Self {
             header: self.header,
             ..build_row(self.name)

@@ -66,7 +66,7 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 14] = [
+const ELSEWHERE: [&str; 15] = [
     // The framework's own, shown by its tests `adversity` and `status_lists`.
     "StatusNotWritten",
     "StatusTruncated",
@@ -83,6 +83,8 @@ const ELSEWHERE: [&str; 14] = [
     // These need hundreds of objects, and are shown by `tyk_extensions`.
     "TooManyMatches",
     "IsolationIncomplete",
+    // Shown by `tyk_extensions::protection`.
+    "PathsClosed",
 ];
 
 /// Reason, objects, kind and name of the one that it is about, words of the message.
@@ -107,7 +109,16 @@ async fn given_these_objects_then_this_event() {
     let tagged = json!({"dataPlane": {"serviceRef": {"name": "gateways"}, "tags": ["a"]}});
     let mut paused = route_to("e-paused", "public");
     paused["metadata"]["annotations"] = json!({"routewright.dev/reconcile": "paused"});
+    let stray = OAS.replace(r#""name": "n""#, r#""name": "n", "colour": "blue""#);
+    let [map, attached] = definition("e-stray", route_target("e-stray"), &stray);
     let rows: Vec<Warned> = vec![
+        (
+            "FieldsIgnored",
+            vec![map, attached, route_to("e-stray", "public")],
+            "TykOasApiDefinition",
+            "e-stray",
+            &["info.colour", "Tyk does not know this key"],
+        ),
         (
             "PauseIgnored",
             vec![paused],

@@ -80,6 +80,15 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
             ["PolicyNotFound", "TokensRejected", "OverlappingPolicies"]
                 .map(|why| reason("httproute", &format!("ResolvedRefs False/{why}"))),
         )
+        // Shown in `tyk_extensions::protection`.
+        .chain(
+            [
+                "ResolvedRefs False/FilterNotFound",
+                "ResolvedRefs False/InvalidFilter",
+                "routewright.dev/Authentication True/Enforced",
+            ]
+            .map(|said| reason("httproute", said)),
+        )
         .collect()
 }
 

@@ -31,6 +31,8 @@ pub enum AcceptedValues {
     False,
     /// A number of seconds above this default of Tyk.
     SecondsAbove(u16),
+    /// A number of seconds above zero.
+    AnySeconds,
     /// One of these words.
     OneOf(&'static [&'static str]),
     /// The path of a folder.
@@ -46,9 +48,14 @@ pub enum SettingNeed {
     Advised,
     /// The same, but a Dashboard makes the setting needless.
     AdvisedForOpenSource,
+    /// Advised, unless a backend speaks HTTP/2 without TLS: see [`H2C_CAVEAT`].
+    AdvisedWithoutH2c,
     /// Only a context that declares the setting needs it.
     Declared,
 }
+
+/// The exception of [`SettingNeed::AdvisedWithoutH2c`], as a sentence.
+pub const H2C_CAVEAT: &str = "Leave it out if a backend speaks HTTP/2 without TLS: Tyk never closes the old connections to such a backend.";
 
 /// The folder of a managed Pod in which Tyk stores policies.
 pub(crate) const POLICIES_PATH: &str = "/var/lib/tyk/policies";
@@ -156,6 +163,14 @@ pub const TYK_SETTINGS: &[TykSetting] = &[
         "downloads and streams end after two minutes",
     )
     .with_value(ONE_HOUR, AcceptedValues::SecondsAbove(120)),
+    // kube-proxy chooses a Pod only for a new connection.
+    switch(
+        "max_conn_time",
+        "TYK_GW_MAXCONNTIME",
+        "steady traffic stays on the same Pods of a Service, even on an unready one",
+    )
+    .with_value("5", AcceptedValues::AnySeconds)
+    .with_need(SettingNeed::AdvisedWithoutH2c),
     switch(
         "http_server_options.enable_http2",
         "TYK_GW_HTTPSERVEROPTIONS_ENABLEHTTP2",
@@ -253,6 +268,9 @@ mod tests {
             (SettingNeed::Required, _) => "required".to_owned(),
             (SettingNeed::Advised, Some(field)) => format!("advised; required with `{field}`"),
             (SettingNeed::AdvisedForOpenSource, _) => "advised for open source".to_owned(),
+            (SettingNeed::AdvisedWithoutH2c, _) => {
+                "advised, [except with h2c](#connections-to-backends)".to_owned()
+            }
             (_, Some(field)) => format!("required with `{field}`"),
             (_, None) => "advised".to_owned(),
         };
@@ -284,8 +302,12 @@ mod tests {
             .filter(|setting| setting.is_wanted(declares) && !setting.is_in_chart)
             .filter(|setting| setting.path != "enable_fixed_window_rate_limiter")
             .map(|setting| {
+                let caveat = match setting.need {
+                    SettingNeed::AdvisedWithoutH2c => format!("      # {H2C_CAVEAT}\n"),
+                    _ => String::new(),
+                };
                 format!(
-                    "      # Without it, {}.\n      - name: {}\n        value: \"{}\"\n",
+                    "      # Without it, {}.\n{caveat}      - name: {}\n        value: \"{}\"\n",
                     setting.consequence, setting.variable, setting.value
                 )
             });

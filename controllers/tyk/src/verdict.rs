@@ -289,6 +289,15 @@ pub enum PlaneDemand {
     Deploy(Arc<ManagedPlane>),
 }
 
+impl PlaneDemand {
+    /// Sets [`ManagedPlane::has_h2c_backend`], which follows from the routes and so from a later stage than the demand.
+    pub(crate) fn set_h2c_backend(&mut self, has_one: bool) {
+        if let Self::Deploy(plane) = self {
+            Arc::make_mut(plane).has_h2c_backend = has_one;
+        }
+    }
+}
+
 /// The Tyk that Routewright runs for one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManagedPlane {
@@ -305,6 +314,8 @@ pub struct ManagedPlane {
     pub(crate) address: Option<std::net::IpAddr>,
     /// Tyk needs the settings for gRPC.
     pub(crate) serves_grpc: bool,
+    /// A route of the Gateway has a backend that speaks HTTP/2 without TLS.
+    pub(crate) has_h2c_backend: bool,
     /// The listener ports that demand client certificates.
     pub(crate) strict_ports: BTreeSet<u16>,
     /// The Gateway names a certificate for backends, which is in Tyk's store.

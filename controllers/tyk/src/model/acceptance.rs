@@ -75,6 +75,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             .map(|policy| (policy.clone(), gateway.clone()))
     });
     let policies = policies.collect();
+    let h2c_gateways = draft.gateways.keys().filter(|_| draft.has_h2c).cloned().collect();
     for (key, gateway) in draft.gateways {
         let mut parents = draft.parents.iter().zip(&by_parent);
         let is_kept = parents.any(|(parent, one)| parent.gateway == key && *one == Disposition::Keep);
@@ -91,6 +92,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         counted: counted.into_iter().collect(),
         bids: draft.bids.into(),
         policies,
+        h2c_gateways,
     };
     (answer, offers)
 }

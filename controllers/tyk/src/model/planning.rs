@@ -121,6 +121,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             .unwrap_or_else(|| backend::condition(route, &resolved)),
         bids,
         policies,
+        has_h2c: backend::has_h2c(view, route),
         notices: notices.into_iter().map(warn).collect(),
         deleting: route.meta.deleting,
         remembers: route.meta.deleting.then(|| remembered(view, route)).flatten(),

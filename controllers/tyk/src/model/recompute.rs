@@ -94,6 +94,8 @@ pub struct Model {
     failing: BTreeMap<Key, BTreeSet<Key>>,
     /// The number of routes that use a BackendTLSPolicy, by policy and Gateway.
     policy_uses: BTreeMap<(Key, Key), u32>,
+    /// The number of routes with a backend that speaks HTTP/2 without TLS, by Gateway.
+    h2c_routes: BTreeMap<Key, u32>,
 }
 
 impl Model {
@@ -235,6 +237,10 @@ impl Model {
                 listener.attached_routes = count.copied().unwrap_or_default();
             }
             answer.set_shared(self.shared.get(key));
+            answer
+                .verdict
+                .demand
+                .set_h2c_backend(self.h2c_routes.contains_key(key));
         }
         set_entry(&mut self.answers.gateways, key.clone(), new);
     }
@@ -320,6 +326,9 @@ impl Model {
             let [had, has] =
                 [old.as_deref(), new.as_ref()].map(|answer| answer.map_or(&[][..], |one| &one.policies));
             self.recount_policies(had, has, pass);
+            let [had, has] =
+                [old.as_deref(), new.as_ref()].map(|answer| answer.map_or(&[][..], |one| &one.h2c_gateways));
+            self.recount_h2c(had, has, pass);
             if new.is_none() {
                 self.failing.remove(&key);
             }
@@ -374,6 +383,17 @@ impl Model {
                 .saturating_add_signed(step);
             set_entry(&mut self.policy_uses, used.clone(), (count > 0).then_some(count));
             pass.mark(Cell::new(CellKind::Policy, &used.0));
+        }
+    }
+
+    fn recount_h2c(&mut self, had: &[Key], has: &[Key], pass: &mut Pass) {
+        for (key, step) in list_steps(had, has) {
+            let count = self.h2c_routes.get(key).unwrap_or(&0).saturating_add_signed(step);
+            set_entry(&mut self.h2c_routes, key.clone(), (count > 0).then_some(count));
+            if let Some(answer) = self.answers.gateways.get_mut(key) {
+                pass.remember_gateway(key, Some(&answer.verdict));
+                answer.verdict.demand.set_h2c_backend(count > 0);
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use routewright_tyk::{
     objects::Key,
-    tyk_settings::{AcceptedValues, SettingNeed, TYK_SETTINGS, TykSetting},
+    tyk_settings::{AcceptedValues, H2C_CAVEAT, SettingNeed, TYK_SETTINGS, TykSetting},
 };
 use serde_json::Value;
 
@@ -64,9 +64,14 @@ impl InspectedTyk<'_> {
             AcceptedValues::Folder => "AN_EXISTING_FOLDER",
             _ => setting.value,
         };
+        let caveat = match setting.need {
+            SettingNeed::AdvisedWithoutH2c => format!(" {H2C_CAVEAT}"),
+            _ => String::new(),
+        };
         if value.is_none() {
-            let mut remedy =
-                format!("Check that Tyk's configuration file sets it to {advice}. Otherwise {consequence}.");
+            let mut remedy = format!(
+                "Check that Tyk's configuration file sets it to {advice}. Otherwise {consequence}.{caveat}"
+            );
             if self.is_open_source {
                 remedy.push_str(&format!(
                     " With {INSPECTION}=true on the gateway, this command reads the value."
@@ -85,7 +90,7 @@ impl InspectedTyk<'_> {
             true => Link::broken(subject, reason, consequence),
             false => Link::warning(subject, reason, consequence),
         };
-        Some(link.with_remedy(format!("Set {variable}={advice} on the Tyk gateway.")))
+        Some(link.with_remedy(format!("Set {variable}={advice} on the Tyk gateway.{caveat}")))
     }
 }
 
@@ -102,6 +107,7 @@ fn is_accepted(accepts: AcceptedValues, value: &str) -> bool {
         AcceptedValues::SecondsAbove(default) => value
             .parse()
             .is_ok_and(|seconds: f64| seconds > f64::from(default)),
+        AcceptedValues::AnySeconds => value.parse().is_ok_and(|seconds: u64| seconds > 0),
         AcceptedValues::OneOf(words) => words.contains(&value),
         AcceptedValues::Folder => !value.is_empty(),
     }
@@ -140,6 +146,16 @@ mod tests {
             find_faults(&shown, &Value::Null),
             [("proxy_default_timeout of tyk/gw".to_owned(), Health::Warning)]
         );
+    }
+
+    #[test]
+    fn connections_without_an_age_only_warn() {
+        let judge = |age: u8| find_faults(&json!({"max_conn_time": age}), &Value::Null);
+        assert_eq!(
+            judge(0),
+            [("max_conn_time of tyk/gw".to_owned(), Health::Warning)]
+        );
+        assert_eq!(judge(60), []);
     }
 
     #[test]

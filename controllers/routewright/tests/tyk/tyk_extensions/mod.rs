@@ -6,6 +6,7 @@ mod access;
 mod attached;
 mod backend_tls;
 mod client_certificates;
+mod connection_age;
 mod differential;
 mod fail_closed;
 mod filters;

@@ -372,3 +372,34 @@ async fn an_upgrade_takes_the_annotations_of_the_load_balancer_off_the_inner_ser
         before.map(|mut one| one["uid"].take())
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn connections_have_an_age_unless_a_route_has_an_h2c_backend() {
+    let mut story = serving().await;
+    let has_age = |story: &Story| {
+        story
+            .get("Deployment", "public-tyk")
+            .to_string()
+            .contains("TYK_GW_MAXCONNTIME")
+    };
+    assert!(has_age(&story));
+    let ports = json!([{"name": "http", "port": 80, "protocol": "TCP", "appProtocol": "kubernetes.io/h2c"}]);
+    story.edit("Service", "backend", json!({"spec": {"ports": ports}}));
+    story.settle().await;
+    assert!(!has_age(&story));
+    // Neither a restart nor an edit of the Gateway replaces the Pods.
+    let spec = story.get("Deployment", "public-tyk")["spec"].take();
+    story.restart().await;
+    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    let listeners = json!([{"name": "other", "protocol": "HTTP", "port": 81}]);
+    story.edit("Gateway", "public", json!({"spec": {"listeners": listeners}}));
+    story.settle().await;
+    assert_eq!(story.get("Deployment", "public-tyk")["spec"], spec);
+    story.edit(
+        "HTTPRoute",
+        "shop",
+        json!({"spec": {"parentRefs": [{"name": "another"}]}}),
+    );
+    story.settle().await;
+    assert!(has_age(&story));
+}

@@ -33,6 +33,7 @@ pub(super) fn plane(settings: Value) -> ManagedPlane {
         ports: [(80, (62080, false))].into(),
         address: None,
         serves_grpc: false,
+        has_h2c_backend: false,
         strict_ports: BTreeSet::new(),
         uses_store: false,
     }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
-    tyk_settings::TYK_SETTINGS,
+    tyk_settings::{SettingNeed, TYK_SETTINGS},
     verdict::ManagedPlane,
 };
 
@@ -80,7 +80,8 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> 
     };
     let listed = TYK_SETTINGS
         .iter()
-        .filter(|setting| setting.is_wanted(has_ability));
+        .filter(|setting| setting.is_wanted(has_ability))
+        .filter(|setting| !(plane.has_h2c_backend && setting.need == SettingNeed::AdvisedWithoutH2c));
     variables.extend(listed.map(|setting| json!({"name": setting.variable, "value": setting.value})));
     variables.extend(
         settings

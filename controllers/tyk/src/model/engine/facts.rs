@@ -269,6 +269,8 @@ pub(in crate::model) struct RouteAnswer {
     pub(in crate::model) bids: Box<[Arc<Bid>]>,
     /// Each BackendTLSPolicy of the route's backends, with each Gateway that the route attaches to.
     pub(in crate::model) policies: Box<[(Key, Key)]>,
+    /// The Gateways that the route attaches to, if a backend speaks HTTP/2 without TLS.
+    pub(in crate::model) h2c_gateways: Box<[Key]>,
 }
 
 /// The stored results of the stages.

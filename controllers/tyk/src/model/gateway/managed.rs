@@ -189,6 +189,7 @@ pub(in crate::model) fn find_demand(
         infrastructure: gateway.infrastructure.as_deref().cloned().unwrap_or_default(),
         ports: ports.collect(),
         serves_grpc: class.abilities.has_http2,
+        has_h2c_backend: false,
         strict_ports: listeners
             .iter()
             .filter(|one| one.authorities.is_some())

@@ -251,6 +251,12 @@ pub(in crate::model) fn find_transport(
     Some(choose_transport(view, route, &service.key, port).ok()?.0)
 }
 
+/// Whether a backend or mirror of a route speaks HTTP/2 without TLS.
+pub(in crate::model) fn has_h2c(view: &View<'_>, route: &HttpRoute) -> bool {
+    let mut references = route.rules.iter().flat_map(|rule| list_references(view, rule));
+    references.any(|backend| find_transport(view, &route.meta.key, backend) == Some(Transport::H2c))
+}
+
 /// Whether the appProtocol of a backend is WebSocket, with or without TLS.
 pub(in crate::model) fn speaks_websocket(view: &View<'_>, route: &Key, backend: &BackendRef) -> bool {
     let port = find_service(view, route, backend).map(|(_, port)| port);

@@ -85,6 +85,8 @@ pub(in crate::model) struct Draft {
     pub(in crate::model) bids: Vec<Arc<Bid>>,
     /// The BackendTLSPolicies of its backends.
     pub(in crate::model) policies: BTreeSet<Key>,
+    /// A backend speaks HTTP/2 without TLS.
+    pub(in crate::model) has_h2c: bool,
     pub(in crate::model) notices: Vec<Notice>,
     pub(in crate::model) deleting: bool,
     /// The APIs of a deleting route that may still be in Tyk; empty once our finalizer is removed. `None` if the route is not

@@ -44,6 +44,8 @@ pub enum AcceptedValues {
 pub enum SettingNeed {
     /// Routes do not work without the setting.
     Required,
+    /// The same from this major and minor version of Tyk on. Older versions ignore the setting.
+    RequiredFrom(u32, u32),
     /// Some applications or definitions fail without the setting.
     Advised,
     /// The same, but a Dashboard makes the setting needless.
@@ -126,6 +128,14 @@ pub const TYK_SETTINGS: &[TykSetting] = &[
     )
     .with_need(SettingNeed::Required)
     .in_chart(),
+    // Older versions always strip the listen path from a rewritten URL, and no target means the same with and without that
+    // if the client chooses a part of it.
+    switch(
+        "apply_strip_listen_path_to_url_rewrite",
+        "TYK_GW_APPLYSTRIPLISTENPATHTOURLREWRITE",
+        "a rewrite of /orders to /new reaches the backend as /orders/new",
+    )
+    .with_need(SettingNeed::RequiredFrom(5, 16)),
     switch(
         "http_server_options.enable_path_prefix_matching",
         "TYK_GW_HTTPSERVEROPTIONS_ENABLEPATHPREFIXMATCHING",
@@ -266,6 +276,7 @@ mod tests {
         };
         let need = match (setting.need, setting.declared_by) {
             (SettingNeed::Required, _) => "required".to_owned(),
+            (SettingNeed::RequiredFrom(major, minor), _) => format!("required from {major}.{minor}"),
             (SettingNeed::Advised, Some(field)) => format!("advised; required with `{field}`"),
             (SettingNeed::AdvisedForOpenSource, _) => "advised for open source".to_owned(),
             (SettingNeed::AdvisedWithoutH2c, _) => {

@@ -3,7 +3,7 @@
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
-use super::tyk_settings::check_settings;
+use super::{listed_settings::parse_version, tyk_settings::check_settings};
 use crate::cli::{
     diagnosis::{
         conditions::{explain_conditions, is_unreported},
@@ -93,14 +93,12 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
                 recorded: String::new(),
             })
         });
-        let mut url = "";
+        let (mut url, mut version) = ("", "");
         match reply {
             Some(Ok(reply)) => {
-                url = if *reply.at("isDashboard") == true {
-                    ""
-                } else {
-                    reply.text("url")
-                };
+                if *reply.at("isDashboard") != true {
+                    (url, version) = (reply.text("url"), reply.text("version"));
+                }
                 links.push(Link::ok(
                     subject,
                     format!("{} accepts the credential", reply.text("url")),
@@ -118,7 +116,7 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
             None => {}
         }
         // Several classes can share their gateways.
-        let mut settings = check_settings(snapshot, &context, url);
+        let mut settings = check_settings(snapshot, &context, url, version);
         settings.retain(|link| !links.contains(link));
         links.extend(settings);
     }
@@ -126,8 +124,7 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
 }
 
 fn check_tyk_version(context: &Key, spec: &Value, version: &str) -> Option<Link> {
-    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse::<u32>);
-    let found = (numbers.next()?.ok()?, numbers.next()?.ok()?);
+    let found = parse_version(version)?;
     let subject = format!("Version of the Tyk of {context}");
     if found <= OLDEST_TYK && *spec.at("gateway.embedCertificates") == true {
         let message = format!(

@@ -26,6 +26,8 @@ pub(super) struct InspectedTyk<'a> {
     /// `spec.gateway` of the context.
     pub declared: &'a Value,
     pub is_open_source: bool,
+    /// Major and minor version, if known.
+    pub version: Option<(u32, u32)>,
 }
 
 impl InspectedTyk<'_> {
@@ -35,8 +37,17 @@ impl InspectedTyk<'_> {
             .iter()
             .filter(|setting| setting.is_wanted(|field| self.declares(field)))
             .filter(|setting| self.is_open_source || setting.need != SettingNeed::AdvisedForOpenSource)
+            .filter(|setting| self.is_new_enough(setting) != Some(false))
             .filter_map(|setting| self.judge(setting))
             .collect()
+    }
+
+    /// Whether Tyk has the version from which a setting is required; `None` for another setting or an unknown version.
+    fn is_new_enough(&self, setting: &TykSetting) -> Option<bool> {
+        match setting.need {
+            SettingNeed::RequiredFrom(major, minor) => Some(self.version? >= (major, minor)),
+            _ => None,
+        }
     }
 
     fn declares(&self, field: &str) -> bool {
@@ -68,7 +79,9 @@ impl InspectedTyk<'_> {
             SettingNeed::AdvisedWithoutH2c => format!(" {H2C_CAVEAT}"),
             _ => String::new(),
         };
-        if value.is_none() {
+        // No configuration file that Tyk ships has such a setting, and requests go wrong without any error.
+        let is_demanded = self.is_new_enough(setting) == Some(true);
+        if value.is_none() && !is_demanded {
             let mut remedy = format!(
                 "Check that Tyk's configuration file sets it to {advice}. Otherwise {consequence}.{caveat}"
             );
@@ -86,12 +99,26 @@ impl InspectedTyk<'_> {
             _ => "SettingNotAdvised",
         };
         let is_promised = setting.declared_by.is_some_and(|field| self.declares(field));
-        let link = match is_promised || setting.need == SettingNeed::Required {
+        let link = match is_promised || is_demanded || setting.need == SettingNeed::Required {
             true => Link::broken(subject, reason, consequence),
             false => Link::warning(subject, reason, consequence),
         };
         Some(link.with_remedy(format!("Set {variable}={advice} on the Tyk gateway.{caveat}")))
     }
+}
+
+/// Returns the major and minor version of a text such as `v5.16.0`.
+pub(super) fn parse_version(text: &str) -> Option<(u32, u32)> {
+    let mut numbers = text.trim_start_matches('v').split('.').map(str::parse::<u32>);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+/// Returns the version in the tag of a Pod's image of Tyk Gateway.
+pub(super) fn read_image_version(pod: &Value) -> Option<(u32, u32)> {
+    pod.items("spec.containers").iter().find_map(|container| {
+        let (name, tag) = container.text("image").split('@').next()?.rsplit_once(':')?;
+        parse_version(tag).filter(|_| name.contains("tyk-gateway"))
+    })
 }
 
 /// Returns the literal value of a variable in any container of a Pod.
@@ -130,6 +157,7 @@ mod tests {
             pod: &json!({"spec": {"containers": [{"env": shipped.collect::<Vec<_>>()}]}}),
             declared,
             is_open_source: true,
+            version: Some((5, 16)),
         };
         let faults = tyk
             .check_listed()
@@ -156,6 +184,32 @@ mod tests {
             [("max_conn_time of tyk/gw".to_owned(), Health::Warning)]
         );
         assert_eq!(judge(60), []);
+    }
+
+    #[test]
+    fn the_stripping_of_rewritten_paths_is_demanded_from_5_16_on() {
+        let judge = |image: &str| {
+            let pod = json!({"spec": {"containers": [{"image": "proxy:9.1"}, {"image": image}]}});
+            let tyk = InspectedTyk {
+                service: &Key::new("tyk", "gw"),
+                configuration: &Value::Null,
+                pod: &pod,
+                declared: &Value::Null,
+                is_open_source: true,
+                version: read_image_version(&pod),
+            };
+            let mut links = tyk.check_listed().into_iter();
+            links
+                .find(|link| link.subject.starts_with("apply_strip"))
+                .map(|link| link.state)
+        };
+        assert_eq!(judge("tykio/tyk-gateway:v5.15.1"), None);
+        assert_eq!(judge("tykio/tyk-gateway:latest"), Some(Health::Unknown));
+        assert_eq!(
+            judge("tykio/tyk-gateway-ee:v5.16.0@sha256:0"),
+            Some(Health::Broken)
+        );
+        assert_eq!(judge("localhost:5000/tyk-gateway:6.0"), Some(Health::Broken));
     }
 
     #[test]

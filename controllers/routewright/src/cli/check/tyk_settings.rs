@@ -3,7 +3,7 @@
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
-use super::listed_settings::{INSPECTION, InspectedTyk, read_variable};
+use super::listed_settings::{INSPECTION, InspectedTyk, parse_version, read_image_version, read_variable};
 use crate::cli::{
     diagnosis::{
         link::Link,
@@ -16,8 +16,13 @@ use crate::cli::{
 const MAX_PODS: u32 = 50;
 
 /// Reads the configuration of an open-source gateway that shows it, or else the environment of a gateway's Pod.
-/// `gateway_url` is the URL of an open-source gateway that accepts the credential, or empty.
-pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &str) -> Vec<Link> {
+/// `gateway_url` and `version` are those of an open-source gateway that accepts the credential, or empty.
+pub(super) fn check_settings(
+    snapshot: &Snapshot,
+    context: &Key,
+    gateway_url: &str,
+    version: &str,
+) -> Vec<Link> {
     let spec = snapshot
         .get(kinds::CONTEXT, context)
         .map_or(&Value::Null, |found| found.at("spec"));
@@ -62,6 +67,7 @@ pub(super) fn check_settings(snapshot: &Snapshot, context: &Key, gateway_url: &s
         pod,
         declared: spec.at("gateway"),
         is_open_source,
+        version: parse_version(version).or_else(|| read_image_version(pod)),
     };
     links.extend(tyk.check_listed());
     links.extend(judge_configuration(

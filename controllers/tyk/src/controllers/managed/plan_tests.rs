@@ -249,6 +249,7 @@ fn read_variable(pod: &Value, name: &str) -> Value {
 fn tyk_has_long_timeouts_and_http2_without_grpc_and_no_memory_limit() {
     let pod = plan_pod(json!({"javascript": false}), "Deployment public-tyk");
     for (name, value) in [
+        ("TYK_GW_APPLYSTRIPLISTENPATHTOURLREWRITE", json!("true")),
         ("TYK_GW_PROXYDEFAULTTIMEOUT", json!("3600")),
         ("TYK_GW_HTTPSERVEROPTIONS_READTIMEOUT", json!("3600")),
         ("TYK_GW_HTTPSERVEROPTIONS_WRITETIMEOUT", json!("3600")),

@@ -17,10 +17,10 @@
 {{- $isLive := include "routewright.live" . }}
 {{- /*
 Helm cannot create an object together with its CRD. Until the CRD is served, the context is a hook that carries the release's
-ownership, so that the next upgrade adopts it.
+ownership, so that the next upgrade adopts it. A rollback runs the hook again, which restores its settings.
 */}}
 {{- if and $isLive (not $isServed) }}
-{{- $annotations = mergeOverwrite $annotations $owner (dict "helm.sh/hook" "post-install,post-upgrade") }}
+{{- $annotations = mergeOverwrite $annotations $owner (dict "helm.sh/hook" "post-install,post-upgrade,post-rollback") }}
 {{- end }}
 {{- /*
 A rollback to that revision deletes the context, unless the live object says `keep`. An uninstall looks for `keep` only at the

@@ -213,6 +213,8 @@ pub struct GatewayVerdict {
     pub conditions: Vec<Condition>,
     /// status.addresses as (type, value), at most 16.
     pub addresses: Vec<(&'static str, String)>,
+    /// The context that names the Service cannot be read, so addresses that the status has already stay.
+    pub keeps_addresses: bool,
     /// One per spec listener, in order.
     pub listeners: Vec<ListenerVerdict>,
     /// Events that hold while the Gateway looks like this (no data-plane context, …).

@@ -51,7 +51,7 @@ impl Helm<'_> {
             self.kubectl(&format!("delete crd {name} --ignore-not-found"))?;
         }
         self.run(&format!("install routewright {} {INSTALL}", first.display()))?;
-        let notes = self.upgrade("logLevel=debug")?;
+        let notes = self.upgrade("tyk.managed.replicas=5")?;
         let step = notes.lines().find(|line| line.contains("kubectl annotate"));
         if let Some(step) = step {
             self.kubectl(step.trim().trim_start_matches("kubectl "))?;
@@ -99,9 +99,13 @@ async fn the_context_outlasts_a_rollback_and_goes_with_its_class() {
                     // Given a release whose first revision has the context as a hook
                     let has_step = helm.install_and_upgrade(first)?;
                     assert_eq!(has_step, is_helm_3 && *first != chart(), "{case}");
-                    // When it is rolled back to that revision, then the context is there
+                    // When it is rolled back to that revision, then the context is there; today's chart restores its settings too
                     helm.run("rollback routewright 1")?;
-                    assert_eq!(helm.read_context("spec.managed.replicas")?, "2", "{case}");
+                    let replicas = helm.read_context("spec.managed.replicas")?;
+                    assert!(
+                        replicas == "2" || replicas == "5" && *first != chart(),
+                        "{case}: {replicas}"
+                    );
                     // And later upgrades change it
                     helm.upgrade("logLevel=info")?;
                     helm.upgrade("tyk.managed.replicas=3")?;

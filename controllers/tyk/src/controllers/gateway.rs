@@ -75,8 +75,11 @@ impl Controller for GatewayController {
             0 => StatusField::Clear,
             count => StatusField::Set(json!(count)),
         };
+        let kept = object
+            .status_field("addresses")
+            .filter(|_| gateway.keeps_addresses);
         let mut report = Report::new(Outcome::Done)
-            .field("addresses", addresses)
+            .field("addresses", kept.map_or(addresses, StatusField::Set))
             .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
         report.notes = gateway.notices.iter().map(to_note).collect();

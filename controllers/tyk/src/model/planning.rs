@@ -106,6 +106,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     } in wanted
     {
         let mut draft = planner.draft_gateway(gateway, rules, &protection);
+        draft.hold(gateway, backend::has_denied(&resolved));
         draft.forbid_keeping(policies.first());
         let draft = closer
             .close_gateway(gateway, &draft, &protection)

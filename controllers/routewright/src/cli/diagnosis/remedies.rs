@@ -138,8 +138,10 @@ const CONNECTION_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const CLASS_STEPS: &[StepRow] = &[
+    ("InvalidParameters", "spec.managed", Plain, "Correct spec.managed of the OperatorContext as the message says; for the chart's class, in the values tyk.managed. Running Gateways keep their APIs meanwhile."),
     ("InvalidParameters", "Secret", Plain, "Create or complete the Secret of the OperatorContext, with TYK_MODE, TYK_URL and TYK_AUTH."),
-    ("InvalidParameters", "", Edit, "Point spec.parametersRef, with its namespace, at an OperatorContext that has a mode, url and auth."),
+    ("InvalidParameters", "does not exist", Edit, "Create that OperatorContext, or correct spec.parametersRef. `helm upgrade` restores the context of the chart's managed class."),
+    ("InvalidParameters", "", Edit, "Point spec.parametersRef, with its namespace, at an OperatorContext that has spec.managed, or a mode, url and auth."),
     ("UnsupportedVersion", "", Plain, "Install a release of the Gateway API CRDs that the message lists, when you can."),
 ];
 

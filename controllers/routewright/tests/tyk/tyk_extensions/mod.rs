@@ -12,6 +12,7 @@ mod fail_closed;
 mod filters;
 mod grpc;
 mod grpc_peers;
+mod holds;
 mod hostile;
 mod identity;
 mod listeners;

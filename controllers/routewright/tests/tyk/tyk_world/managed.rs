@@ -26,11 +26,8 @@ fn managing() -> Options {
     options
 }
 
-/// A managed class, its Gateway `public` and a route.
-fn cluster() -> ApiServer {
-    let server = bare();
-    install(&server);
-    install_listener_sets(&server);
+/// Serves the kinds that only a managed data plane needs.
+pub(crate) fn serve_workloads(server: &ApiServer) {
     let open = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
     for (group, kind, plural) in [
         ("apps", "Deployment", "deployments"),
@@ -42,6 +39,14 @@ fn cluster() -> ApiServer {
             ResourceDef::custom(group, "v1", kind, plural).with_schema(Schema::from_openapi(&open).open()),
         );
     }
+}
+
+/// A managed class, its Gateway `public` and a route.
+fn cluster() -> ApiServer {
+    let server = bare();
+    install(&server);
+    install_listener_sets(&server);
+    serve_workloads(&server);
     let mut gateway = gateway();
     gateway["spec"]["infrastructure"] = json!({"labels": {"team": "web"}});
     for object in [

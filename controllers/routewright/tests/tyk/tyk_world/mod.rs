@@ -9,7 +9,7 @@ mod definitions;
 mod feed;
 mod gateways;
 mod listener_sets;
-mod managed;
+pub(crate) mod managed;
 mod managed_access;
 mod presence;
 pub(crate) mod protocols;

@@ -108,6 +108,8 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) key: Key,
     /// The connection, or why routes cannot use the Gateway.
     pub(in crate::model) connection: Result<Arc<Connection>, Unusable>,
+    /// Why the APIs of the Gateway's routes only stay as they are: a context is missing or invalid.
+    pub(in crate::model) hold: Option<String>,
     /// The Tyk behind the connection, as claims compare it.
     pub(in crate::model) site: Option<Arc<str>>,
     /// Segment tags.
@@ -154,6 +156,17 @@ pub(in crate::model) struct Abilities {
 }
 
 impl Abilities {
+    /// Stands in for the abilities of a context that cannot be read. No rule and no listener is refused for want of one, so
+    /// every API that Tyk may have is kept.
+    pub(in crate::model) const ASSUMED: Self = Self {
+        raw_header_names: true,
+        hop_port: Some(crate::managed::HOP_PORT),
+        runs_scripts: true,
+        has_http2: true,
+        has_no_default_certificate: true,
+        embeds_certificates: false,
+    };
+
     pub(in crate::model) fn can_mirror(self) -> bool {
         self.runs_scripts && self.hop_port.is_some()
     }

@@ -76,7 +76,10 @@ pub(in crate::model) fn evaluate(
             facts.ignores_entries = !context.entries.is_empty() || !context.entry_problems.is_empty();
         }
         managed::adopt_class(view, context, &mut facts);
+    } else if view.settings.extensions.has(Extension::DataPlanes) {
+        facts.entries = salvage_entries(view, class, &facts).unwrap_or_default();
     }
+    let abilities = context.as_ref().map(|_| facts.abilities).unwrap_or_default();
     let is_managed = facts.managed.is_some();
     let accepted = match facts.connection.as_ref().err().filter(|_| !is_managed) {
         None => {
@@ -96,7 +99,7 @@ pub(in crate::model) fn evaluate(
             .collect(),
         supported_features: features::list_supported(
             view.settings.extensions,
-            facts.abilities,
+            abilities,
             websockets,
             is_managed,
         ),
@@ -114,7 +117,7 @@ fn resolve_context(
 ) -> ClassFacts {
     let find_secret = |key: &Key| view.secret(key).ok_or_else(|| view.absence(Kind::Secret, key));
     let (connection, plane, abilities) = match context {
-        Err(why) => (Err(Unusable::Unreadable(why)), None, Abilities::default()),
+        Err(why) => (Err(Unusable::Unreadable(why)), None, Abilities::ASSUMED),
         Ok(context) => {
             let connection = connection::resolve(context, find_secret).map_err(Unusable::Environment);
             let abilities =
@@ -185,6 +188,18 @@ fn resolve_entries(
         entry.exposed_ports = plan.list_exposed(index, entry);
     }
     entries
+}
+
+/// Returns the entries of an invalid context as far as they can be read, each as unusable as the class. The ids of the APIs that
+/// stay meanwhile depend on their ports.
+fn salvage_entries(view: &View<'_>, class: &GatewayClass, unusable: &ClassFacts) -> Option<Vec<PlaneEntry>> {
+    let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found))?;
+    let context = view.context(&Key::new(parameters.namespace.as_ref()?, &parameters.name))?;
+    let mut entries = resolve_entries(view, class, context, unusable, &mut Vec::new());
+    for entry in &mut entries {
+        entry.class = unusable.clone();
+    }
+    Some(entries)
 }
 
 /// Checks the fields that count only in a context whose connection is used, which a Gateway's own context never is.

@@ -10,19 +10,19 @@ use super::{
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
     listener_sets::{self, JudgedSet},
     managed, port_apis,
+    refusal::{GatewayAccess, GatewayRefusal},
 };
 use crate::{
     extension::Extension,
     model::{
-        common::messages,
         engine::{
             facts::{ClassFacts, Fault, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},
             view::View,
         },
         precedence::claims,
     },
-    objects::{Gateway, Kind, OperatorContext, Service, class::GATEWAY_NAMESPACES},
-    verdict::{CertificateUse, Connection, GatewayVerdict, Mode, Notice, PortDemand},
+    objects::{Gateway, Kind, OperatorContext, Service},
+    verdict::{CertificateUse, GatewayVerdict, Mode, Notice, PortDemand},
 };
 
 /// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
@@ -32,40 +32,40 @@ type OwnContext<'a> = Option<Result<&'a OperatorContext, String>>;
 pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> GatewayAnswer {
     let key = &gateway.meta.key;
     let own_plane = managed::build_entry(view, gateway, class);
-    let entry = own_plane
-        .as_ref()
-        .or_else(|| data_planes::select(view, gateway, class));
+    let selected = data_planes::select(view, gateway, class).filter(|_| own_plane.is_none());
+    let given = selected.map_or(class, |entry| &entry.class);
+    let entry = own_plane.as_ref().or(selected);
     let class = entry.map_or(class, |entry| &entry.class);
     let own = find_own_context(view, gateway, class);
-    let forbidden = check_namespace(gateway, class).err();
-    let refused = forbidden.clone().map(|why| ("Invalid", why));
-    let refused = refused.or_else(|| find_refusal(view, gateway, class, &own));
+    let own_fault = own.as_ref().and_then(|own| own.as_ref().err());
+    let refused = GatewayRefusal::find(view, gateway, given, own_fault);
+    let refused = refused.as_ref();
+    let is_held = refused.is_some_and(GatewayRefusal::is_hold);
     let own = own.and_then(Result::ok);
     let plane = merge(class.plane.as_ref(), own.and_then(Plane::of));
     let service =
         find_entry_service(view, entry).unwrap_or_else(|| find_service(view, gateway, class, plane.as_ref()));
     let plane_fault = managed::find_fault(gateway, class);
+    // A managed Service follows the listeners, and a context that cannot be read may name another Service.
+    let limits_ports = own_plane.is_none() && !is_held;
     let surroundings = Surroundings {
         gateway,
         abilities: class.abilities,
-        // A managed Service follows the listeners.
-        service: service.as_deref().ok().filter(|_| own_plane.is_none()),
+        service: service.as_deref().ok().filter(|_| limits_ports),
         entry,
-        unusable: find_unusable(refused.as_ref(), plane_fault, class),
+        unusable: find_unusable(refused, plane_fault, class),
     };
     let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
-    let sets = listener_sets::judge_all(view, gateway, refused.is_some(), &surroundings);
+    let sets = listener_sets::judge_all(view, gateway, refused, &surroundings);
     let addresses = find_addresses(view, gateway, service);
-    let [accepted, mut programmed] =
-        conditions(gateway, class, refused.as_ref(), &listeners, &sets, &addresses);
+    let [accepted, mut programmed] = conditions(gateway, class, refused, &listeners, &sets, &addresses);
     managed::report_fault(plane_fault, &mut programmed);
     client_certificates::remark_on_connections(gateway, class, &mut programmed);
     let addresses = addresses.unwrap_or_default();
     if !view.settings.extensions.has(Extension::StaticAddresses) {
         addresses::report_ignored(gateway, &addresses, &mut programmed);
     }
-    let is_refused = refused.is_some();
-    let connection = find_connection(gateway, class, forbidden, refused.map(|(_, why)| why));
+    let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
     // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
     let notices = notices(class, plane.as_ref())
         .into_iter()
@@ -76,23 +76,25 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     let sets = sets
         .into_iter()
         .map(|set| set.finish(key, is_programmed, &mut facts));
-    let (client_certificate, of_tls) = judge_tls(view, gateway, is_refused);
+    let (client_certificate, of_tls) = judge_tls(view, gateway, refused.is_some());
     let mut answer = GatewayAnswer {
         accepted: accepted.message.clone(),
         verdict: GatewayVerdict {
             demands_certificates: client_certificates::has_strict_port(gateway),
             conditions: [vec![accepted, programmed], of_tls].concat(),
             addresses,
+            keeps_addresses: is_held && own_plane.is_none(),
             listeners: verdicts,
             notices,
             ports: PortDemand::None,
             listener_sets: sets.collect(),
-            demand: managed::find_demand(view, gateway, class, own, is_refused, &facts),
+            demand: managed::find_demand(view, gateway, class, own, refused.is_some(), &facts),
         },
         facts: GatewayFacts {
             key: key.clone(),
             site: connection.as_deref().ok().map(claims::site),
             connection,
+            hold,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
@@ -145,54 +147,15 @@ fn judge_tls(
 
 /// Returns why no listener serves, as reason of Programmed and message.
 fn find_unusable<'a>(
-    refused: Option<&'a (&'static str, String)>,
+    refused: Option<&'a GatewayRefusal>,
     plane_fault: Option<&'a str>,
     class: &'a ClassFacts,
 ) -> Option<(&'static str, &'a str)> {
     match (refused, plane_fault, &class.connection) {
-        (Some((_, why)), _, _) => Some(("Invalid", why)),
+        (Some(refusal), _, _) => Some(("Invalid", &refusal.message)),
         (None, Some(why), _) => Some(("Pending", why)),
         (None, None, Err(Unusable::Environment(why) | Unusable::Unreadable(why))) => Some(("Pending", why)),
         (None, None, Ok(_)) => None,
-    }
-}
-
-/// Returns the connection for the routes of a Gateway, or why they cannot use the Gateway.
-fn find_connection(
-    gateway: &Gateway,
-    class: &ClassFacts,
-    forbidden: Option<String>,
-    refused: Option<String>,
-) -> Result<Arc<Connection>, Unusable> {
-    let of_class = |why: &str| format!("GatewayClass {}: {why}", gateway.class);
-    match (forbidden, &class.connection, refused) {
-        (Some(why), _, _) | (None, Ok(_), Some(why)) => Err(Unusable::Unreadable(why)),
-        (None, Err(Unusable::Unreadable(why)), _) => Err(Unusable::Unreadable(of_class(why))),
-        (None, Err(Unusable::Environment(why)), _) => Err(Unusable::Environment(of_class(why))),
-        (None, Ok(connection), None) => Ok(Arc::clone(connection)),
-    }
-}
-
-/// Returns the reason and message for refusing a Gateway whose namespace the class allows.
-fn find_refusal(
-    view: &View<'_>,
-    gateway: &Gateway,
-    class: &ClassFacts,
-    own: &OwnContext<'_>,
-) -> Option<(&'static str, String)> {
-    if let Err(Unusable::Unreadable(why)) = &class.connection {
-        Some(("Invalid", format!("GatewayClass {}: {why}", gateway.class)))
-    } else if let Some(Err(why)) = own {
-        Some(("InvalidParameters", why.clone()))
-    } else if !gateway.problems.is_empty() {
-        let problems = messages::list(gateway.problems.iter().map(ToString::to_string));
-        Some(("Invalid", problems))
-    } else if let Some(why) = client_certificates::check_gateway(view, gateway) {
-        Some(("Invalid", why))
-    } else if view.settings.extensions.has(Extension::StaticAddresses) {
-        addresses::type_fault(gateway).map(|why| ("UnsupportedAddress", why))
-    } else {
-        None
     }
 }
 
@@ -230,18 +193,6 @@ fn warn_of_ignored_entries(class: &ClassFacts, own: Option<&OperatorContext>) ->
         _ => return None,
     };
     Some(Notice::warning("DataPlanesIgnored", message))
-}
-
-fn check_namespace(gateway: &Gateway, class: &ClassFacts) -> Result<(), String> {
-    let namespace = &gateway.meta.key.namespace;
-    match &class.namespaces {
-        Some(allowed) if !allowed.contains(namespace) => Err(format!(
-            "GatewayClass {} allows no Gateways of namespace {namespace}: the namespaces that it allows are in its \
-             annotation {GATEWAY_NAMESPACES}",
-            gateway.class
-        )),
-        _ => Ok(()),
-    }
 }
 
 /// The Gateway's own context overrides that of the class, field by field.
@@ -292,7 +243,7 @@ fn find_service<'a>(
 fn conditions(
     gateway: &Gateway,
     class: &ClassFacts,
-    refused: Option<&(&'static str, String)>,
+    refused: Option<&GatewayRefusal>,
     listeners: &[JudgedListener],
     sets: &[JudgedSet],
     addresses: &Addresses,
@@ -300,11 +251,23 @@ fn conditions(
     // The listeners of a ListenerSet keep serving while the Gateway's own are broken.
     let serving = listeners.iter().any(|l| l.facts.broken.is_none()) || sets.iter().any(JudgedSet::serves);
     let accepted = match refused {
-        Some((reason, why)) => Condition::new("Accepted", false, reason, why.clone()),
+        Some(refusal) => Condition::new("Accepted", false, refusal.reason, refusal.message.clone()),
         None => listener::summarise(listeners, serving),
     };
     let programmed = match (refused, serving, &class.connection, addresses.clone().err()) {
-        (Some((_, why)), _, _, _) => Condition::new("Programmed", false, "Invalid", why.clone()),
+        (Some(refusal), _, _, _) => {
+            let note = if refusal.is_hold() {
+                "; meanwhile the APIs of its routes stay as they are"
+            } else {
+                ""
+            };
+            Condition::new(
+                "Programmed",
+                false,
+                "Invalid",
+                format!("{}{note}", refusal.message),
+            )
+        }
         (None, false, _, _) => Condition::new("Programmed", false, "Invalid", "no listener is valid"),
         (None, true, _, Some((reason, why))) => Condition::new("Programmed", false, reason, why),
         (None, true, Err(Unusable::Environment(why) | Unusable::Unreadable(why)), None) => Condition::new(

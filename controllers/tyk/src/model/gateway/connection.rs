@@ -96,14 +96,14 @@ fn read_fleet_settings(context: &OperatorContext, mode: Mode) -> FleetSettings {
 }
 
 /// Resolves the connection of a context, whether or not a class names the context. `secret` is the Secret that its secretRef
-/// names, if that exists.
+/// names, if that exists. Only the fields of the connection count, so that a mistake in another field blocks no removal of an API.
 ///
 /// # Errors
 ///
 /// Returns the message that a GatewayClass with this context would report.
 pub fn connection_of(context: OperatorContext, secret: Option<Secret>) -> Result<Connection, String> {
     let name = format!("OperatorContext {}", context.key);
-    let problems = context.problems.iter().chain(&context.connection_problems);
+    let problems = context.connection_problems.iter();
     let problems: Vec<String> = problems.map(ToString::to_string).collect();
     if !problems.is_empty() {
         return Err(format!("{name} is not valid: {}", messages::list(problems)));

@@ -8,6 +8,7 @@ use reconcile_kit::Condition;
 use super::{
     label_selector,
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
+    refusal::GatewayRefusal,
 };
 use crate::{
     model::{
@@ -22,15 +23,19 @@ use crate::{
 pub(in crate::model) struct JudgedSet {
     key: Key,
     listeners: Result<Vec<JudgedListener>, (&'static str, String)>,
+    /// The Gateway is held: the set is reported as refused, and its listeners only decide which APIs stay.
+    is_held: bool,
 }
 
-/// Judges the ListenerSets of a Gateway in order of precedence. `is_refused`: the Gateway itself cannot be used.
-pub(in crate::model) fn judge_all(
+/// Judges the ListenerSets of a Gateway in order of precedence.
+pub(super) fn judge_all(
     view: &View<'_>,
     gateway: &Gateway,
-    is_refused: bool,
+    refused: Option<&GatewayRefusal>,
     surroundings: &Surroundings<'_>,
 ) -> Vec<JudgedSet> {
+    let is_held = refused.is_some_and(GatewayRefusal::is_hold);
+    let is_refused = refused.is_some() && !is_held;
     let mut earlier: Vec<&Listener> = gateway.listeners.iter().collect();
     let mut judged = Vec::new();
     for set in view.listener_sets_of(&gateway.meta.key) {
@@ -51,6 +56,7 @@ pub(in crate::model) fn judge_all(
         judged.push(JudgedSet {
             key: set.meta.key.clone(),
             listeners,
+            is_held,
         });
     }
     judged
@@ -80,12 +86,16 @@ fn check_attachment(
         ));
     }
     match is_refused {
-        true => Err((
-            "ParentNotAccepted",
-            format!("Gateway {parent} is not accepted; see its conditions"),
-        )),
+        true => Err(blame_parent(parent)),
         false => Ok(()),
     }
+}
+
+fn blame_parent(gateway: &Key) -> (&'static str, String) {
+    (
+        "ParentNotAccepted",
+        format!("Gateway {gateway} is not accepted; see its conditions"),
+    )
 }
 
 impl JudgedSet {
@@ -99,11 +109,17 @@ impl JudgedSet {
 
     /// Returns the verdict (without route counts), and appends the set's listeners to those of the Gateway.
     pub(in crate::model) fn finish(
-        self,
+        mut self,
         gateway: &Key,
         is_programmed: bool,
         merged: &mut Vec<ListenerFacts>,
     ) -> ListenerSetVerdict {
+        if self.is_held
+            && let Ok(listeners) = &mut self.listeners
+        {
+            merged.extend(listeners.drain(..).map(|listener| listener.facts));
+            self.listeners = Err(blame_parent(gateway));
+        }
         let accepted = match &self.listeners {
             Ok(listeners) => listener::summarise(listeners, self.serves()),
             Err((reason, why)) => Condition::new("Accepted", false, reason, why.clone()),

@@ -17,7 +17,7 @@ use crate::{
             view::View,
         },
     },
-    objects::{Gateway, Key, Kind, OperatorContext},
+    objects::{Gateway, Key, Kind, OperatorContext, managed::ManagedSettings},
     verdict::{Connection, ManagedPlane, PlaneDemand},
 };
 
@@ -44,19 +44,40 @@ pub(in crate::model) fn adopt_class(view: &View<'_>, context: &OperatorContext, 
              fields, or spec.managed"
         )
     } else {
-        facts.managed = Some(Arc::clone(settings));
-        facts.abilities = Abilities {
-            raw_header_names: true,
-            embeds_certificates: true,
-            hop_port: Some(HOP_PORT),
-            runs_scripts: settings.runs_scripts,
-            has_http2: view.settings.extensions.has(Extension::GrpcRoutes),
-            has_no_default_certificate: !settings.has_default_certificate(),
-        };
-        facts.connection = Err(Unusable::Environment(NOT_DEPLOYED.to_owned()));
+        make_managed(view, settings, facts);
         return;
     };
     facts.connection = Err(Unusable::Unreadable(fault));
+}
+
+fn make_managed(view: &View<'_>, settings: &Arc<ManagedSettings>, facts: &mut ClassFacts) {
+    facts.managed = Some(Arc::clone(settings));
+    facts.abilities = Abilities {
+        raw_header_names: true,
+        embeds_certificates: true,
+        hop_port: Some(HOP_PORT),
+        runs_scripts: settings.runs_scripts,
+        has_http2: view.settings.extensions.has(Extension::GrpcRoutes),
+        has_no_default_certificate: !settings.has_default_certificate(),
+    };
+    facts.connection = Err(Unusable::Environment(NOT_DEPLOYED.to_owned()));
+}
+
+/// Returns the facts of a managed class in place of unreadable ones, if the Gateway has a data plane from before. Its generated
+/// context tells all that routes need. The other settings are unknown, so nothing may be deployed from these facts.
+fn recall_class(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> Option<ClassFacts> {
+    if !view.settings.manages_data_planes || !matches!(class.connection, Err(Unusable::Unreadable(_))) {
+        return None;
+    }
+    let objects = managed::name_objects(&gateway.meta.key);
+    let generated = view.context(&objects)?;
+    if *generated.env.as_ref()?.url.as_ref()? != managed::locate_tyk(&objects).url {
+        return None;
+    }
+    let (mut settings, mut facts) = (ManagedSettings::default(), class.clone());
+    settings.runs_scripts = generated.gateway.javascript;
+    make_managed(view, &Arc::new(settings), &mut facts);
+    Some(facts)
 }
 
 /// Returns the data plane of a Gateway of a managed class, in the form of an entry of `spec.dataPlanes`.
@@ -65,6 +86,8 @@ pub(in crate::model) fn build_entry(
     gateway: &Gateway,
     class: &ClassFacts,
 ) -> Option<PlaneEntry> {
+    let recalled = recall_class(view, gateway, class);
+    let class = recalled.as_ref().unwrap_or(class);
     let runs_scripts = class.managed.as_ref()?.runs_scripts;
     let objects = managed::name_objects(&gateway.meta.key);
     let connection = resolve_connection(view, &objects, runs_scripts).map_err(Unusable::Environment);

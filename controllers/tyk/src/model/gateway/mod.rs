@@ -8,6 +8,7 @@
 //!
 //! `class` uses `connection`, `data_planes`, `managed` and `features`. `conditions` gets each listener's own conditions and
 //! reasons from `listener`, and adds `listener_sets`, `addresses`, `client_certificates` and `port_apis`.
+//! `refusal` decides about the Gateway as a whole.
 
 pub(super) mod addresses;
 pub(super) mod class;
@@ -22,4 +23,5 @@ pub(super) mod listener_sets;
 pub(super) mod managed;
 pub(super) mod port_apis;
 pub(super) mod reference_grants;
+mod refusal;
 pub(super) mod shared_hosts;

@@ -133,6 +133,18 @@ pub(in crate::model) fn certificates<'a>(
 }
 
 impl DraftGateway {
+    /// Applies the hold of a Gateway. The APIs stay, unless the route cannot be served or a backend has lost its grant.
+    pub(in crate::model) fn hold(&mut self, gateway: &GatewayFacts, has_denied_backend: bool) {
+        let Some(hold) = ParentRefusal::hold(gateway) else {
+            return;
+        };
+        self.refusal = Some(match &self.refusal {
+            Some(own) if own.disposition == Disposition::Remove => hold.withdraw(&own.message),
+            _ if has_denied_backend => hold.withdraw("a backend has no ReferenceGrant"),
+            _ => hold,
+        });
+    }
+
     /// Removes the APIs that a refusal would keep, if a backend has a policy: they may be older, and send plain text.
     pub(in crate::model) fn forbid_keeping(&mut self, policy: Option<&Key>) {
         if let (Some(refusal), Some(policy)) = (&mut self.refusal, policy)

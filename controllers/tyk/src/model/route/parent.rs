@@ -60,6 +60,24 @@ impl ParentRefusal {
         Self::keep(PAUSED, message)
     }
 
+    /// Keeps the APIs of a route whose Gateway is held; `None` for any other Gateway.
+    pub(in crate::model) fn hold(gateway: &GatewayFacts) -> Option<Self> {
+        let message = format!(
+            "Gateway {} cannot be used: {}",
+            gateway.key,
+            gateway.hold.as_ref()?
+        );
+        Some(Self::keep("NoMatchingParent", message))
+    }
+
+    /// Turns a hold into a removal, for a route that must lose its APIs even so.
+    pub(in crate::model) fn withdraw(self, why: &str) -> Self {
+        Self::remove(
+            self.reason,
+            format!("{}; meanwhile the route is not served: {why}", self.message),
+        )
+    }
+
     /// A paused route stays accepted: other controllers would otherwise withdraw its DNS records.
     pub(in crate::model) fn is_accepted(&self) -> bool {
         self.reason == PAUSED
@@ -138,7 +156,7 @@ pub(in crate::model) fn attach(
             // A missing connection is reported first. The listeners still decide which APIs may be kept meanwhile.
             let attached = attach_listeners(view, route, (set.as_ref(), gateway), selected, &mut draft);
             match &gateway.connection {
-                Err(Unusable::Environment(why)) => Some(ParentRefusal::keep(
+                Err(Unusable::Environment(why)) if gateway.hold.is_none() => Some(ParentRefusal::keep(
                     "EnvironmentUnresolved",
                     format!("the connection to Tyk cannot be read: {why}"),
                 )),
@@ -146,6 +164,9 @@ pub(in crate::model) fn attach(
             }
         }
     };
+    if let (Some(hold), Some(own)) = (ParentRefusal::hold(gateway), &mut draft.refusal) {
+        *own = hold.withdraw(&own.message);
+    }
     draft
 }
 

@@ -45,7 +45,7 @@ struct RuleProtection {
 #[derive(Clone, Debug)]
 pub(in crate::model) struct Protection<'a> {
     pub(in crate::model) definition: Option<&'a Attached>,
-    /// Why no API can be written: the route is paused, or its definition cannot be used.
+    /// Why no API can be written: the route is paused, its definition cannot be used, or its Gateway is held.
     pub(in crate::model) refusal: Option<ParentRefusal>,
     /// One for each rule.
     rules: Vec<RuleProtection>,
@@ -247,6 +247,7 @@ impl<'a> Protection<'a> {
             Ok(base) => (base, None),
             Err(refusal) => (None, Some(refusal)),
         };
+        let refusal = refusal.or_else(|| ParentRefusal::hold(gateway));
         let mut protector = Protector {
             view,
             route,

@@ -8,6 +8,7 @@ use crate::{
     extension::Extensions,
     model::Model,
     objects::{Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness},
+    translate::identity,
     verdict::{ManagedPlane, PlaneDemand},
 };
 
@@ -92,6 +93,34 @@ fn each_gateway_has_its_own_tyk_and_address() {
     assert!(!apis.is_empty() && apis.iter().all(|api| api.connection.url == EDGE_URL));
     assert!(world.0.connections().all(|one| one.fleet.has_marker));
     assert!(claims_infrastructure(&world));
+}
+
+#[test]
+fn a_plane_outlasts_the_context_of_its_class_with_its_certificates_but_not_a_refused_field() {
+    let generated = crate::managed::build_context_spec(&key("infra", "edge-tyk"), true);
+    let secure = https("web", 443, "shop.example.com", &[secret_ref(None, "cert")]);
+    let mut world = deployed()
+        .with(context_with("edge-tyk", generated))
+        .with(tls_secret("infra", "cert", "one"))
+        .with(gateway("infra", "edge", vec![secure.clone()]))
+        .with(route("shop", &["shop.example.com"]));
+    let (ports, ids) = (
+        world.edge().ports.clone(),
+        world.route("shop").apis.iter().map(identity).collect(),
+    );
+    world.gone(Kind::OperatorContext, "infra", "class");
+    assert_eq!(
+        (&world.edge().demand, &world.edge().ports),
+        (&PlaneDemand::Keep, &ports)
+    );
+    assert!(world.route("shop").keep[&key("infra", "edge")].is_superset(&ids) && !ids.is_empty());
+    assert_eq!(urls(&world), [EDGE_URL]);
+    world.put(tls_secret("infra", "cert", "two"));
+    assert!(world.edge().ports.find_served().is_some() && world.edge().ports != ports);
+    let mut refused = gateway("infra", "edge", vec![secure]);
+    refused.problems = broken_rule(0, "/", "future").problems;
+    world.put(refused);
+    assert!(world.route("shop").keep.is_empty() && world.route("shop").apis.is_empty());
 }
 
 #[test]

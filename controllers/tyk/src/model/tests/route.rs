@@ -648,21 +648,23 @@ fn a_gateway_that_is_not_there_or_not_ours_gets_no_entry() {
 
 #[test]
 fn httproute_accepted_false_no_matching_parent() {
-    let refused = |world: World, words: &str| {
+    let expect = |world: World, words: &str, wanted: Disposition| {
         assert_eq!(accepted(&world, "r"), "False NoMatchingParent", "{words}");
         assert!(why(&world, "r").contains(words), "{}", why(&world, "r"));
-        assert_eq!(disposition(&world, "r"), Disposition::Remove);
+        assert_eq!(disposition(&world, "r"), wanted);
         // ResolvedRefs is there all the same
         assert_eq!(refs(&world, "r"), "True ResolvedRefs");
     };
+    let held = |world, words| expect(world, words, Disposition::Keep);
+    let refused = |world, words| expect(world, words, Disposition::Remove);
     // its OperatorContext cannot be read
     let mut world = World::new().with(route("r", &[]));
     world.gone(Kind::OperatorContext, "infra", "class");
-    refused(world, "OperatorContext infra/class does not exist");
+    held(world, "OperatorContext infra/class does not exist");
     // its class has no parameters
     let mut bare = class();
     bare.parameters = None;
-    refused(
+    held(
         World::new().with(route("r", &[])).with(bare),
         "spec.parametersRef: missing",
     );

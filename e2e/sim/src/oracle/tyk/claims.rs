@@ -311,13 +311,15 @@ fn contenders<'b>(routes: &'b [Route<'_>]) -> Vec<Contender<'b>> {
     let mut all: BTreeMap<(usize, Place), Contender<'b>> = BTreeMap::new();
     for (index, route) in routes.iter().enumerate() {
         for parent in &route.parents {
+            let is_cut_off = matches!(
+                parent.accepted[..],
+                ["EnvironmentUnresolved" | "NoMatchingParent"]
+            );
             let base = match parent.apis {
                 _ if parent.open.is_some() => Tri::Maybe,
                 Apis::Written => Tri::Yes,
                 // With extensions, a kept route writes the selectors and forwarders in front of its leaves.
-                Apis::Stay if route.rules.is_extended && parent.accepted != ["EnvironmentUnresolved"] => {
-                    Tri::Yes
-                }
+                Apis::Stay if route.rules.is_extended && !is_cut_off => Tri::Yes,
                 Apis::Open | Apis::Stay => Tri::Maybe,
                 Apis::Removed => continue,
             };

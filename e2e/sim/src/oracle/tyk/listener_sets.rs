@@ -14,7 +14,7 @@ use super::{
 /// A ListenerSet that names a Gateway of this installation.
 pub(super) struct ListenerSet<'a> {
     pub(super) object: Object<'a>,
-    /// The reason for which the set adds no listener.
+    /// The reason for which the set is refused. With `ParentNotAccepted`, its listeners still decide which APIs stay.
     pub(super) refusal: Option<&'static str>,
 }
 
@@ -86,7 +86,9 @@ pub(super) fn judge(gateway: &Gateway<'_>, judgement: &mut Judgement) {
                 .iter()
                 .filter(|one| one.belongs_to(Some(*object)))
         };
-        let valid = own().filter(|one| one.valid == Tri::Yes).count();
+        let valid = own()
+            .filter(|one| one.valid == Tri::Yes && refusal.is_none())
+            .count();
         attached += i64::from(valid > 0);
         let accepted = match *refusal {
             Some(reason) => reason,

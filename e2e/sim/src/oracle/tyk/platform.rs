@@ -351,7 +351,7 @@ fn gateway_state<'a>(
         None => class.state.clone(),
     };
     let connection = match &state {
-        ClassState::Connected(_, connection) => Some(connection.clone()),
+        ClassState::Connected(_, connection) if !bad_context => Some(connection.clone()),
         _ => None,
     };
     let mut tags = BTreeSet::new();
@@ -370,21 +370,25 @@ fn gateway_state<'a>(
         let namespace = text(entry, "/serviceRef/namespace").unwrap_or(home);
         service = Some((namespace.to_owned(), name.to_owned()));
     }
-    let ports = service.as_ref().and_then(|(namespace, name)| {
-        let service = world.get("", "Service", namespace, name)?;
-        let ports = list(service.spec(), "/ports").iter();
-        let ports: Vec<i64> = ports.filter_map(|port| at(port, "/port").as_i64()).collect();
-        (!ports.is_empty()).then_some(ports)
-    });
+    let is_refused = bad_context || matches!(state, ClassState::Unreadable);
+    // The missing context may name another Service.
+    let ports = service
+        .as_ref()
+        .filter(|_| !is_refused)
+        .and_then(|(namespace, name)| {
+            let service = world.get("", "Service", namespace, name)?;
+            let ports = list(service.spec(), "/ports").iter();
+            let ports: Vec<i64> = ports.filter_map(|port| at(port, "/port").as_i64()).collect();
+            (!ports.is_empty()).then_some(ports)
+        });
     let list_listeners = |owner| {
         let mut listeners = listeners(world, owner, ports.as_deref());
         assign_ports(&mut listeners, entry, state.context());
         listeners
     };
     let mut listeners = list_listeners(gateway);
-    let is_refused = bad_context || matches!(state, ClassState::Unreadable);
     let sets = listener_sets::list_sets(world, installation, gateway, is_refused);
-    for set in sets.iter().filter(|set| set.refusal.is_none()) {
+    for set in sets.iter().filter(|set| set.refusal != Some("NotAllowed")) {
         listener_sets::append_listeners(&mut listeners, list_listeners(set.object));
     }
     Gateway {

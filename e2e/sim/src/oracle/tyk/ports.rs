@@ -27,7 +27,7 @@ fn is_of(held: &Held<'_>, gateway: &Gateway<'_>) -> bool {
 /// Lists the ports of the listeners that are valid, or with `Tri::Maybe` of those that may be.
 fn list_ports(gateway: &Gateway<'_>, least: Tri) -> BTreeSet<i64> {
     let listeners = gateway.listeners.iter();
-    let valid = listeners.filter(|one| !gateway.bad_context && (one.valid == Tri::Yes || one.valid == least));
+    let valid = listeners.filter(|one| one.valid == Tri::Yes || one.valid == least);
     valid.filter_map(|one| one.tyk_port).collect()
 }
 

@@ -220,14 +220,15 @@ fn parent<'a>(
         definition,
     };
     let state = &gateway.state;
+    let may_stay = !backends::has_denied(world, installation, route);
     let early: &[&'static str] = match (state, yields) {
-        (ClassState::Unreadable, _) => &["NoMatchingParent"],
+        (ClassState::Unreadable, found) => hold(&mut parent, found, may_stay),
         // Lenient: without a connection and with a wrong context of its own, either may be the reason.
         (ClassState::NoConnection(_), _) if gateway.bad_context => {
             parent.apis = Apis::Open;
             &["NoMatchingParent", "EnvironmentUnresolved"]
         }
-        _ if gateway.bad_context => &["NoMatchingParent"],
+        (_, found) if gateway.bad_context => hold(&mut parent, found, may_stay),
         (ClassState::Open, _) => {
             parent.apis = Apis::Open;
             &["NoMatchingParent", "EnvironmentUnresolved"]
@@ -257,6 +258,16 @@ fn parent<'a>(
         late_reasons(rules, is_paused, &mut parent);
     }
     parent
+}
+
+/// A missing context withdraws nothing. The APIs stay wherever the route still attaches, while its backends are granted.
+fn hold(parent: &mut Parent<'_>, found: Yields, may_stay: bool) -> &'static [&'static str] {
+    match found {
+        Yields::Open(reason) => parent.open = Some(reason),
+        Yields::Hosts(all) if may_stay => (parent.apis, parent.yields) = (Apis::Stay, all),
+        _ => {}
+    }
+    &["NoMatchingParent"]
 }
 
 /// Reasons that depend on rules and definition.
@@ -430,7 +441,9 @@ fn too_many_apis(rules: &Rules<'_>, parents: &mut [Parent<'_>]) {
         return;
     }
     for parent in parents.iter_mut().filter(|parent| parent.apis != Apis::Removed) {
-        parent.accepted = vec!["UnsupportedValue"];
+        if parent.accepted != ["NoMatchingParent"] {
+            parent.accepted = vec!["UnsupportedValue"];
+        }
         parent.apis = Apis::Removed;
     }
 }

@@ -1,0 +1,352 @@
+//! Stories about a Gateway whose context is missing or invalid, told by the whole operator under steady traffic.
+
+use std::{
+    net::TcpStream,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use routewright_tyk_double::{Double, Switches};
+use serde_json::{Value, json};
+
+use super::{
+    operated::{Operated, SECRET, await_text, on_each_tyk},
+    site::{edge, object, service, yaml},
+    wire::{self, Echo},
+};
+use crate::{
+    tyk_gateway::PORTS,
+    tyk_objects::{self, route_named},
+    tyk_world::managed::serve_workloads,
+};
+
+const ROUTES: [&str; 4] = ["steady", "deleted", "edited", "granted"];
+
+/// Returns the backend's name or the status code for a route's host.
+fn visit(port: u16, route: &str, path: &str) -> String {
+    let address = ([127, 0, 0, 1], port).into();
+    if TcpStream::connect(address).is_err() {
+        return "refused".to_owned();
+    }
+    wire::send(address, "GET", path, &[("Host", &format!("{route}.test"))], b"").name_backend()
+}
+
+/// Requests to the route `steady`.
+struct Traffic(Arc<AtomicBool>, JoinHandle<Vec<String>>);
+
+impl Traffic {
+    fn start(port: u16) -> Self {
+        let is_over = Arc::new(AtomicBool::new(false));
+        let shared = Arc::clone(&is_over);
+        let send = move || {
+            let mut answers = Vec::new();
+            while !shared.load(Ordering::Relaxed) {
+                answers.push(visit(port, "steady", "/a"));
+                thread::sleep(Duration::from_millis(20));
+            }
+            answers
+        };
+        Self(is_over, thread::spawn(send))
+    }
+
+    fn assert_none_failed(self) {
+        self.0.store(true, Ordering::Relaxed);
+        let mut answers = self.1.join().unwrap();
+        println!("{} requests", answers.len());
+        answers.dedup();
+        assert_eq!(answers, ["echo"]);
+    }
+}
+
+fn await_reason(site: &Operated, route: &str, reason: &str) {
+    await_text(reason, || {
+        let route = site.server.get("HTTPRoute", "shop", route).unwrap();
+        let conditions = route["status"]["parents"][0]["conditions"].as_array();
+        let accepted = conditions
+            .into_iter()
+            .flatten()
+            .find(|one| one["type"] == "Accepted");
+        accepted.map_or_else(String::new, |one| {
+            format!("{}: {}", one["reason"], one["message"]).replace('"', "")
+        })
+    });
+}
+
+fn add_route(site: &Operated, name: &str) {
+    let mut route = route_named(name, &format!("{name}.test"), &["/a", "/b"]);
+    for rule in route["spec"]["rules"].as_array_mut().unwrap() {
+        let namespace = if name == "granted" { "infra" } else { "shop" };
+        rule["backendRefs"] = json!([{"namespace": namespace, "name": "echo", "port": 80}]);
+    }
+    site.server.create(route);
+}
+
+fn serve_routes(site: &Operated) {
+    for object in service("infra/echo", &Echo::start("echo").authority) {
+        site.server.create(object);
+    }
+    let grant = yaml(
+        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: shop}], to: [{group: '', kind: Service}]}",
+    );
+    let mut grant = object(
+        "gateway.networking.k8s.io/v1beta1",
+        "ReferenceGrant",
+        "infra/echo",
+        0,
+        grant,
+    );
+    grant["metadata"]
+        .as_object_mut()
+        .unwrap()
+        .remove("creationTimestamp");
+    site.server.create(grant);
+    ROUTES.iter().for_each(|name| add_route(site, name));
+    for name in ROUTES {
+        await_reason(site, name, "Accepted");
+        await_text("echo", || visit(site.http, name, "/b"));
+    }
+}
+
+/// Turns the class into a managed one, and plays the Pod of its Gateway with the Tyk of the story.
+fn manage(site: &mut Operated) {
+    site.stop();
+    site.runtime.block_on(async { serve_workloads(&site.server) });
+    site.edit_context(json!({"managed": {"javascript": false}, "env": null, "secretRef": null, "dataPlane": null, "dataPlanes": null, "gateway": null}));
+    let spec = edge(json!([{"name": "web", "protocol": "HTTP", "port": site.http}]))["spec"].take();
+    site.server
+        .edit("Gateway", "infra", "edge", json!({"spec": spec}));
+    site.manages_data_planes = true;
+    site.start();
+    await_text("true", || {
+        site.server
+            .get("Service", "infra", "edge-tyk")
+            .is_some()
+            .to_string()
+    });
+    let credential = k8s_openapi::ByteString(SECRET.into());
+    site.server.edit(
+        "Secret",
+        "infra",
+        "edge-tyk",
+        json!({"data": {"TYK_AUTH": credential}}),
+    );
+    let [_, mut slice] = service("infra/edge-tyk-control", &site.address().to_string());
+    slice["ports"][0]["name"] = json!("control");
+    site.server.create(slice);
+    let address = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}});
+    site.server.set_status("Service", "infra", "edge-tyk", address);
+}
+
+fn name_context(site: &Operated, name: Option<&str>) {
+    let reference = name.map(|name| json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": name}));
+    let spec = json!({"infrastructure": {"parametersRef": reference}});
+    site.server
+        .edit("Gateway", "infra", "edge", json!({"spec": spec}));
+}
+
+fn read_address(site: &Operated) -> String {
+    let gateway = site.server.get("Gateway", "infra", "edge").unwrap();
+    gateway["status"]["addresses"][0]["value"]
+        .as_str()
+        .unwrap_or("none")
+        .to_owned()
+}
+
+/// Makes a mistake under traffic, withdraws routes meanwhile, and repairs it.
+fn play(site: &mut Operated, address: &str, mistake: impl Fn(&Operated), repair: impl Fn(&Operated)) {
+    serve_routes(site);
+    await_text(address, || read_address(site));
+    let traffic = Traffic::start(site.http);
+    // When the mistake is made, then the statuses say so
+    mistake(site);
+    await_reason(
+        site,
+        "steady",
+        "NoMatchingParent: Gateway infra/edge cannot be used",
+    );
+    await_text("Invalid", || site.read_programmed());
+    // And a new process still obeys each withdrawal, and serves no new route
+    site.stop();
+    site.start();
+    add_route(site, "new");
+    await_reason(site, "new", "NoMatchingParent");
+    site.server.delete("HTTPRoute", "shop", "deleted");
+    site.server
+        .edit("HTTPRoute", "shop", "edited", tyk_objects::paths(&["/a"]));
+    site.server.delete("ReferenceGrant", "infra", "echo");
+    for route in ["deleted", "edited", "granted"] {
+        await_text("404", || visit(site.http, route, "/b"));
+    }
+    await_text("true", || {
+        site.server
+            .get("HTTPRoute", "shop", "deleted")
+            .is_none()
+            .to_string()
+    });
+    assert_eq!(visit(site.http, "edited", "/a"), "echo");
+    assert_ne!(visit(site.http, "new", "/a"), "echo");
+    assert_eq!(read_address(site), address);
+    // When it is repaired, then the new route is served, and no request to the untouched one has failed
+    repair(site);
+    await_reason(site, "steady", "Accepted");
+    await_text("echo", || visit(site.http, "new", "/a"));
+    traffic.assert_none_failed();
+}
+
+#[test]
+fn a_managed_gateway_serves_while_its_own_context_is_missing() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        play(
+            site,
+            "192.0.2.7",
+            |site| name_context(site, Some("later")),
+            |site| name_context(site, None),
+        );
+    });
+}
+
+#[test]
+fn a_managed_gateway_serves_while_its_class_has_a_refused_variable() {
+    let set = |site: &Operated, env: Value| site.edit_context(json!({"managed": {"env": env}}));
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        let refused = json!([{"name": "TYK_GW_ENABLEJSVM", "value": "false"}]);
+        play(
+            site,
+            "192.0.2.7",
+            |site| set(site, refused.clone()),
+            |site| set(site, Value::Null),
+        );
+    });
+}
+
+#[test]
+fn a_managed_gateway_serves_while_the_context_of_its_class_is_missing() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        let mut context = tyk_objects::context("main", "");
+        context["spec"] = json!({"managed": {"javascript": false}});
+        play(
+            site,
+            "192.0.2.7",
+            |site| _ = site.server.delete("OperatorContext", "tyk", "main"),
+            |site| _ = site.server.create(context.clone()),
+        );
+    });
+}
+
+#[test]
+fn a_gateway_with_its_own_ports_serves_while_its_own_context_is_missing() {
+    on_each_tyk(&json!({}), |site| {
+        play(
+            site,
+            "10.0.0.9",
+            |site| name_context(site, Some("later")),
+            |site| name_context(site, None),
+        );
+    });
+}
+
+#[test]
+fn a_gateway_with_its_own_ports_serves_while_its_class_is_invalid() {
+    let set = |site: &Operated, tags: Value| site.edit_context(json!({"dataPlane": {"tags": tags}}));
+    on_each_tyk(&json!({}), |site| {
+        play(
+            site,
+            "10.0.0.9",
+            |site| set(site, json!([" "])),
+            |site| set(site, json!(["main"])),
+        );
+    });
+}
+
+#[test]
+fn a_held_gateway_still_loses_its_routes_with_their_listener() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        serve_routes(site);
+        site.server.delete("OperatorContext", "tyk", "main");
+        await_reason(site, "steady", "NoMatchingParent");
+        let listeners =
+            json!([{"name": "web", "protocol": "HTTP", "port": site.http, "hostname": "steady.test"}]);
+        let spec = edge(listeners)["spec"].take();
+        site.server
+            .edit("Gateway", "infra", "edge", json!({"spec": spec}));
+        await_text("404", || visit(site.http, "edited", "/a"));
+        assert_eq!(visit(site.http, "steady", "/a"), "echo");
+        // In another class, the Gateway loses its data plane.
+        site.server.edit(
+            "Gateway",
+            "infra",
+            "edge",
+            json!({"spec": {"gatewayClassName": "other"}}),
+        );
+        await_text("true", || {
+            site.server
+                .get("Deployment", "infra", "edge-tyk")
+                .is_none()
+                .to_string()
+        });
+    });
+}
+
+#[test]
+fn a_new_pod_of_a_held_gateway_copies_the_apis_also_under_a_new_process() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        serve_routes(site);
+        site.server.delete("OperatorContext", "tyk", "main");
+        await_reason(site, "steady", "NoMatchingParent");
+        site.stop();
+        site.start();
+        let pod = Double::gateway()
+            .secret(SECRET)
+            .switches(Switches::EXTENDED)
+            .ports(PORTS);
+        let pod = site
+            .runtime
+            .block_on(pod.listen(([127, 0, 0, 2], 0).into()).start())
+            .unwrap();
+        let [_, mut slice] = service("infra/edge-tyk-control", &pod.address().to_string());
+        slice["metadata"]["name"] = json!("second");
+        slice["ports"][0]["name"] = json!("control");
+        slice["endpoints"][0]["conditions"] = json!({"ready": false});
+        site.server.create(slice);
+        let probe = [("Host", "routewright_ready")];
+        await_text("200", || {
+            wire::send(pod.address(), "GET", "/routewright-ready", &probe, b"")
+                .status
+                .to_string()
+        });
+        let listener = (pod.address().ip(), site.http).into();
+        assert_eq!(
+            wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"").name_backend(),
+            "echo"
+        );
+    });
+}
+
+#[test]
+fn a_gateway_with_its_own_ports_serves_while_no_context_leads_to_its_tyk() {
+    on_each_tyk(&json!({}), |site| {
+        serve_routes(site);
+        await_text("10.0.0.9", || read_address(site));
+        let traffic = Traffic::start(site.http);
+        let mut context = tyk_objects::context("main", "");
+        context["spec"] = site.server.get("OperatorContext", "tyk", "main").unwrap()["spec"].take();
+        site.server.delete("OperatorContext", "tyk", "main");
+        await_reason(site, "steady", "NoMatchingParent");
+        await_text("Invalid", || site.read_programmed());
+        assert_eq!(read_address(site), "10.0.0.9");
+        site.stop();
+        site.start();
+        site.server.create(context);
+        await_reason(site, "steady", "Accepted");
+        traffic.assert_none_failed();
+    });
+}

@@ -76,7 +76,7 @@ fn build_schema() -> Value {
         "nullable": true,
         "properties": {
             "image": text("Image of Tyk Gateway 5.14 or newer."),
-            "replicas": number("Pods of each Gateway. When left out, an autoscaler may set the number.", 1..=1000),
+            "replicas": number("Pods of each Gateway. When 0 or left out, an autoscaler may set the number.", 0..=1000),
             "resources": open("Requests and limits of Tyk's container."),
             "serviceType": word("Default of `service.type`; `LoadBalancer` when left out.", &SERVICE_TYPES),
             "service": build_service_schema(),

@@ -424,10 +424,10 @@ spec:
                         type: string
                     type: object
                   replicas:
-                    description: Pods of each Gateway. When left out, an autoscaler may set the number.
+                    description: Pods of each Gateway. When 0 or left out, an autoscaler may set the number.
                     format: int32
                     maximum: 1000
-                    minimum: 1
+                    minimum: 0
                     type: integer
                   resources:
                     description: Requests and limits of Tyk's container.

@@ -68,7 +68,7 @@ const CLASS_REDIS_FIELDS: [&str; 3] = ["image", "resources", "secretName"];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ManagedSettings {
     pub(crate) tyk: ContainerSettings,
-    /// `None` leaves the number to an autoscaler.
+    /// `None` and zero leave the number to an autoscaler.
     pub(crate) replicas: Option<u16>,
     /// `serviceType`, the default of `service.type`.
     pub(crate) service_type: Option<&'static str>,
@@ -135,7 +135,7 @@ impl ManagedSettings {
         let copy = |(name, field): (&str, Field<'_>)| (name.to_owned(), field.value.clone());
         Some(Self {
             tyk: ContainerSettings::read(at),
-            replicas: read_number(at.field("replicas"), 1..=1000),
+            replicas: read_number(at.field("replicas"), 0..=1000),
             service_type: read_type(at.field("serviceType")),
             service: ServiceSettings::read(at.field("service")),
             drain_seconds: read_number(at.field("drainSeconds"), 1..=3600),

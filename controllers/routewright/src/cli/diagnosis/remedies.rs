@@ -300,6 +300,7 @@ const EVENT_STEPS: &[StepRow] = &[
     ("StatusNotWritten", "", Plain, "Install the CRD of this release, which has a status subresource."),
     ("StatusTruncated", "", Edit, "Remove the parentRefs or listeners that you do not need."),
     ("ReportOutsideContract", "", Plain, "Report this bug, with the archive of `routewright collect`."),
+    ("ContestedField", "Deployment ", Plain, "To leave Tyk to an autoscaler, set spec.managed.replicas of the OperatorContext to 0. Stop any other client that changes the Deployment."),
     ("ContestedField", "", Plain, "Stop the client that changes the Ingress or HTTPRoute."),
     ("HostnameShared", "", Edit, "Give one of the two buckets another hostname."),
     ("LeftBehind", "", Plain, "Delete the Ingress or HTTPRoute that the message names."),

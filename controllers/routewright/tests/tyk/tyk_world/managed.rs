@@ -408,3 +408,44 @@ async fn connections_have_an_age_unless_a_route_has_an_h2c_backend() {
     story.settle().await;
     assert!(has_age(&story));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_goes_over_to_an_autoscaler_with_the_pods_that_it_has() {
+    let mut story = serving().await;
+    let read = |story: &Story| story.get("Deployment", "public-tyk")["spec"]["replicas"].take();
+    story.edit(
+        "OperatorContext",
+        "tyk",
+        json!({"spec": {"managed": {"replicas": 2}}}),
+    );
+    story.settle().await;
+    // When the Gateway opts out of its class's number, then its Pods stay
+    support::put(&story.server, context("own", json!({"managed": {"replicas": 0}})));
+    let reference = json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": "own"});
+    story.edit(
+        "Gateway",
+        "public",
+        json!({"spec": {"infrastructure": {"parametersRef": reference}}}),
+    );
+    story.restart().await;
+    story.settle().await;
+    assert_eq!(read(&story), 2);
+    // And each number of the autoscaler holds, also through a new Pod template
+    for replicas in [4, 2, 3] {
+        let scale = json!({"spec": {"replicas": replicas}});
+        story
+            .server
+            .edit_as("autoscaler", "Deployment", "web", "public-tyk", scale);
+        story.settle().await;
+        story.edit(
+            "OperatorContext",
+            "own",
+            json!({"spec": {"managed": {"drainSeconds": replicas}}}),
+        );
+        story.settle().await;
+        assert_eq!(
+            (read(&story), programmed(&story)),
+            (json!(replicas), "True ".to_owned())
+        );
+    }
+}

@@ -9,6 +9,7 @@ use super::{
     metadata::{Names, REDIS_PORT, SharedMetadata, select_pods},
     redis::build_redis,
     redis_run::RedisRuns,
+    scale::{choose_replicas, set_replicas},
     service::build_service,
     workloads::build_tyk,
 };
@@ -26,6 +27,8 @@ pub(super) struct Blueprint<'a> {
     pub redis_runs: RedisRuns,
     /// The Deployment of the generated Redis, if it exists.
     pub live_redis: Option<&'a Child>,
+    /// The Deployment of Tyk, if it exists.
+    pub live_tyk: Option<&'a Child>,
     /// The namespace whose Pods may call Tyk's API.
     pub operator_namespace: Option<&'a str>,
 }
@@ -70,14 +73,15 @@ impl Blueprint<'_> {
                     build_redis(&shared, settings, self.credentials, self.live_redis),
                 ));
         }
-        let tyk = build_tyk(&shared, self.plane, &self.name_revision());
+        let tyk = of_tyk(DEPLOYMENTS, build_tyk(&shared, self.plane, &self.name_revision()));
+        let tyk = set_replicas(tyk, choose_replicas(settings.replicas, self.live_tyk));
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
             "maxUnavailable": 1,
             "unhealthyPodEvictionPolicy": "AlwaysAllow",
         }});
         plan = plan
-            .with(self.redis_runs.record(of_tyk(DEPLOYMENTS, tyk)))
+            .with(self.redis_runs.record(tyk))
             .then()
             .with(of_tyk(SERVICES, build_service(names, self.plane)))
             .with(of_tyk(BUDGETS, budget));

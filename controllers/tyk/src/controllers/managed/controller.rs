@@ -151,12 +151,17 @@ impl Controller for ManagedController {
         let secret = self.secrets.store().get(&names.tyk.namespace, &names.tyk.name);
         let uid = request.object.uid().unwrap_or_default();
         let redis = self.deployments.store().get(&names.tyk.namespace, &names.redis);
+        let tyk = self
+            .deployments
+            .store()
+            .get(&names.tyk.namespace, &names.tyk.name);
         let blueprint = Blueprint {
             gateway: &gateway,
             plane: &plane,
             credentials: &Credentials::choose(&self.seed, &uid, secret.as_deref())?,
             redis_runs: self.find_redis_runs(&names, &plane),
             live_redis: redis.as_deref(),
+            live_tyk: tyk.as_deref(),
             operator_namespace: self.operator_namespace.as_deref(),
         };
         let planned = PlannedPlane {

@@ -18,6 +18,7 @@ mod redis;
 mod redis_run;
 #[cfg(test)]
 mod redis_tests;
+mod scale;
 mod service;
 mod variables;
 mod workloads;

@@ -53,6 +53,7 @@ pub(super) fn plan_beside(plane: &ManagedPlane, auth: &str, live_redis: Option<&
         credentials: &Credentials::choose(&Seed::generate(), "uid", Some(&stored("uid", auth))).unwrap(),
         redis_runs: RedisRuns::default(),
         live_redis,
+        live_tyk: None,
         operator_namespace: Some("operator"),
     };
     blueprint.add_children(Plan::new(())).children
@@ -480,6 +481,7 @@ fn only_a_demand_for_client_certificates_or_a_lost_store_in_use_replaces_the_pod
                 .unwrap(),
             redis_runs: RedisRuns::compare(None, Some(run.to_owned())),
             live_redis: None,
+            live_tyk: None,
             operator_namespace: None,
         };
         find(

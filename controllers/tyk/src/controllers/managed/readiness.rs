@@ -60,6 +60,10 @@ fn explain_children(children: &Children) -> Option<Cause> {
     let (reason, problem) = children.problem()?;
     let (reason, remedy) = match reason {
         "NameTaken" => (reason, "; delete that object, or give the Gateway another name"),
+        "Contested" if problem.starts_with("Deployment ") => (
+            reason,
+            "; if that client scales Tyk, set spec.managed.replicas of the OperatorContext to 0 (chart: tyk.managed.replicas), or else stop it",
+        ),
         "Contested" => (reason, "; stop that client"),
         "Failed" => (
             "ObjectRefused",

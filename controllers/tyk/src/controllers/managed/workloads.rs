@@ -22,7 +22,7 @@ const NONROOT: u32 = 65532;
 /// How long a terminating Pod keeps serving by default, while proxies and load balancers learn that it goes.
 const DRAIN_SECONDS: u16 = 10;
 
-/// Returns the Deployment of Tyk without its metadata. A new `revision` replaces its Pods.
+/// Returns the Deployment of Tyk without its metadata and its number of Pods. A new `revision` replaces its Pods.
 pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision: &str) -> Value {
     let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
@@ -76,7 +76,6 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
         "volumes": volumes,
     });
     let spec = json!({
-        "replicas": settings.replicas,
         "selector": {"matchLabels": select_pods(name)},
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}},
         "template": {

@@ -158,7 +158,7 @@ fn an_edited_context_or_secret_leads_to_no_other_tyk() {
 #[test]
 fn an_invalid_class_names_the_field_and_keeps_the_data_plane() {
     let cases = [
-        (json!({"managed": {"replicas": 0}}), "spec.managed.replicas"),
+        (json!({"managed": {"replicas": -1}}), "spec.managed.replicas"),
         (
             json!({"managed": {"pod": {"hostNetwork": true}}}),
             "spec.managed.pod.hostNetwork",
@@ -205,7 +205,7 @@ fn a_data_plane_is_gone_only_without_its_gateway() {
 #[test]
 fn without_the_flag_the_field_deploys_nothing() {
     let env = json!({"mode": "ce", "url": "http://tyk", "auth": "x"});
-    let world = world_of(false, json!({"managed": {"replicas": 0}, "env": env}));
+    let world = world_of(false, json!({"managed": {"replicas": -1}, "env": env}));
     assert_eq!(
         (urls(&world), &world.edge().demand),
         (vec!["http://tyk"], &PlaneDemand::None)
@@ -283,7 +283,7 @@ fn the_other_fields_of_a_gateway_change_nothing_and_are_named() {
             json!({"serviceType": "Other"}),
             "serviceType: use spec.managed.service.type",
         ),
-        (json!({"replicas": 0}), "replicas: must be a whole number"),
+        (json!({"replicas": -1}), "replicas: must be a whole number"),
         (
             json!({"resources": {"claims": []}}),
             "resources.claims: is not supported",

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod annotation;
+mod changes;
 pub mod client;
 pub mod contexts;
 pub mod controllers;

@@ -12,7 +12,7 @@ use reconcile_kit::Condition;
 use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
-    AuthenticationFilter, Key, Kind,
+    AuthenticationFilter, Key,
     core::Certificate,
     document::Document,
     hex,
@@ -20,70 +20,7 @@ use crate::objects::{
     route::{HeaderEdit, Method, ParentRef},
 };
 use crate::ranked::Role;
-pub use crate::target::Target;
-
-/// The objects whose verdict changed: one set for each controller's work queue.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Changes {
-    /// GatewayClasses by name.
-    pub classes: BTreeSet<String>,
-    /// Gateways, attached counts included.
-    pub gateways: BTreeSet<Key>,
-    /// ListenerSets, attached counts included.
-    pub listener_sets: BTreeSet<Key>,
-    /// HTTPRoutes and GRPCRoutes.
-    pub routes: BTreeSet<Key>,
-    /// BackendTLSPolicies.
-    pub policies: BTreeSet<Key>,
-    /// TykOasApiDefinitions.
-    pub definitions: BTreeSet<Key>,
-    /// AuthenticationFilters. Only the index fills this set: the verdict follows from the object alone.
-    pub filters: BTreeSet<Key>,
-    /// OperatorContexts. Only the index fills this set: no stage of the model decides about a context.
-    pub contexts: BTreeSet<Key>,
-}
-
-impl Changes {
-    /// Adds an object; ignores kinds that have no verdict.
-    pub(crate) fn insert(&mut self, kind: Kind, key: &Key) {
-        match kind {
-            Kind::GatewayClass => self.classes.insert(key.name.clone()),
-            Kind::Gateway => self.gateways.insert(key.clone()),
-            Kind::ListenerSet => self.listener_sets.insert(key.clone()),
-            Kind::HttpRoute | Kind::GrpcRoute => self.routes.insert(key.clone()),
-            Kind::BackendTlsPolicy => self.policies.insert(key.clone()),
-            Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
-            Kind::AuthenticationFilter => self.filters.insert(key.clone()),
-            Kind::OperatorContext => self.contexts.insert(key.clone()),
-            _ => false,
-        };
-    }
-
-    pub(crate) fn contains(&self, kind: Kind, key: &Key) -> bool {
-        match kind {
-            Kind::GatewayClass => self.classes.contains(&key.name),
-            Kind::Gateway => self.gateways.contains(key),
-            Kind::ListenerSet => self.listener_sets.contains(key),
-            Kind::HttpRoute | Kind::GrpcRoute => self.routes.contains(key),
-            Kind::BackendTlsPolicy => self.policies.contains(key),
-            Kind::TykOasApiDefinition => self.definitions.contains(key),
-            Kind::AuthenticationFilter => self.filters.contains(key),
-            Kind::OperatorContext => self.contexts.contains(key),
-            _ => false,
-        }
-    }
-
-    pub(crate) fn merge(&mut self, other: Self) {
-        self.classes.extend(other.classes);
-        self.gateways.extend(other.gateways);
-        self.listener_sets.extend(other.listener_sets);
-        self.routes.extend(other.routes);
-        self.policies.extend(other.policies);
-        self.definitions.extend(other.definitions);
-        self.filters.extend(other.filters);
-        self.contexts.extend(other.contexts);
-    }
-}
+pub use crate::{changes::Changes, target::Target};
 
 /// A Warning or Normal event to publish on a transition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -383,6 +320,8 @@ pub struct RouteVerdict {
     pub keep: BTreeMap<Key, BTreeSet<String>>,
     /// The replacements for kept APIs that must not stay open.
     pub standbys: Box<[Standby]>,
+    /// The same for Gateways without a connection; `None` unless one of those APIs must be protected.
+    pub unplanned: Option<Box<UnplannedLeaves>>,
     /// Events that hold while the route looks like this (a reserved path, overlapping hosts, …).
     pub notices: Vec<Notice>,
 }
@@ -390,7 +329,10 @@ pub struct RouteVerdict {
 impl RouteVerdict {
     /// Whether both verdicts ask the same of Tyk.
     pub(crate) fn has_same_apis(&self, other: &Self) -> bool {
-        self.apis == other.apis && self.keep == other.keep && self.standbys == other.standbys
+        self.apis == other.apis
+            && self.keep == other.keep
+            && self.standbys == other.standbys
+            && self.unplanned == other.unplanned
     }
 }
 
@@ -402,6 +344,23 @@ pub struct Standby {
     pub plan: ApiPlan,
     /// The documents that stay.
     pub spared: Spared,
+}
+
+/// The kept APIs of a route for which no [`Standby`] can be planned, because the model lacks their connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnplannedLeaves(pub(crate) Vec<UnplannedLeaf>);
+
+/// A kept API that serves a rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnplannedLeaf {
+    pub id: String,
+    pub gateway: Key,
+    /// `None` for Tyk's main port.
+    pub port: Option<u16>,
+    pub host: Option<String>,
+    pub path: String,
+    /// `None` if any document may stay.
+    pub spared: Option<Spared>,
 }
 
 /// The documents that a [`Standby`] leaves in Tyk.

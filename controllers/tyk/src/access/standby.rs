@@ -53,20 +53,6 @@ impl Standby {
         (demanded != Authentication::Open).then(|| Self::of(plan, Spared::Protected))
     }
 
-    fn spares(&self, document: &Value) -> bool {
-        let is_protected = || Authentication::of(document) != Authentication::Open;
-        match &self.spared {
-            Spared::Nothing => false,
-            Spared::Protected => is_protected(),
-            Spared::ProtectedOrFrom(definition) => {
-                is_protected()
-                    || document
-                        .get(DEFINITION)
-                        .is_some_and(|name| *name == definition.to_string())
-            }
-        }
-    }
-
     /// Whether the standby must be written. `shown` has the document of each member that has one, and `is_complete` tells
     /// whether every member has answered.
     pub(crate) fn is_due(&self, shown: &[Value], is_complete: bool) -> bool {
@@ -74,6 +60,22 @@ impl Standby {
         let ranked = self.plan.ranked.as_ref();
         let is_public = ranked.is_none_or(|ranked| matches!(ranked.entrance, Entrance::Public(_)));
         let is_missing = shown.is_empty() && is_complete;
-        (is_missing && is_public) || !shown.iter().all(|document| self.spares(document))
+        (is_missing && is_public) || !shown.iter().all(|document| self.spared.includes(document))
+    }
+}
+
+impl Spared {
+    pub(crate) fn includes(&self, document: &Value) -> bool {
+        let is_protected = || Authentication::of(document) != Authentication::Open;
+        match self {
+            Self::Nothing => false,
+            Self::Protected => is_protected(),
+            Self::ProtectedOrFrom(definition) => {
+                is_protected()
+                    || document
+                        .get(DEFINITION)
+                        .is_some_and(|name| *name == definition.to_string())
+            }
+        }
     }
 }

@@ -122,6 +122,12 @@ fn sort_out(
     let standbys = standbys.filter(|(_, claim, parents)| decide(parents, Some(claim)) == Disposition::Keep);
     let earlier = std::mem::take(&mut verdict.standbys).into_iter();
     verdict.standbys = earlier.chain(standbys.map(|(standby, ..)| standby)).collect();
+    if gateway.leaves.iter().any(|(leaf, _)| leaf.spared.is_some()) {
+        let leaves = gateway.leaves.into_iter();
+        let leaves = leaves.filter(|(_, parents)| decide(parents, None) == Disposition::Keep);
+        let all = verdict.unplanned.get_or_insert_default();
+        all.0.extend(leaves.map(|(leaf, _)| leaf));
+    }
     let guards = gateway.client_guards.into_iter();
     let guards = guards.filter(|(_, parents)| decide(parents, None) != Disposition::Remove);
     verdict.apis.extend(guards.map(|(plan, _)| plan));

@@ -241,12 +241,8 @@ impl<'a> RoutePlanner<'a> {
             return None;
         }
         let draft = self.plan_rules(gateway, rules, &protection);
-        refusal.disposition = Disposition::Serve;
         closed_rules::note_route(&mut refusal.message);
-        draft.failed.is_empty().then_some(DraftGateway {
-            refusal: Some(refusal),
-            ..draft
-        })
+        draft.failed.is_empty().then(|| draft.close_all(refusal))
     }
 
     /// Decides which rules are served on a Gateway, and adds their APIs to the route's size.

@@ -350,3 +350,128 @@ fn a_gateway_with_its_own_ports_serves_while_no_context_leads_to_its_tyk() {
         traffic.assert_none_failed();
     });
 }
+
+/// Adds authentication of each kind to open routes while a mistake holds their Gateway.
+fn protect_meanwhile(site: &Operated, port: u16, mistake: impl Fn(&Operated), repair: impl Fn(&Operated)) {
+    let create = |api: &str, kind: &str, name: &str, spec: Value| {
+        let metadata = json!({"namespace": "shop", "name": name});
+        let object = json!({"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec});
+        site.server.create(object);
+    };
+    let rule = |path: &str, is_protected: bool| {
+        let mut rule = tyk_objects::rule(path);
+        rule["backendRefs"][0]["name"] = json!("echo");
+        if is_protected {
+            rule["filters"] = yaml(
+                "[{type: ExtensionRef, extensionRef: {group: routewright.dev, kind: AuthenticationFilter, name: keys}}]",
+            );
+        }
+        rule
+    };
+    let set_rules = |route: &str, rules: &[Value]| {
+        site.server
+            .edit("HTTPRoute", "shop", route, json!({"spec": {"rules": rules}}));
+    };
+    let await_all = |routes: &[&str], wanted: &str| {
+        for route in routes {
+            await_text(&format!("{route}: {wanted}"), || {
+                format!("{route}: {}", visit(port, route, "/b"))
+            });
+        }
+    };
+    // Given open routes, of which one lies below another, and a protected route
+    create(
+        "routewright.dev/v1alpha1",
+        "AuthenticationFilter",
+        "keys",
+        yaml("{apiKey: {header: Authorization}}"),
+    );
+    let open = ["steady", "filtered", "defined", "demanded", "split"];
+    open.iter().for_each(|name| add_route(site, name));
+    set_rules("split", &[rule("/", false)]);
+    add_route(site, "keyed");
+    set_rules("keyed", &[rule("/b", true)]);
+    let mut wider = route_named("wider", "demanded.test", &[]);
+    wider["spec"]["rules"] = json!([rule("/", false)]);
+    site.server.create(wider);
+    await_all(&open, "echo");
+    await_all(&["keyed"], "401");
+    await_text("echo", || visit(port, "split", "/c"));
+    await_text("echo", || visit(port, "demanded", "/c"));
+    mistake(site);
+    await_text("Invalid", || site.read_programmed());
+    // When a filter, a definition, the demand or a protected rule is added
+    set_rules("filtered", &[rule("/a", false), rule("/b", true)]);
+    set_rules("split", &[rule("/", false), rule("/b", true)]);
+    let demand = json!({"annotations": {"routewright.dev/require-authentication": "true"}});
+    site.server
+        .edit("HTTPRoute", "shop", "demanded", json!({"metadata": demand}));
+    let document = json!({
+        "openapi": "3.0.3", "info": {"title": "keys", "version": "1"}, "paths": {},
+        "components": {"securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "Authorization"}}},
+        "security": [{"key": []}],
+        "x-tyk-api-gateway": {"server": {"authentication": {"enabled": true, "securitySchemes": {"key": {"enabled": true}}}}},
+    });
+    site.server.create(json!({"apiVersion": "v1", "kind": "ConfigMap",
+        "metadata": {"namespace": "shop", "name": "keys"}, "data": {"oas": document.to_string()}}));
+    let spec = yaml(
+        "{tykOAS: {configmapRef: {name: keys, keyName: oas}}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: defined}]}",
+    );
+    create("tyk.tyk.io/v1alpha1", "TykOasApiDefinition", "keys", spec);
+    // Then those paths close, and the others answer as before
+    await_all(&open[1..], "500");
+    assert_eq!(visit(port, "filtered", "/a"), "echo");
+    assert_eq!(visit(port, "steady", "/b"), "echo");
+    assert_eq!(visit(port, "keyed", "/b"), "401");
+    // And after the repair they ask for a key
+    repair(site);
+    await_all(&["filtered", "defined", "split"], "401");
+    await_text("echo", || visit(port, "split", "/c"));
+}
+
+#[test]
+fn authentication_closes_an_open_api_while_the_gateways_own_context_is_missing() {
+    for is_managed in [false, true] {
+        on_each_tyk(&json!({}), |site| {
+            if is_managed {
+                manage(site);
+            }
+            protect_meanwhile(
+                site,
+                site.http,
+                |site| name_context(site, Some("later")),
+                |site| name_context(site, None),
+            );
+        });
+    }
+}
+
+#[test]
+fn authentication_closes_an_open_api_while_the_class_is_invalid() {
+    let set = |site: &Operated, tags: Value| site.edit_context(json!({"dataPlane": {"tags": tags}}));
+    on_each_tyk(&json!({}), |site| {
+        protect_meanwhile(
+            site,
+            site.http,
+            |site| set(site, json!([" "])),
+            |site| set(site, json!(["main"])),
+        );
+    });
+}
+
+#[test]
+fn authentication_closes_an_open_api_without_extensions_while_the_context_of_the_class_is_missing() {
+    on_each_tyk(&json!({}), |site| {
+        site.stop();
+        site.extensions = "";
+        site.start();
+        let mut context = tyk_objects::context("main", "");
+        context["spec"] = site.server.get("OperatorContext", "tyk", "main").unwrap()["spec"].take();
+        protect_meanwhile(
+            site,
+            site.address().port(),
+            |site| _ = site.server.delete("OperatorContext", "tyk", "main"),
+            |site| _ = site.server.create(context.clone()),
+        );
+    });
+}

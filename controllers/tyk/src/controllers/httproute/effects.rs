@@ -23,6 +23,7 @@ use super::{
     outcome::SyncResult,
     standbys::{self, DueStandbys},
     sync_plan::{Leftover, SyncPlan, TykTask, WantedApi, plan_sync},
+    unplanned::RecordedTyks,
     waiting::WaitingRoom,
 };
 use crate::{
@@ -303,10 +304,20 @@ impl RouteEffects {
 
     /// Returns the plan with the standbys that replace open APIs among the kept ones; `None` without standbys.
     async fn close_kept(&self, plan: &RoutePlan) -> Option<Box<(RoutePlan, DueStandbys)>> {
-        if plan.verdict.standbys.is_empty() {
+        if plan.verdict.standbys.is_empty() && plan.verdict.unplanned.is_none() {
             return None;
         }
-        let due = standbys::find_due(&*self.sync, &plan.verdict.standbys).await;
+        let mut due = standbys::find_due(&*self.sync, &plan.verdict.standbys).await;
+        if let Some(leaves) = &plan.verdict.unplanned {
+            let tyks = RecordedTyks {
+                route: &plan.owner.route,
+                recorded: &self.recall_ids(plan).await,
+                sync: &*self.sync,
+                contexts: &self.contexts,
+                index: &self.index,
+            };
+            tyks.add_closed(leaves, &mut due).await;
+        }
         let mut plan = plan.clone();
         plan.wanted
             .keep

@@ -12,6 +12,7 @@ mod metadata;
 pub mod outcome;
 mod standbys;
 mod sync_plan;
+mod unplanned;
 mod waiting;
 
 pub use controller::{CONTRACT, RouteController, RouteDone, RouteKind, RoutePlan};

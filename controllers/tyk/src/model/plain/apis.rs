@@ -24,7 +24,7 @@ use crate::{
     },
     objects::{HttpRoute, Key},
     translate::identity_of,
-    verdict::{ApiPlan, Standby, Target},
+    verdict::{ApiPlan, Spared, Standby, Target, UnplannedLeaf},
 };
 
 /// Plans the APIs of one route on one Gateway.
@@ -70,6 +70,28 @@ impl<'a> PlainPlanner<'a, '_> {
         }
     }
 
+    /// Lists the APIs of a path that may have been written earlier, and must stay while the connection is missing.
+    fn list_unplanned(
+        &self,
+        draft: &mut DraftGateway,
+        hosts: &[(&Option<String>, Parents)],
+        path: &str,
+        spared: Option<&Spared>,
+    ) {
+        for (host, parents) in hosts {
+            let leaf = UnplannedLeaf {
+                id: identity_of(&self.route.meta.key, &self.gateway.key, host.as_deref(), path),
+                gateway: self.gateway.key.clone(),
+                port: None,
+                host: (*host).clone(),
+                path: path.to_owned(),
+                spared: spared.cloned(),
+            };
+            draft.unplanned.push((Arc::clone(parents), leaf.id.clone(), None));
+            draft.leaves.push((leaf, Arc::clone(parents)));
+        }
+    }
+
     pub(in crate::model) fn plan_gateway(
         &self,
         rules: Rules<'_>,
@@ -84,17 +106,10 @@ impl<'a> PlainPlanner<'a, '_> {
             .flat_map(|(_, parent)| parent.listeners.iter().copied())
             .collect();
         let (Ok(connection), Some(site)) = (&gateway.connection, &gateway.site) else {
-            let identify = |host: &Option<String>, path| {
-                identity_of(&route.meta.key, &gateway.key, host.as_deref(), path)
-            };
-            draft.unplanned = hosts
-                .iter()
-                .flat_map(|(host, parents)| {
-                    groups
-                        .keys()
-                        .map(|path| (Arc::clone(parents), identify(host, path), None))
-                })
-                .collect();
+            for (path, group) in &groups {
+                let spared = group.rules.iter().find_map(|rule| protection.find_spared(*rule));
+                self.list_unplanned(&mut draft, &hosts, path, spared);
+            }
             return draft;
         };
         let valid = listeners

@@ -78,6 +78,11 @@ impl<'a> Kept<'a> {
             .collect()
     }
 
+    pub(in crate::model) fn list_leaf_keys(&self) -> impl Iterator<Item = String> {
+        let leaves = self.list_leaves().into_iter();
+        leaves.map(|(label, _)| append(&self.key, &label))
+    }
+
     /// Plans an internal leaf without backends.
     pub(in crate::model) fn plan_leaf(&self, frame: &ApiPlan, key: &str) -> ApiPlan {
         ApiPlan {
@@ -88,8 +93,7 @@ impl<'a> Kept<'a> {
 
     /// Plans a standby for each leaf. The match's forwarder or selector is written anyway, and leads to them.
     pub(in crate::model) fn plan_standbys(&self, frame: &ApiPlan, spared: &Spared) -> Vec<Standby> {
-        let leaves = self.list_leaves().into_iter();
-        let plans = leaves.map(|(label, _)| self.plan_leaf(frame, &append(&self.key, &label)));
+        let plans = self.list_leaf_keys().map(|key| self.plan_leaf(frame, &key));
         plans.map(|plan| Standby::of(&plan, spared.clone())).collect()
     }
 

@@ -2,6 +2,7 @@
 //! own. Without extensions, `plain` groups the rules by path instead.
 
 mod offers;
+mod unplanned;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +11,7 @@ use std::{
 
 use super::{
     actions::{Action, ActionPlanner},
-    guards::{name_client_guard, name_guard, offer_guard, plan_client_guard},
+    guards::{offer_guard, plan_client_guard},
     isolation::{Door, Doors},
     kept_apis::Kept,
     leaf_group::{LeafGroup, Section},
@@ -18,7 +19,6 @@ use super::{
     leaves::{LeafPlanner, derive_plan},
     mirrors,
     rule_match::{Choice, FORWARDER, append},
-    selectors::name_fronts,
     sessions::SessionPods,
 };
 use crate::{
@@ -298,7 +298,7 @@ impl<'a> Matching<'a> {
         }
         for (port, door) in &self.doors {
             let Some((connection, site)) = reachable else {
-                self.list_unplanned(&mut draft, *port, door);
+                self.list_unplanned(&mut draft, *port, door, protection);
                 continue;
             };
             let site = port.map_or_else(
@@ -321,31 +321,6 @@ impl<'a> Matching<'a> {
             .plans
             .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
-    }
-
-    /// Lists the APIs that may have been written earlier, and must stay while the connection is missing.
-    fn list_unplanned(&self, draft: &mut DraftGateway, port: Option<TykPort>, door: &Door<'_>) {
-        let mut keys = Vec::new();
-        for choice in self.list_choices(port) {
-            keys.extend(self.recall(choice, door).list_keys());
-            keys.extend(name_fronts(&choice.name_front()));
-        }
-        for (host, parents) in &door.hosts {
-            let parents = Parents::from(parents.as_slice());
-            let ids = keys.iter().map(|key| self.identify(host.as_deref(), key));
-            draft
-                .unplanned
-                .extend(ids.map(|id| (Arc::clone(&parents), id, None)));
-        }
-        if let Some((key, parents)) = name_client_guard(port, door) {
-            draft.unplanned.push((parents, self.identify(None, &key), None));
-        }
-        for (name, guard) in &door.guards {
-            let id = self.identify(Some(name), &name_guard(port));
-            draft
-                .unplanned
-                .push((guard.parents.iter().copied().collect(), id, None));
-        }
     }
 
     fn identify(&self, host: Option<&str>, key: &str) -> String {

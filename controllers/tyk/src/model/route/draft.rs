@@ -22,7 +22,7 @@ use crate::{
     },
     objects::{HttpRoute, Key},
     translate,
-    verdict::{ApiPlan, CertificateUse, Disposition, Mode, Notice, Standby},
+    verdict::{ApiPlan, CertificateUse, Disposition, Mode, Notice, Spared, Standby, UnplannedLeaf},
 };
 
 /// The combined draft for all parents that name one Gateway.
@@ -36,6 +36,8 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) unplanned: Vec<(Parents, String, Option<Claim>)>,
     /// The replacements for kept APIs that must not stay open.
     pub(in crate::model) standbys: Vec<(Standby, Claim, Parents)>,
+    /// The kept APIs that serve rules, while the Gateway has no connection and so gets no standbys.
+    pub(in crate::model) leaves: Vec<(UnplannedLeaf, Parents)>,
     /// The condition that tells what each rule demands.
     pub(in crate::model) authentication: Option<Condition>,
     /// The APIs that make a port demand client certificates. They claim nothing, and are written for kept APIs too.
@@ -143,6 +145,20 @@ impl DraftGateway {
             _ if has_denied_backend => hold.withdraw("a backend has no ReferenceGrant"),
             _ => hold,
         });
+    }
+
+    /// Makes every API of the draft answer 500. Without a connection there are no plans, so Tyk's documents stay and are closed.
+    pub(in crate::model) fn close_all(mut self, mut refusal: ParentRefusal) -> Self {
+        refusal.disposition = if self.leaves.is_empty() {
+            Disposition::Serve
+        } else {
+            Disposition::Keep
+        };
+        for (leaf, _) in &mut self.leaves {
+            leaf.spared = Some(Spared::Nothing);
+        }
+        self.refusal = Some(refusal);
+        self
     }
 
     /// Removes the APIs that a refusal would keep, if a backend has a policy: they may be older, and send plain text.

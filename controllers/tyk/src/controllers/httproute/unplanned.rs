@@ -1,0 +1,113 @@
+//! Closes the kept APIs that must not stay open while their Gateway has no connection. The route's annotation leads to their Tyk,
+//! and Tyk's own documents tell where they listen.
+
+use std::sync::Arc;
+
+use super::{context_cache::ContextCache, standbys::DueStandbys, sync_plan::WantedApi};
+use crate::{
+    annotation::{RecordedIds, TykPlace},
+    client::{TykError, TykErrorClass},
+    index::Index,
+    objects::Key,
+    sync::{PackedApi, Syncing},
+    translate::close_copy,
+    verdict::{Connection, Spared, UnplannedLeaf, UnplannedLeaves},
+};
+
+/// Whether `wider` gets the requests of `leaf` while that has no API.
+fn takes_requests(wider: &UnplannedLeaf, leaf: &UnplannedLeaf) -> bool {
+    let rest = leaf.path.strip_prefix(wider.path.trim_end_matches('/'));
+    (&wider.gateway, wider.port, &wider.host) == (&leaf.gateway, leaf.port, &leaf.host)
+        && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Lists the leaves that must be protected. A new protected rule gets no API now, so the wider rules of its route stand in.
+fn list_guarded<'a>(leaves: &'a [UnplannedLeaf], recorded: &RecordedIds) -> Vec<(&'a UnplannedLeaf, Spared)> {
+    let is_new = |leaf: &&UnplannedLeaf| !recorded.places().any(|(_, ids)| ids.contains(&leaf.id));
+    let protected = leaves.iter().filter(|leaf| leaf.spared.is_some());
+    let missing: Vec<&UnplannedLeaf> = protected.filter(is_new).collect();
+    let guard = |leaf: &'a UnplannedLeaf| {
+        let stands_in = missing.iter().any(|new| takes_requests(leaf, new));
+        let spared = leaf.spared.clone().or(stands_in.then_some(Spared::Protected));
+        Some((leaf, spared?))
+    };
+    leaves.iter().filter_map(guard).collect()
+}
+
+/// Whether a later try may succeed while the context stays as it is.
+fn may_pass(error: &TykError) -> bool {
+    error.class != TykErrorClass::NoConnection
+}
+
+/// The ways to the Tyks of one route.
+pub(super) struct RecordedTyks<'a> {
+    pub(super) route: &'a Key,
+    pub(super) recorded: &'a RecordedIds,
+    pub(super) sync: &'a dyn Syncing,
+    pub(super) contexts: &'a ContextCache,
+    pub(super) index: &'a Index,
+}
+
+impl RecordedTyks<'_> {
+    /// Falls back on the connection that this process used last, whose client outlasts the context.
+    async fn connect(&self, place: &TykPlace) -> Result<Option<Arc<Connection>>, TykError> {
+        let leads_there = |connection: &Arc<Connection>| connection.digest() == place.tyk;
+        let known = self.sync.known_ids(self.route).into_iter();
+        let last = known.map(|(connection, _)| connection).find(leads_there);
+        match self.contexts.resolve_context(&place.context, self.index).await {
+            Ok(present) => Ok(Some(present).filter(leads_there).or(last)),
+            Err(error) => last.map(Some).ok_or(error),
+        }
+    }
+
+    /// Adds a closed copy of each document that must not stay.
+    pub(super) async fn add_closed(&self, leaves: &UnplannedLeaves, due: &mut DueStandbys) {
+        let guarded = list_guarded(&leaves.0, self.recorded);
+        for (place, ids) in self.recorded.places() {
+            let here: Vec<_> = guarded
+                .iter()
+                .filter(|(leaf, _)| ids.contains(&leaf.id))
+                .collect();
+            if here.is_empty() || self.index.is_plane_gone(&place.context, &place.tyk) {
+                continue;
+            }
+            match self.connect(place).await {
+                Ok(Some(connection)) => {
+                    for (leaf, spared) in here {
+                        self.close_leaf(&connection, leaf, spared, due).await;
+                    }
+                }
+                Ok(None) => {}
+                Err(error) => due.is_unsure |= may_pass(&error),
+            }
+        }
+    }
+
+    async fn close_leaf(
+        &self,
+        connection: &Arc<Connection>,
+        leaf: &UnplannedLeaf,
+        spared: &Spared,
+        due: &mut DueStandbys,
+    ) {
+        if due.apis.iter().any(|api| api.id == leaf.id) {
+            return;
+        }
+        let answers = self.sync.read_copies(connection, &leaf.id).await;
+        let mut shown = answers.iter().flatten().flatten();
+        let Some(open) = shown.find(|document| !spared.includes(document)) else {
+            due.is_unsure |= answers.iter().any(|answer| answer.as_ref().is_err_and(may_pass));
+            return;
+        };
+        let host = leaf.host.as_ref();
+        let host = host.map_or("any host".to_owned(), |host| format!("host {host}"));
+        due.apis.push(WantedApi {
+            id: leaf.id.clone(),
+            gateway: leaf.gateway.clone(),
+            label: format!("{host}, path {}", leaf.path),
+            connection: Arc::clone(connection),
+            document: Ok(Arc::new(PackedApi::from(close_copy(&leaf.id, open)))),
+            certificates: Vec::new(),
+        });
+    }
+}

@@ -29,6 +29,11 @@ impl Document {
         serde_json::from_str(&self.0).unwrap_or_default()
     }
 
+    /// Whether it passes a claim to the backend.
+    pub(crate) fn has_claims(&self) -> bool {
+        self.0.contains(CLAIM)
+    }
+
     /// Its size in bytes.
     pub fn bytes(&self) -> usize {
         self.0.len()
@@ -103,16 +108,9 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
         ));
     }
     let value: Value = if text.trim_start().starts_with('{') {
-        serde_json::from_str(text).map_err(|error| {
-            format!(
-                "is no valid JSON (line {}, column {})",
-                error.line(),
-                error.column()
-            )
-        })?
+        parse_braces(text)?
     } else {
-        serde_saphyr::from_str_with_options(text, limit_aliases(text.len()))
-            .map_err(|error| explain_yaml(&error))?
+        parse_yaml(text)?
     };
     if !value.is_object() {
         return Err("is no object".to_owned());
@@ -135,6 +133,29 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
         ));
     }
     Ok(document)
+}
+
+/// Parses JSON, or YAML in flow style. A text whose first key has quotes is meant as JSON, and YAML would hide its mistakes.
+fn parse_braces(text: &str) -> Result<Value, String> {
+    let is_json = text
+        .trim_start()
+        .trim_start_matches('{')
+        .trim_start()
+        .starts_with('"');
+    if !is_json {
+        return parse_yaml(text);
+    }
+    serde_json::from_str(text).map_err(|error| {
+        format!(
+            "is no valid JSON (line {}, column {})",
+            error.line(),
+            error.column()
+        )
+    })
+}
+
+fn parse_yaml(text: &str) -> Result<Value, String> {
+    serde_saphyr::from_str_with_options(text, limit_aliases(text.len())).map_err(|error| explain_yaml(&error))
 }
 
 /// Bounds the expansion of aliases in a text of this length.
@@ -251,6 +272,10 @@ mod tests {
         );
         assert_eq!(value["openapi"], "3.0.3");
         assert_eq!(parse(&value.to_string()).unwrap(), document);
+        assert_eq!(
+            parse(&value.to_string().replacen("\"openapi\":", "openapi: ", 1)).unwrap(),
+            document
+        );
     }
 
     #[test]

@@ -128,6 +128,23 @@ pub(super) fn find_protective(key: &str, value: &Value) -> Option<&'static Known
     })
 }
 
+/// Whether a key speaks of a check in the words of a token or of another product, as `aud` and `validIssuers` do.
+pub(super) fn names_check(key: &str) -> bool {
+    const WORDS: [&str; 5] = ["aud", "iss", "sub", "jti", "scp"];
+    const STEMS: [&str; 8] = [
+        "audience", "issuer", "subject", "claim", "scope", "role", "require", "allow",
+    ];
+    let (mut spaced, mut is_after_lower) = (String::new(), false);
+    for letter in key.chars() {
+        spaced.extend((is_after_lower && letter.is_uppercase()).then_some(' '));
+        spaced.extend(letter.to_lowercase());
+        is_after_lower = letter.is_lowercase();
+    }
+    let simple = simplify(key);
+    spaced.split(['_', '-', ' ']).any(|word| WORDS.contains(&word))
+        || STEMS.iter().any(|stem| simple.contains(stem))
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

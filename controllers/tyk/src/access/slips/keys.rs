@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use super::{
-    fields::{FieldType, KnownField, find_meant, find_protective},
+    fields::{FieldType, KnownField, find_meant, find_protective, names_check},
     findings::Inspection,
 };
 use crate::{
@@ -173,6 +173,10 @@ impl<'a> Walk<'a, '_> {
             }
             if below.zone == Zone::Guarded {
                 self.present.entry(field.key).or_default().push(value);
+                if field.needs_value && value.as_array().is_some_and(Vec::is_empty) {
+                    let message = "is empty, so Tyk admits every value; list the values, or remove the key";
+                    self.found.record(false, &below.path, message);
+                }
             }
             if !value.is_null() || field.needs_value || field.key == "enabled" {
                 self.visit(value, field.type_, &below);
@@ -207,6 +211,14 @@ impl<'a> Walk<'a, '_> {
         self.present
             .get(key)
             .is_some_and(|values| values.contains(&value))
+    }
+
+    /// Whether Tyk compares tokens with a text or a list, so that a stray copy of it is only a note.
+    fn is_checked_elsewhere(&self, value: &Value) -> bool {
+        let checks = ["allowedIssuers", "allowedAudiences", "allowedSubjects"].into_iter();
+        let values = checks.filter_map(|key| self.present.get(key)).flatten();
+        let mut lists = values.filter_map(|one| one.as_array());
+        lists.any(|list| Some(list) == value.as_array() || list.as_slice() == std::slice::from_ref(value))
     }
 
     /// Returns the field of the authentication that a key resembles, unless Tyk reads the same value at the right place.
@@ -255,6 +267,10 @@ impl<'a> Walk<'a, '_> {
                 field.key
             );
             (true, message)
+        } else if is_guarded && spot.path.starts_with(EXTENSION) && names_check(key) {
+            let message = "Tyk does not know this key, and makes no such check; write allowedIssuers, allowedAudiences, \
+                           allowedSubjects or customClaimValidation in a JWT scheme, or remove the key";
+            (!self.is_checked_elsewhere(value), message.to_owned())
         } else {
             (
                 false,

@@ -130,6 +130,24 @@ fn a_misspelt_or_misplaced_key_of_the_authentication_is_a_slip() {
 }
 
 #[test]
+fn a_check_under_the_name_of_a_claim_or_of_another_product_is_a_slip() {
+    let keys = "aud AUD audiences validAudiences requiredAudience expected_aud iss issuer trusted-issuers expectedIss \
+                requiredClaims requiredScopes roles allowedClients";
+    for key in keys.split_whitespace() {
+        for value in ["hunter2", "[hunter2]"] {
+            let stray = format!("{key}: {value}");
+            assert_slip(
+                JWT,
+                &[("allowedAudiences: [hunter2]", &stray)],
+                &format!("token.{key}: "),
+            );
+        }
+    }
+    let above = format!("      aud: [other]\n{SCHEMES}");
+    assert_slip(JWT, &[(SCHEMES, &above)], "authentication.aud: ");
+}
+
+#[test]
 fn a_wrong_type_in_the_authentication_is_a_slip() {
     for (old, new, part) in [
         (
@@ -238,7 +256,21 @@ fn a_document_that_works_as_meant_has_no_slip() {
     for (old, new, warning) in [
         ("", "", None),
         ("jwksURIs", "jwksUris", None),
-        ("allowedAudiences: [hunter2]", "allowedAudiences: []", None),
+        (
+            "allowedAudiences: [hunter2]",
+            "allowedAudiences: []",
+            Some("admits every value"),
+        ),
+        (
+            "signingMethod",
+            "aud: hunter2\n          signingMethod",
+            Some("token.aud: "),
+        ),
+        (
+            "signingMethod",
+            "auditor: ada\n          signingMethod",
+            Some("token.auditor: "),
+        ),
         ("allowedAudiences: [hunter2]", "defaultPolicies: null", None),
         (
             "signingMethod",

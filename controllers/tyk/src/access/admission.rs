@@ -6,9 +6,8 @@ use serde_json::Value;
 
 use super::{
     authentication::{Authentication, list_jwt_policies},
-    schemes::Schemes,
+    schemes::{SchemeKind, Schemes, is_enabled, read, read_list},
 };
-use crate::translate::EXTENSION;
 
 /// Begins the id of the policy that an AuthenticationFilter brings along.
 pub(super) const FILTER_POLICY: &str = "routewright-filter-";
@@ -51,7 +50,7 @@ impl Admitted {
             Authentication::Key => Self::OtherSessions,
             Authentication::Jwt => {
                 let mut named = list_jwt_policies(document);
-                named.extend(list_enabled_schemes(document).flat_map(list_scope_policies));
+                named.extend(list_scope_policies(document));
                 if named.iter().any(|id| id.starts_with(FILTER_POLICY)) {
                     return Self::FilterTokens;
                 }
@@ -70,52 +69,29 @@ impl Admitted {
     }
 }
 
-fn find_settings(document: &Value) -> Option<&Value> {
-    document.get(EXTENSION)?.pointer("/server/authentication")
-}
-
-fn is_enabled(setting: &Value) -> bool {
-    setting.get("enabled") == Some(&Value::Bool(true))
-}
-
-/// Lists Tyk's settings of the enabled security schemes.
-pub(super) fn list_enabled_schemes(document: &Value) -> impl Iterator<Item = &Value> {
-    let schemes = find_settings(document).and_then(|settings| settings.get("securitySchemes")?.as_object());
-    let schemes = schemes.into_iter().flat_map(|schemes| schemes.values());
-    schemes.filter(|scheme| is_enabled(scheme))
-}
-
-fn list_scope_policies(scheme: &Value) -> impl Iterator<Item = &str> {
-    let mapping = scheme.pointer("/scopes/scopeToPolicyMapping");
-    let entries = mapping.and_then(Value::as_array).into_iter().flatten();
-    entries.filter_map(|entry| entry.get("policyId")?.as_str())
-}
-
-/// Whether the scheme with this name is on, and wants another credential than a key.
-fn rejects_keys(document: &Value, name: &str) -> bool {
-    let scheme = find_settings(document).and_then(|settings| settings.get("securitySchemes")?.get(name));
-    let declared = document.pointer("/components/securitySchemes");
-    let read = |field: &str| declared?.get(name)?.get(field)?.as_str();
-    // A scheme that only checks scopes authenticates no client.
-    scheme.is_some_and(|scheme| is_enabled(scheme) && scheme.get("scopeCheck").is_none())
-        && (read("type") == Some("oauth2") || read("scheme") == Some("basic"))
+/// Lists the policies that the JWT scheme gives for scopes.
+fn list_scope_policies(document: &Value) -> impl Iterator<Item = &str> {
+    let scheme = Schemes::of(document).find_active(SchemeKind::Jwt);
+    let scopes = scheme.map(|scheme| read(scheme.settings, &["scopes"]));
+    let entries = scopes
+        .into_iter()
+        .flat_map(|scopes| read_list(scopes, "scopeToPolicyMapping"));
+    entries.filter_map(|entry| read(entry, &["policyId"]).as_str())
 }
 
 /// Whether a key alone passes. Tyk heeds the first entry of `security`, or any of them in its compliant mode.
 fn takes_plain_keys(document: &Value) -> bool {
-    let setting = |name: &str| find_settings(document)?.get(name);
-    let requirements = document.get("security").and_then(Value::as_array);
-    let mut takes_keys = requirements.into_iter().flatten().map(|requirement| {
-        let mut names = requirement.as_object().into_iter().flat_map(|all| all.keys());
-        !names.any(|name| rejects_keys(document, name))
+    let schemes = Schemes::of(document);
+    let mut takes_keys = schemes.requirements.iter().map(|names| {
+        let mut required = names.iter().map(|name| schemes.find(name));
+        !required.any(|one| {
+            is_enabled(one.settings) && matches!(one.kind(), SchemeKind::Basic | SchemeKind::OAuth)
+        })
     });
-    if setting("securityProcessingMode").is_some_and(|mode| mode == "compliant") {
+    if schemes.is_compliant {
         return takes_keys.any(|does| does);
     }
-    let has_other = ["hmac", "oidc", "custom"]
-        .into_iter()
-        .any(|name| setting(name).is_some_and(is_enabled));
-    !has_other && takes_keys.next().unwrap_or(true)
+    !schemes.has_own_method() && takes_keys.next().unwrap_or(true)
 }
 
 #[cfg(test)]
@@ -123,6 +99,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::translate::EXTENSION;
 
     fn admit(security: Value, mut settings: Value) -> Admitted {
         settings["enabled"] = json!(true);

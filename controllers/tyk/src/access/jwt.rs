@@ -6,12 +6,13 @@ use serde_json::Value;
 
 use super::{
     AccessFault,
-    admission::{Admitted, list_enabled_schemes},
+    admission::Admitted,
     authentication::list_jwt_policies,
     policy::{NamedRoute, PolicyState, RouteApi, find_jwt_policy, grant, list_planned, list_routes},
+    schemes::{SchemeKind, Schemes, read_list, read_text},
 };
 use crate::{
-    objects::{Key, Quoted},
+    objects::Key,
     verdict::{BaseDocument, RouteVerdict},
 };
 
@@ -81,11 +82,7 @@ impl JwtPolicy {
 pub type FindJwtPolicy<'a> = &'a dyn Fn(&Key) -> JwtPolicy;
 
 fn has(scheme: &Value, field: &str) -> bool {
-    match scheme.get(field) {
-        Some(Value::String(text)) => !text.is_empty(),
-        Some(Value::Array(items)) => !items.is_empty(),
-        _ => false,
-    }
+    !(read_text(scheme, field).is_empty() && read_list(scheme, field).is_empty())
 }
 
 /// Explains why a scheme passes no token, whichever policies exist. `named` are the policies of the document.
@@ -93,16 +90,6 @@ fn judge_scheme(scheme: &Value, named: &[String]) -> Option<String> {
     // Without keys of its own, Tyk takes the key and the rights from a stored session.
     if !(has(scheme, "source") || has(scheme, "jwksURIs")) {
         return None;
-    }
-    let method = scheme.get("signingMethod").and_then(Value::as_str);
-    let method = method.unwrap_or_default();
-    // Tyk reads every word that it does not know as hmac.
-    let means_public_keys = has(scheme, "jwksURIs") || method.starts_with(['R', 'E', 'P', 'r', 'e', 'p']);
-    if means_public_keys && !["hmac", "rsa", "ecdsa"].contains(&method) {
-        return Some(format!(
-            "signingMethod: Tyk rejects valid tokens, because it reads {} as hmac; write rsa or ecdsa",
-            Quoted(method)
-        ));
     }
     let by_claim = ["policyFieldName", "basePolicyClaims", "clientBaseField"];
     (named.is_empty() && !by_claim.into_iter().any(|field| has(scheme, field))).then(|| {
@@ -147,8 +134,8 @@ fn judge_document(route: &Key, base: &BaseDocument, find: Option<FindJwtPolicy<'
     let Admitted::Tokens(named) = Admitted::of(&document) else {
         return None;
     };
-    let of_scheme = list_enabled_schemes(&document).find_map(|scheme| judge_scheme(scheme, &named));
-    let fault = match of_scheme {
+    let scheme = Schemes::of(&document).find_active(SchemeKind::Jwt)?;
+    let fault = match judge_scheme(scheme.settings, &named) {
         Some(why) => AccessFault::new(REJECTED, why),
         None => judge_named(route, &document, &named, find?)?,
     };

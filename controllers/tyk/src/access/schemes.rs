@@ -22,6 +22,14 @@ pub(super) fn read<'a>(value: &'a Value, fields: &[&str]) -> &'a Value {
     found.unwrap_or(&Value::Null)
 }
 
+/// Like [`read`], for an edit.
+pub(super) fn find_mut<'a>(value: &'a mut Value, fields: &[&str]) -> Option<&'a mut Value> {
+    fields.iter().try_fold(value, |object, field| {
+        let key = find_key(object, field)?.clone();
+        object.get_mut(key)
+    })
+}
+
 /// Returns a text field, or an empty text.
 pub(super) fn read_text<'a>(object: &'a Value, field: &str) -> &'a str {
     read(object, &[field]).as_str().unwrap_or_default()

@@ -370,7 +370,11 @@ pub enum Spared {
     Nothing,
     /// Those that demand a credential.
     Protected,
-    /// Those too that were made from this definition, which may ask for no credential.
+    /// Those that demand a credential of every request to the backend.
+    WhollyProtected,
+    /// Those that were made from a filter with this digest of its checks.
+    Filtered(String),
+    /// Protected ones, and those that were made from this definition, which may ask for no credential.
     ProtectedOrFrom(Key),
 }
 

@@ -2,8 +2,11 @@
 
 use serde_json::Value;
 
-use super::schemes::{SchemeKind, Schemes, find_key, is_enabled, read, read_list};
-use crate::translate::EXTENSION;
+use super::schemes::{SchemeKind, Schemes, find_key, find_mut, is_enabled, list_entries, read, read_list};
+use crate::{
+    objects::{Quoted, route::Method},
+    translate::EXTENSION,
+};
 
 /// The credential that an API demands. An operation with `ignoreAuthentication` demands none, whatever its API does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,6 +38,27 @@ impl Authentication {
     }
 }
 
+/// Returns the field by which some requests reach the backend without the document's authentication.
+pub(crate) fn find_exemption(document: &Value) -> Option<String> {
+    let middleware = read(document.get(EXTENSION)?, &["middleware"]);
+    // Tyk skips every middleware for OPTIONS then, also while CORS is disabled.
+    if *read(middleware, &["global", "cors", "optionsPassthrough"]) == true {
+        return Some("middleware.global.cors.optionsPassthrough".to_owned());
+    }
+    let (id, _) = list_entries(read(middleware, &["operations"])).find(|(id, settings)| {
+        is_enabled(read(settings, &["ignoreAuthentication"])) && !is_own_answer(id, settings)
+    })?;
+    Some(format!(
+        "middleware.operations.{}.ignoreAuthentication",
+        Quoted(id)
+    ))
+}
+
+/// Whether an operation is one of the route's that Tyk answers itself.
+fn is_own_answer(id: &str, settings: &Value) -> bool {
+    Method::ALL.iter().any(|method| method.as_str() == id) && is_enabled(read(settings, &["mockResponse"]))
+}
+
 const POLICIES: &str = "defaultPolicies";
 
 /// Lists the ids in `defaultPolicies` of the JWT scheme that Tyk uses.
@@ -56,19 +80,14 @@ pub(crate) fn set_jwt_policies(document: &mut Value, ids: &[String]) -> Result<(
     if !list_jwt_policies(document).is_empty() {
         return Err("the document has defaultPolicies too; remove one of them");
     }
-    let settings = find_settings(document, &name).ok_or(NO_SCHEME)?;
+    let schemes = find_mut(
+        document,
+        &[EXTENSION, "server", "authentication", "securitySchemes"],
+    );
+    let settings = schemes.and_then(|all| all.get_mut(&name)).ok_or(NO_SCHEME)?;
     let key = find_key(settings, POLICIES).map_or_else(|| POLICIES.to_owned(), Clone::clone);
     settings.as_object_mut().ok_or(NO_SCHEME)?.insert(key, ids.into());
     Ok(())
-}
-
-fn find_settings<'a>(document: &'a mut Value, scheme: &str) -> Option<&'a mut Value> {
-    let mut object = document.get_mut(EXTENSION)?;
-    for field in ["server", "authentication", "securitySchemes"] {
-        let key = find_key(object, field)?.clone();
-        object = object.get_mut(key)?;
-    }
-    object.get_mut(scheme)
 }
 
 #[cfg(test)]

@@ -11,17 +11,24 @@ use serde_json::{Map, Value, json};
 use super::{
     admission::FILTER_POLICY,
     policy::{COUNTER_NAME, POLICY, POLICY_ID, build_right},
+    schemes::find_mut,
     session::CLIENT,
 };
 use crate::{
     digest::hash_fields,
-    objects::{AuthenticationFilter, Key, authentication_filter::AUTHORIZATION, document::fold_key},
+    objects::{
+        AuthenticationFilter, Key,
+        authentication_filter::AUTHORIZATION,
+        document::{canonical, fold_key},
+    },
     translate::{EXTENSION, OasApi, identity},
     verdict::{ApiPlan, RouteVerdict},
 };
 
 /// The name of the one security scheme.
 const SCHEME: &str = "filter";
+/// The root key with the digest of the filter that a document was made from.
+pub(super) const CHECKS: &str = "x-routewright-filter";
 /// Leaves a quarter of a minute for a new signing key to be fetched.
 const JWKS_CACHE_SECONDS: i32 = 45;
 
@@ -169,8 +176,11 @@ fn list_children(object: Option<&mut Value>) -> impl Iterator<Item = &mut Value>
         .flat_map(Map::values_mut)
 }
 
-/// Removes what single operations of a definition say about authentication.
+/// Removes what single operations and methods of a definition say about authentication.
 fn remove_exemptions(document: &mut Value) {
+    if let Some(cors) = find_mut(document, &[EXTENSION, "middleware", "global", "cors"]) {
+        remove(cors, "optionsPassthrough");
+    }
     for operation in list_children(document.get_mut("paths")).flat_map(|path| list_children(Some(path))) {
         remove(operation, "security");
     }
@@ -211,6 +221,18 @@ fn add_headers(global: &mut Value, headers: &BTreeMap<String, String>) {
     );
 }
 
+/// Returns a digest of all that a filter checks and tells the backend. Its limit and the age of its keys are no part of that.
+pub(crate) fn digest_checks(filter: &AuthenticationFilter) -> String {
+    let mut spec = (*filter.spec).clone();
+    let mut policy = "";
+    if let Some(jwt) = &mut spec.jwt {
+        (jwt.limit, jwt.jwks_cache_seconds) = (None, None);
+        // The id of the policy follows from the name.
+        policy = &filter.meta.key.name;
+    }
+    hash_fields([policy, &canonical(&json!(spec))], 8)
+}
+
 /// Builds the document for the rules of a route that name a valid filter. The filter replaces the authentication of the attached
 /// definition, whose `document` supplies everything else.
 pub(crate) fn build_document(filter: &AuthenticationFilter, route: &Key, mut document: Value) -> Value {
@@ -220,6 +242,7 @@ pub(crate) fn build_document(filter: &AuthenticationFilter, route: &Key, mut doc
         None => describe_key(&spec.api_key.clone().unwrap_or_default()),
     };
     remove_exemptions(&mut document);
+    set(enter(&mut document, &[]), CHECKS, digest_checks(filter).into());
     set(enter(&mut document, &[]), "security", json!([{SCHEME: []}]));
     set(
         enter(&mut document, &["components"]),

@@ -6,9 +6,12 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::authentication::Authentication;
+use super::{
+    authentication::{Authentication, find_exemption},
+    filter::{CHECKS, digest_checks},
+};
 use crate::{
-    objects::{Key, route::Method},
+    objects::{AuthenticationFilter, Key, route::Method},
     ranked::{Entrance, Leaf, RankedApi, Role},
     verdict::{ApiPlan, OperationPlan, Spared, Standby},
 };
@@ -49,8 +52,12 @@ impl Standby {
 
     /// Returns the standby for a plan that Tyk has refused, if that plan demands a credential.
     pub(crate) fn of_refused(plan: &ApiPlan) -> Option<Self> {
-        let demanded = Authentication::of(&plan.base.as_ref()?.document.value());
-        (demanded != Authentication::Open).then(|| Self::of(plan, Spared::Protected))
+        let base = plan.base.as_ref()?;
+        let spared = base
+            .filter
+            .as_deref()
+            .map_or(Spared::Protected, Spared::of_filter);
+        (Authentication::of(&base.document.value()) != Authentication::Open).then(|| Self::of(plan, spared))
     }
 
     /// Whether the standby must be written. `shown` has the document of each member that has one, and `is_complete` tells
@@ -65,11 +72,21 @@ impl Standby {
 }
 
 impl Spared {
+    /// A filter that has changed since may reject clients that the kept document admits.
+    pub(crate) fn of_filter(filter: &AuthenticationFilter) -> Self {
+        Self::Filtered(digest_checks(filter))
+    }
+
     pub(crate) fn includes(&self, document: &Value) -> bool {
         let is_protected = || Authentication::of(document) != Authentication::Open;
+        let is_wholly_protected = || is_protected() && find_exemption(document).is_none();
         match self {
             Self::Nothing => false,
             Self::Protected => is_protected(),
+            Self::WhollyProtected => is_wholly_protected(),
+            Self::Filtered(checks) => {
+                is_wholly_protected() && document.get(CHECKS).is_some_and(|found| found == checks)
+            }
             Self::ProtectedOrFrom(definition) => {
                 is_protected()
                     || document

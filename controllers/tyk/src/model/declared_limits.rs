@@ -45,6 +45,7 @@ enum Limit {
     Batches,
     ClientCertificates,
     ClientAddress,
+    FormsWithClaims,
 }
 
 impl Limit {
@@ -119,6 +120,10 @@ impl Limit {
                 "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
             }
             Self::ClientAddress => CHOSEN_ADDRESS,
+            Self::FormsWithClaims => &format!(
+                "on {path}, form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
+                 the token there instead of its claims)"
+            ),
         };
         format!("{self:?}: {sentence}")
     }
@@ -237,7 +242,7 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
         found.retain(|limit, _| {
             !matches!(
                 limit,
-                Limit::OtherMethods | Limit::FormBodies | Limit::TokensInUrl
+                Limit::OtherMethods | Limit::FormBodies | Limit::FormsWithClaims | Limit::TokensInUrl
             )
         });
     }
@@ -365,6 +370,10 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
                 is_ranked && needs.has_client_certificates,
             ),
             (Limit::ClientAddress, needs.has_address_lists),
+            (
+                Limit::FormsWithClaims,
+                plan.base.as_ref().is_some_and(|own| own.document.has_claims()),
+            ),
         ];
         limits
             .into_iter()

@@ -201,17 +201,25 @@ pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> boo
     metadata.field("annotations").field(name).text() == Some(value)
 }
 
-/// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a
-/// slightly misspelt name counts too.
-pub(super) fn requires_authentication(object: &Value) -> bool {
+/// Whether the name of an annotation or a label is meant as the demand: it has about our prefix, and speaks of authentication.
+/// A name without our prefix belongs to somebody else.
+fn is_like_demand(name: &str) -> bool {
     const MOST_TYPOS: usize = 3;
-    let is_near = |name: &str| {
-        name.len().abs_diff(REQUIRE_AUTHENTICATION.len()) <= MOST_TYPOS
-            && strsim::osa_distance(&name.to_ascii_lowercase(), REQUIRE_AUTHENTICATION) <= MOST_TYPOS
+    let is_near = |one: &str, other: &str| {
+        one.len().abs_diff(other.len()) <= MOST_TYPOS && strsim::osa_distance(one, other) <= MOST_TYPOS
     };
-    let annotations = object.pointer("/metadata/annotations").and_then(Value::as_object);
-    let mut annotations = annotations.into_iter().flatten();
-    annotations.any(|(name, value)| *value != "false" && is_near(name))
+    let name = name.to_ascii_lowercase();
+    let (prefix, rest) = name.split_once('/').unwrap_or_default();
+    let is_ours = prefix.starts_with("routewright.") || prefix == "routewright" || is_near(prefix, PREFIX);
+    (is_ours && rest.contains("auth")) || is_near(&name, REQUIRE_AUTHENTICATION)
+}
+
+/// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a
+/// similar name or a label counts too.
+pub(super) fn requires_authentication(object: &Value) -> bool {
+    let maps = ["/metadata/annotations", "/metadata/labels"].into_iter();
+    let mut entries = maps.filter_map(|at| object.pointer(at)?.as_object()).flatten();
+    entries.any(|(name, value)| *value != "false" && is_like_demand(name))
 }
 
 /// Returns the labels of an object.

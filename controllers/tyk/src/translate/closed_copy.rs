@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     api::{EXTENSION, OasApi},
-    upstream::UNRESOLVED,
+    upstream::{UNRESOLVED, build_dead_proxy},
 };
 
 /// The fields that decide which gateways load an API, and which requests reach it.
@@ -35,7 +35,7 @@ pub(crate) fn close_copy(id: &str, shown: &Value) -> OasApi {
         EXTENSION: {
             "info": select_fields(shown, "info", &INFO),
             "server": select_fields(shown, "server", &SERVER),
-            "upstream": {"url": UNRESOLVED},
+            "upstream": {"url": UNRESOLVED, "proxy": build_dead_proxy()},
         },
     });
     OasApi {

@@ -29,8 +29,6 @@ pub(crate) struct DefinitionNeeds {
     pub(crate) has_client_certificates: bool,
     /// Tyk admits or blocks clients by an address that it reads from their headers.
     pub(crate) has_address_lists: bool,
-    /// An operation is exempt from authentication.
-    pub(crate) has_open_operations: bool,
 }
 
 /// Whether an object has `enabled: true`. Tyk reads the key in any case.
@@ -106,7 +104,6 @@ impl DefinitionNeeds {
             has_batches: is_on(find(&["server", "batchProcessing"])),
             has_client_certificates: is_on(find(&["server", "clientCertificates"])),
             has_address_lists: is_on(find(&["server", "ipAccessControl"])),
-            has_open_operations: has_operation(root, "ignoreAuthentication"),
         }
     }
 
@@ -151,4 +148,12 @@ pub(crate) fn find_oauth_server(document: &Value) -> Option<String> {
     Some(format!(
         "{EXTENSION}.server.authentication.securitySchemes.{name}"
     ))
+}
+
+/// Whether a document may send requests to addresses of its own. Tyk reads keys in any case, and a word in a value does no harm.
+pub(super) fn may_choose_targets(document: &Value) -> bool {
+    let extension = document.get(EXTENSION).map(Value::to_string);
+    let text = extension.unwrap_or_default().to_lowercase();
+    let words = ["urlrewrite", "servicediscovery", "plugin"];
+    words.iter().any(|word| text.contains(word))
 }

@@ -2,9 +2,13 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{api::certificate_id, edit::JsonMap, rewrite};
+use super::{
+    api::certificate_id,
+    edit::{JsonMap, build_own_proxy},
+    needs, rewrite,
+};
 use crate::{
-    ranked::{Role, Transport},
+    ranked::{Leaf, Role, Transport},
     verdict::{ApiPlan, Target},
 };
 
@@ -47,9 +51,34 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
             json!({"enabled": true, "targets": list}),
         );
     }
+    if is_dead_end(plan, leaf) {
+        upstream.insert("proxy".to_owned(), build_dead_proxy());
+    }
     upstream.insert("url".to_owned(), Value::String(first));
     upstream.insert("preserveHostHeader".to_owned(), json!({"enabled": true}));
     upstream
+}
+
+/// Builds an `upstream.proxy` that takes no connection. Without it, a proxy of Tyk's environment or a wildcard in DNS could get the
+/// requests for [`UNRESOLVED`].
+pub(super) fn build_dead_proxy() -> Value {
+    build_own_proxy(0)
+}
+
+/// Whether an API forwards requests, and has nowhere to send them.
+fn is_dead_end(plan: &ApiPlan, leaf: Option<&Leaf>) -> bool {
+    let ways = leaf.into_iter().flat_map(|leaf| leaf.ways.iter());
+    let mut targets = plan
+        .targets
+        .iter()
+        .chain(ways.filter_map(|way| way.target.as_ref()));
+    (plan.ranked.is_none() || leaf.is_some_and(|leaf| leaf.sessions.is_none()))
+        && plan.operations.values().any(|one| one.redirect.is_none())
+        && targets.all(|target| target.authority.is_none())
+        && !plan
+            .base
+            .as_ref()
+            .is_some_and(|base| needs::may_choose_targets(&base.document.value()))
 }
 
 /// Formats the URL of a target. The first request decides the protocol of a whole API, so an unresolved target has it too.

@@ -27,6 +27,7 @@ mod platform;
 mod policies;
 mod ports;
 mod protection;
+mod protection_changes;
 mod refusals;
 mod s3;
 mod scopes;

@@ -2,6 +2,7 @@
 //! about routes.
 
 use std::{
+    collections::BTreeMap,
     io::{Read as _, Write as _},
     net::TcpStream,
     process::{Child, Command, Stdio},
@@ -124,6 +125,16 @@ impl Operated {
         settings: &Value,
         configure: &dyn Fn(&mut Value),
     ) -> Self {
+        Self::begin_with_variables(given, settings, configure, &BTreeMap::new())
+    }
+
+    /// Like [`Self::begin_with`]. A Tyk Gateway gets these environment variables.
+    pub(crate) fn begin_with_variables(
+        given: Option<&Given>,
+        settings: &Value,
+        configure: &dyn Fn(&mut Value),
+        variables: &BTreeMap<String, String>,
+    ) -> Self {
         let runtime = Runtime::new().unwrap();
         let tyk = match given {
             None => {
@@ -141,7 +152,7 @@ impl Operated {
                     configure(config);
                 };
                 Tyk::Real(
-                    TykGateway::start_with(given, Switches::Extended, SECRET, &adjust),
+                    TykGateway::start_with_variables(given, Switches::Extended, SECRET, &adjust, variables),
                     redis,
                 )
             }

@@ -16,56 +16,56 @@ use super::{
 };
 use crate::tyk_objects;
 
-const DEMAND: &str = "routewright.dev/require-authentication";
-const KEYS: &str = "{components: {securitySchemes: {key: {type: apiKey, in: header, name: Authorization}}}, security: [{key: []}],
+pub(super) const DEMAND: &str = "routewright.dev/require-authentication";
+pub(super) const KEYS: &str = "{components: {securitySchemes: {key: {type: apiKey, in: header, name: Authorization}}}, security: [{key: []}],
     x-tyk-api-gateway: {server: {authentication: {enabled: true, securitySchemes: {key: {enabled: true}}}}}}";
 const LIMIT_ONLY: &str = "{x-tyk-api-gateway: {upstream: {rateLimit: {enabled: true, rate: 1000, per: 1s}}}}";
 
-fn build_filter(key: &str, spec: Value) -> Value {
+pub(super) fn build_filter(key: &str, spec: Value) -> Value {
     let mut filter = build("AuthenticationFilter", key, spec);
     filter["apiVersion"] = json!("routewright.dev/v1alpha1");
     filter
 }
 
-fn name_filter(name: &str) -> Value {
+pub(super) fn name_filter(name: &str) -> Value {
     let reference = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": name});
     json!([{"type": "ExtensionRef", "extensionRef": reference}])
 }
 
-fn build_definition(key: &str, kind: &str, target: &str) -> Value {
+pub(super) fn build_definition(key: &str, kind: &str, target: &str) -> Value {
     let (_, name) = key.split_once('/').unwrap();
     let spec = json!({"tykOAS": {"configmapRef": {"name": name, "keyName": "oas"}},
         "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": kind, "name": target}]});
     build("TykOasApiDefinition", key, spec)
 }
 
-fn build_config_map(key: &str, document: &Value) -> Value {
+pub(super) fn build_config_map(key: &str, document: &Value) -> Value {
     let (namespace, name) = key.split_once('/').unwrap();
     let metadata = json!({"namespace": namespace, "name": name});
     json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"oas": document.to_string()}})
 }
 
 /// An issuer whose keys Tyk can fetch.
-struct Issuer {
+pub(super) struct Issuer {
     key: KeyPair,
     url: String,
 }
 
 impl Issuer {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let key = KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap();
         let url = publish_key(&key);
         Self { key, url }
     }
 
-    fn build_spec(&self, more: &str) -> Value {
+    pub(super) fn build_spec(&self, more: &str) -> Value {
         let mut jwt = yaml(more);
         (jwt["issuer"], jwt["audiences"]) = (json!("https://login.example.com"), json!(["shop"]));
         jwt["jwksURI"] = json!(self.url);
         json!({"jwt": jwt})
     }
 
-    fn sign(&self, more: &str) -> String {
+    pub(super) fn sign(&self, more: &str) -> String {
         let mut claims = yaml("{iss: 'https://login.example.com', aud: shop, sub: ada, exp: 4000000000}");
         claims
             .as_object_mut()
@@ -76,13 +76,13 @@ impl Issuer {
 }
 
 impl Operated {
-    fn add_rules(&self, name: &str, rules: Value) {
+    pub(super) fn add_rules(&self, name: &str, rules: Value) {
         let mut route = tyk_objects::route_named(name, "shop.test", &[]);
         route["spec"]["rules"] = rules;
         self.server.create(route);
     }
 
-    fn get_path(&self, path: &str, headers: &[(&str, &str)]) -> Answer {
+    pub(super) fn get_path(&self, path: &str, headers: &[(&str, &str)]) -> Answer {
         let port = if self.extensions.is_empty() {
             self.address().port()
         } else {
@@ -97,14 +97,14 @@ impl Operated {
     }
 
     #[track_caller]
-    fn await_anonymous(&self, path: &str, wanted: u16) {
+    pub(super) fn await_anonymous(&self, path: &str, wanted: u16) {
         await_text(&wanted.to_string(), || {
             self.get_path(path, &[]).status.to_string()
         });
     }
 
     #[track_caller]
-    fn await_warning(&self, reason: &str, kind: &str, part: &str) {
+    pub(super) fn await_warning(&self, reason: &str, kind: &str, part: &str) {
         await_text("true", || {
             let events = self.server.list("Event", "shop");
             let mut warnings = events
@@ -134,7 +134,7 @@ impl Operated {
         });
     }
 
-    fn annotate(&self, kind: &str, key: &str, annotations: Value) {
+    pub(super) fn annotate(&self, kind: &str, key: &str, annotations: Value) {
         let (namespace, name) = key.split_once('/').unwrap();
         self.server.edit(
             kind,
@@ -146,7 +146,7 @@ impl Operated {
 }
 
 /// Runs a story with all extensions and with none, on each Tyk.
-fn with_each_planner(story: impl Fn(&mut Operated)) {
+pub(super) fn with_each_planner(story: impl Fn(&mut Operated)) {
     for extensions in ["all", ""] {
         on_each_tyk(&json!({}), |site| {
             println!("with the extensions {extensions:?}");
@@ -498,6 +498,8 @@ fn the_status_tells_what_each_rule_demands_and_why_it_is_closed() {
     let two = "[{matches: [{path: {value: /a}}], filters: FILTER, backendRefs: WEB}, {matches: [{path: {value: /b}}], backendRefs: WEB}]";
     let shared = "[{matches: [{method: POST}], filters: FILTER, backendRefs: WEB}, {backendRefs: WEB}, {matches: [{path: {value: /b}}], backendRefs: WEB}]";
     let redirect = "[{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test, path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}]";
+    let wrong_kind =
+        "[{type: ExtensionRef, extensionRef: {group: routewright.dev, kind: Authentication, name: keys}}]";
     for extensions in ["all", ""] {
         for (rules, annotations, wanted) in [
             (
@@ -512,6 +514,26 @@ fn the_status_tells_what_each_rule_demands_and_why_it_is_closed() {
                 two,
                 json!({"routewright.dev/require-authentification": "true"}),
                 "rule 1: closed",
+            ),
+            (
+                two,
+                json!({"routewright.dev/require-auth": "true"}),
+                "rule 1: closed",
+            ),
+            (
+                two,
+                json!({"routewright.io/authentication-required": "yes"}),
+                "rule 1: closed",
+            ),
+            (
+                two,
+                json!({"example.com/require-authentication": "true"}),
+                "rule 1: nothing",
+            ),
+            (
+                &two.replace("FILTER", wrong_kind),
+                json!({}),
+                "rule 0: closed; rule 1: nothing",
             ),
             (
                 shared,

@@ -156,8 +156,8 @@ impl SyncResult {
         let labels: BTreeSet<String> = due.apis.iter().map(|api| api.label.clone()).collect();
         if !labels.is_empty() {
             let message = format!(
-                "{}: answers 500 until the route can be written, because Tyk has no document with its protection; see the \
-                 condition Accepted",
+                "{}: answers 500 until the route can be written, because Tyk has no document with its present protection; \
+                 see the condition Accepted",
                 abbreviate(&Vec::from_iter(labels), NAMED)
             );
             self.notes.push(build_warning(PATHS_CLOSED, message));

@@ -10,7 +10,10 @@ use std::{
 };
 
 use crate::{
-    access::filter::{FilterPolicy, list_policies},
+    access::{
+        filter::{FilterPolicy, list_policies},
+        policy::POLICY_ID,
+    },
     annotation::{MAX_IDS, RecordedIds, TykPlace},
     digest::hash_fields,
     objects::Key,
@@ -165,7 +168,7 @@ pub(super) struct ApiToWrite {
     pub(super) api: Arc<PackedApi>,
 }
 
-/// Recorded APIs in a Tyk that the route's Gateways no longer lead to. They are handled after the tasks.
+/// Recorded APIs in a Tyk that the route's Gateways no longer lead to, and policies that its APIs no longer name. They are handled after the tasks.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Leftover {
     /// See [`Connection::digest`].
@@ -286,28 +289,29 @@ fn create_tasks(wanted: &WantedApis) -> Tasks {
     tasks
 }
 
-/// Hands each unwanted id to the task of its Tyk. Returns the ids of Tyks without a task.
+/// Hands each unwanted id to the task of its Tyk. Returns the policies, and the ids of Tyks without a task.
 fn assign_removals(before: &RecordedIds, kept: &BTreeSet<&str>, tasks: &mut Tasks) -> Vec<Leftover> {
     let mut leftovers: BTreeMap<&str, Leftover> = BTreeMap::new();
     for (place, ids) in before.places() {
         let unwanted = ids.iter().filter(|id| !kept.contains(id.as_str()));
         let written: BTreeSet<&str> = tasks.get(&place.tyk).into_iter().flat_map(TykTask::ids).collect();
-        let unwanted: Vec<String> = unwanted
+        let mut unwanted: Vec<String> = unwanted
             .filter(|id| !written.contains(id.as_str()))
             .cloned()
             .collect();
-        match tasks.get_mut(&place.tyk) {
-            Some(task) => task.remove.extend(unwanted),
-            None if unwanted.is_empty() => {}
-            None => {
-                let leftover = leftovers.entry(&place.tyk).or_insert_with(|| Leftover {
-                    tyk: place.tyk.clone(),
-                    contexts: BTreeSet::new(),
-                    remove: BTreeSet::new(),
-                });
-                leftover.contexts.insert(place.context.clone());
-                leftover.remove.extend(unwanted);
-            }
+        if let Some(task) = tasks.get_mut(&place.tyk) {
+            // A reload drops a policy before it replaces the APIs that name it, so policies go afterwards.
+            task.remove
+                .extend(unwanted.extract_if(.., |id| !id.starts_with(POLICY_ID)));
+        }
+        if !unwanted.is_empty() {
+            let leftover = leftovers.entry(&place.tyk).or_insert_with(|| Leftover {
+                tyk: place.tyk.clone(),
+                contexts: BTreeSet::new(),
+                remove: BTreeSet::new(),
+            });
+            leftover.contexts.insert(place.context.clone());
+            leftover.remove.extend(unwanted);
         }
     }
     leftovers.into_values().collect()

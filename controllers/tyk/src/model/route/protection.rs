@@ -13,7 +13,7 @@ use super::{
 use crate::{
     access::{
         self,
-        authentication::Authentication,
+        authentication::{Authentication, find_exemption},
         demands::{AUTHENTICATION, RuleDemand, format_demands},
     },
     markers::REQUIRE_AUTHENTICATION,
@@ -26,7 +26,6 @@ use crate::{
         HttpRoute,
         route::{Filters, Match, Rule},
     },
-    translate::needs::DefinitionNeeds,
     verdict::{BaseDocument, Mode, Spared},
 };
 
@@ -180,6 +179,25 @@ impl<'a> Protector<'a> {
             .then(|| format!("Gateway {}", self.gateway.key))
     }
 
+    /// Whether a rule must have no exemptions. Only a definition from the namespace of a demanding Gateway may make some.
+    fn forbids_exemptions(&self, rule: &Rule) -> bool {
+        let is_foreign = self
+            .definition
+            .is_some_and(|one| one.definition.namespace != self.gateway.key.namespace);
+        self.gateway.requires_authentication && is_foreign && !self.is_exempt(rule) && reaches_backend(rule)
+    }
+
+    /// Explains that the definition exempts requests of a rule from the demand of its Gateway.
+    fn refuse_exemption(&self, index: usize, rule: &Rule) -> Option<String> {
+        let attached = self.definition.filter(|_| self.forbids_exemptions(rule))?;
+        let field = find_exemption(&attached.document.as_ref().ok()?.document.value())?;
+        Some(format!(
+            "spec.rules[{index}]: Gateway {} demands authentication, and TykOasApiDefinition {} exempts requests by {field}; \
+             remove that field, or name an AuthenticationFilter",
+            self.gateway.key, attached.definition
+        ))
+    }
+
     fn protect(&mut self, index: usize, rule: &'a Rule) -> (RuleProtection, RuleClosing) {
         let definition = self
             .definition
@@ -196,15 +214,23 @@ impl<'a> Protector<'a> {
         let fault = match (&filter, &demander) {
             (Some(Err(why)), _) => Some(format!("spec.rules[{index}].filters: {why}")),
             (_, Some(demander)) if is_open && reaches_backend(rule) => Some(format!(
-                "spec.rules[{index}].filters: {demander} has the annotation {REQUIRE_AUTHENTICATION}, and the rule has no \
-                 authentication; name an AuthenticationFilter, or attach a TykOasApiDefinition that enables authentication"
+                "spec.rules[{index}].filters: {demander} has the annotation {REQUIRE_AUTHENTICATION} or one like it, and the \
+                 rule has no authentication; name an AuthenticationFilter, or attach a TykOasApiDefinition that enables authentication"
             )),
-            _ => self.find_clash(index, rule),
+            (Some(Ok(_)), _) => self.find_clash(index, rule),
+            (None, _) => self
+                .refuse_exemption(index, rule)
+                .or_else(|| self.find_clash(index, rule)),
         };
+        let named = filter
+            .as_ref()
+            .and_then(|found| found.as_ref().ok()?.filter.as_deref());
         let spared = match definition {
             _ if fault.is_some() => Some(Spared::Nothing),
             _ if !reaches_backend(rule) => None,
-            _ if filter.is_some() || demander.is_some() => Some(Spared::Protected),
+            _ if named.is_some() => named.map(Spared::of_filter),
+            _ if self.forbids_exemptions(rule) => Some(Spared::WhollyProtected),
+            _ if demander.is_some() => Some(Spared::Protected),
             _ if self.is_paused => None,
             Some(one) if one.asks_authentication => Some(Spared::Protected),
             Some(one) if one.document.is_err() => Some(Spared::ProtectedOrFrom(one.definition.clone())),
@@ -306,7 +332,7 @@ impl<'a> Protection<'a> {
         if demand == RuleDemand::NOTHING {
             return describe_plainly(demand);
         }
-        let note = if DefinitionNeeds::of(&document).has_open_operations {
+        let note = if find_exemption(&document).is_some() {
             ", which leaves some operations open"
         } else {
             ""
@@ -314,17 +340,14 @@ impl<'a> Protection<'a> {
         (demand, format!("{demand} ({}{note})", base.name_authentication()))
     }
 
-    /// Returns the condition that tells what each rule demands; `None` if no rule has protection.
+    /// Returns the condition that tells what each rule demands; `None` if no rule is protected or closed.
     pub(in crate::model) fn report(
         &self,
         route: &HttpRoute,
         dropped: &[(usize, String)],
     ) -> Option<Condition> {
-        if self
-            .rules
-            .iter()
-            .all(|rule| rule.base.is_none() && rule.spared.is_none())
-        {
+        let has_closed = dropped.iter().any(|(_, why)| closed_rules::is_closed(why));
+        if !has_closed && self.rules.iter().all(|rule| rule.base.is_none()) {
             return None;
         }
         let rules = route.rules.iter().enumerate();

@@ -27,8 +27,13 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
         };
         at.forbid_unknown(&["type", name]);
         if seen.contains(&name) && name != "requestMirror" {
+            let remedy = if name == "extensionRef" {
+                "keep one, or give each a rule and a path of its own"
+            } else {
+                "merge the two filters"
+            };
             at.field("type")
-                .refuse(format!("{type_} may stand once in a rule; merge the two filters"));
+                .refuse(format!("{type_} may stand once in a rule; {remedy}"));
             continue;
         }
         seen.push(name);

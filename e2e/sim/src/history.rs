@@ -384,6 +384,9 @@ const WRITTEN: [&str; 9] = [
 
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
+    if seed >= crate::protection::FIRST_PROTECTION_SEED {
+        return crate::protection::write(seed);
+    }
     if seed >= crate::fleet::FIRST_FLEET_SEED {
         return crate::fleet::write(seed);
     }
@@ -573,6 +576,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
         tyk: tyk.then(|| universe::CONTROLLERS[0].to_owned()),
         extensions: false,
         grpc_routes: false,
+        policies: false,
         hostname_labels: false,
         namespaces,
     };
@@ -588,6 +592,7 @@ fn installations(random: &mut Random) -> Vec<(Flags, usize)> {
             tyk: Some(universe::CONTROLLERS[usize::from(tyk)].to_owned()),
             extensions: false,
             grpc_routes: false,
+            policies: false,
             hostname_labels: false,
             namespaces: None,
         };

@@ -257,6 +257,7 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     cluster::judge_leaders(world);
     let mut judgement = match keys::has_keys(world) {
         true => keys::judge_end(world),
+        false if crate::protection::has_filters(world) => crate::protection::judge_end(world),
         false if world.fleet.is_some() => crate::fleet::judge_end(world),
         false => oracle::judge(&world.snapshot()),
     };

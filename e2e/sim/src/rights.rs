@@ -26,7 +26,8 @@ enum Switch {
     GrpcRoutes,
     BackendTls,
     Managed,
-    Access,
+    Policies,
+    Sessions,
 }
 
 impl Switch {
@@ -53,7 +54,8 @@ impl Switch {
             "tyk.extensions={grpc-routes}" => Self::GrpcRoutes,
             "tyk.extensions={backend-tls}" => Self::BackendTls,
             "tyk.managed.enabled" => Self::Managed,
-            "tyk.policies.enabled" | "tyk.sessions.enabled" => Self::Access,
+            "tyk.policies.enabled" => Self::Policies,
+            "tyk.sessions.enabled" => Self::Sessions,
             other => panic!("the page of rights names an unknown switch {other}"),
         }
     }
@@ -68,7 +70,8 @@ impl Switch {
             Self::Election => true,
             Self::ListenerSets => flags.tyk.is_some() && flags.extensions,
             Self::GrpcRoutes => flags.grpc_routes,
-            Self::BackendTls | Self::Managed | Self::Access => false,
+            Self::Policies => flags.policies,
+            Self::BackendTls | Self::Managed | Self::Sessions => false,
         }
     }
 }
@@ -281,6 +284,7 @@ mod tests {
             tyk: None,
             extensions: false,
             grpc_routes: false,
+            policies: false,
             hostname_labels: false,
             namespaces: None,
         }

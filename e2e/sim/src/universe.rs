@@ -87,7 +87,7 @@ const fn kind(kind: &'static str, api_version: &'static str, plural: &'static st
 }
 
 /// Every kind of the world.
-pub const KINDS: [Kind; 21] = [
+pub const KINDS: [Kind; 22] = [
     kind(
         "GarageBucket",
         "garage.rajsingh.info/v1beta1",
@@ -135,6 +135,12 @@ pub const KINDS: [Kind; 21] = [
         "TykOasApiDefinition",
         "tyk.tyk.io/v1alpha1",
         "tykoasapidefinitions",
+        true,
+    ),
+    kind(
+        "AuthenticationFilter",
+        "routewright.dev/v1alpha1",
+        "authenticationfilters",
         true,
     ),
     kind("Service", "v1", "services", true),

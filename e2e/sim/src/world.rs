@@ -59,6 +59,8 @@ pub struct Flags {
     pub extensions: bool,
     /// `--tyk-extensions all,grpc-routes`
     pub grpc_routes: bool,
+    /// `--enable-tyk-policies`
+    pub policies: bool,
     /// `--require-hostname-labels`
     pub hostname_labels: bool,
     /// `--watch-namespaces`
@@ -255,6 +257,7 @@ impl World {
             if self.reflexes && self.now >= self.reflected + Duration::from_secs(1) {
                 self.reflected = self.now;
                 crate::fleet::tick(self, self.seen);
+                crate::protection::judge_loaded(self);
                 // In some histories the order of addresses is another one every minute.
                 let turn = if self.seed.is_multiple_of(32) {
                     self.now.as_secs() / 60
@@ -935,6 +938,7 @@ fn options(flags: &Flags) -> Options {
             settings: match &flags.tyk {
                 Some(name) => tyk::Settings {
                     controller_name: name.clone(),
+                    has_policies: flags.policies,
                     extensions: match flags.extensions {
                         true if flags.grpc_routes => {
                             Extensions::all().iter().chain([Extension::GrpcRoutes]).collect()

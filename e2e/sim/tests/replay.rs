@@ -118,6 +118,26 @@ fn histories_with_grpc_routes_and_client_certificates_break_no_rule() {
     }
 }
 
+#[test]
+#[ignore = "needs minutes without optimisation"]
+fn histories_with_authentication_filters_break_no_rule() {
+    let from = routewright_sim::protection::FIRST_PROTECTION_SEED.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "10", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{told}");
+    for rule in [
+        "protection.open",
+        "protection.filter",
+        "protection.demand",
+        "protection.policy",
+    ] {
+        assert!(told.contains(rule), "{rule} is not judged: {told}");
+    }
+}
+
 /// These seeds lie beyond those that the part `sim` plays. In 5012, a tenant removes the conditions of a paused bucket. In 4262, a
 /// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
 /// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose

@@ -404,6 +404,11 @@ impl Handle {
             .collect()
     }
 
+    /// The ids of the policies that the last reload has loaded.
+    pub fn loaded_policies(&self) -> std::collections::BTreeSet<String> {
+        self.shared.state().policies.loaded.keys().cloned().collect()
+    }
+
     /// Documents by id, as they were written.
     pub fn files(&self) -> BTreeMap<String, Value> {
         let state = self.shared.state();

@@ -154,6 +154,7 @@ pub fn write(seed: u64) -> History {
         tyk: Some(universe::CONTROLLERS[0].to_owned()),
         extensions: has_protocols,
         grpc_routes: has_protocols,
+        policies: false,
         hostname_labels: false,
         namespaces: None,
     };

@@ -44,6 +44,7 @@ pub fn write(seed: u64) -> History {
         tyk: None,
         extensions: false,
         grpc_routes: false,
+        policies: false,
         namespaces: None,
     };
     let replicas = *author.random.pick(&[1, 2, 2]);

@@ -192,6 +192,13 @@ pub struct ApiKeyAuthentication {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct AuthenticationFilterStatus {
+    /// metadata.generation that the status describes.
+    #[serde(
+        default,
+        rename = "observedGeneration",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub observed_generation: Option<i64>,
     /// Latest observations, one per type. `Accepted` tells whether routes can use the filter; each route reports its traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]

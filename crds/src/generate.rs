@@ -2,7 +2,7 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     authentication::AuthenticationFilter,
@@ -45,6 +45,9 @@ pub fn crd<K: CustomResourceExt>() -> Result<CustomResourceDefinition, GenerateE
     let fail = |error: serde_json::Error| GenerateError(format!("{}: {error}", K::crd_name()));
     let mut value = serde_json::to_value(K::crd()).map_err(fail)?;
     tidy_schema(&mut value);
+    if let Some(status) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status") {
+        add_observed_generation(status);
+    }
     serde_json::from_value(value).map_err(fail)
 }
 
@@ -66,6 +69,23 @@ pub fn files() -> Result<Vec<(String, String)>, GenerateError> {
             Ok((file, format!("{HEADER}{yaml}")))
         })
         .collect()
+}
+
+/// Makes an object of a kind with conditions unready for kstatus until a controller has reported on it. The default is that of
+/// the whole status: another operator's status, which lacks the field, must not get it.
+fn add_observed_generation(status: &mut Value) {
+    let fields = status.get_mut("properties").and_then(Value::as_object_mut);
+    let Some(fields) = fields.filter(|fields| fields.contains_key("conditions")) else {
+        return;
+    };
+    let field = json!({
+        "description": "metadata.generation that the status describes; -1 until a controller has seen the object.",
+        "type": "integer", "format": "int64",
+    });
+    fields.insert("observedGeneration".to_owned(), field);
+    if let Some(status) = status.as_object_mut() {
+        status.insert("default".to_owned(), json!({"observedGeneration": -1}));
+    }
 }
 
 /// Removes `nullable: true` wherever it stands in a schema, and joins the lines of descriptions.
@@ -107,7 +127,6 @@ fn convert_whole_numbers(value: &mut Value) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     const KINDS: [&str; 9] = [
         "GarageBucket",
@@ -302,16 +321,29 @@ mod tests {
         );
         assert_eq!(spec["deletionPolicy"]["default"], "Delete");
         assert_eq!(spec["deletionPolicy"]["enum"], json!(["Delete", "Retain"]));
-        // No other field has a default: the user did not write a defaulted field, and SSA assigns it to no field manager.
+        // No other field of a spec has a default: the user did not write a defaulted field, and SSA assigns it to no field manager.
         let mut defaults = Vec::new();
         for kind in KINDS {
-            walk(&schema(kind), kind, &mut |path, _| {
+            walk(&schema(kind)["properties"]["spec"], kind, &mut |path, _| {
                 if path.ends_with("/default") {
                     defaults.push(path.to_owned());
                 }
             });
         }
         assert_eq!(defaults.len(), 2, "{defaults:?}");
+    }
+
+    #[test]
+    fn every_kind_with_a_controller_starts_unobserved() {
+        for kind in KINDS {
+            let wanted = (kind != "GarageReferenceGrant").then(|| json!({"observedGeneration": -1}));
+            let schema = schema(kind);
+            assert_eq!(
+                schema["properties"]["status"].get("default"),
+                wanted.as_ref(),
+                "{kind}"
+            );
+        }
     }
 
     #[test]

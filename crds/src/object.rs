@@ -26,6 +26,7 @@ impl Object for GarageBucket {
             "globalAlias" => text(&status.global_alias),
             "size" => text(&status.size),
             "websiteUrl" => text(&status.website_url),
+            "observedGeneration" => status.observed_generation.map(Value::from),
             "websiteEnabled" => status.website_enabled.map(Value::from),
             "createdAt" => serde_json::to_value(status.created_at.as_ref()?).ok(),
             "websiteConfig" => serde_json::to_value(status.website_config.as_ref()?).ok(),
@@ -44,8 +45,12 @@ impl Object for GarageCluster {
     }
 
     fn status_field(&self, field: &str) -> Option<Value> {
-        let phase = self.status.as_ref()?.phase.as_deref()?;
-        (field == "phase").then(|| phase.into())
+        let status = self.status.as_ref()?;
+        match field {
+            "phase" => status.phase.clone().map(Value::from),
+            "observedGeneration" => status.observed_generation.map(Value::from),
+            _ => None,
+        }
     }
 }
 

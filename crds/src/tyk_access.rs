@@ -131,6 +131,13 @@ pub struct SecurityPolicyStatus {
         skip_serializing_if = "Option::is_none"
     )]
     pub latest_transaction: Option<Open>,
+    /// metadata.generation that the status describes.
+    #[serde(
+        default,
+        rename = "observedGeneration",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub observed_generation: Option<i64>,
     /// Latest observations, one per type. `Ready` tells whether every ready Pod of Tyk enforces the policy as it stands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]
@@ -220,6 +227,13 @@ pub struct TykSessionStatus {
     /// The result of the last reconcile, as Tyk Operator shows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_transaction: Option<Open>,
+    /// metadata.generation that the status describes.
+    #[serde(
+        default,
+        rename = "observedGeneration",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub observed_generation: Option<i64>,
     /// Latest observations, one per type. `Ready` tells whether the value in the Secret opens the routes of all policies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]

@@ -589,6 +589,8 @@ spec:
             - message: "spec.websiteExposure needs spec.website.enabled: true"
               rule: "!has(self.websiteExposure) || (has(self.website) && has(self.website.enabled) && self.website.enabled)"
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a GarageBucket.
             properties:
               bucketId:
@@ -667,7 +669,9 @@ spec:
                   type: object
                 type: array
               observedGeneration:
-                description: metadata.generation that the bucket controller has acted on.
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
                 format: int64
                 type: integer
               phase:

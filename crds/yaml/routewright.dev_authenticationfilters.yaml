@@ -215,6 +215,8 @@ spec:
             - message: spec needs exactly one of jwt and apiKey
               rule: has(self.jwt) != has(self.apiKey)
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of an AuthenticationFilter.
             properties:
               conditions:
@@ -265,6 +267,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
             type: object
         required:
         - spec

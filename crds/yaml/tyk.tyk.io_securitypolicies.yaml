@@ -119,6 +119,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a SecurityPolicy.
             properties:
               conditions:
@@ -179,6 +181,12 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
               pol_id:
                 description: The id of the policy in Tyk.
                 type: string

@@ -317,19 +317,10 @@ async fn granted(s: &Scenario, namespace: &str, labels: Value) -> Result<()> {
         .map(drop)
 }
 
-/// The health check of a kind in the page on Argo CD.
+/// The shipped health check of a kind of Garage.
 fn health_check(kind: &str) -> String {
-    let path = repository().join("docs/src/how-to/argocd.md");
-    let text = fs::read_to_string(path).unwrap();
-    let blocks = text
-        .split("```yaml\n")
-        .skip(1)
-        .filter_map(|rest| rest.split_once("```"));
-    let (block, _) = blocks
-        .into_iter()
-        .find(|(block, _)| block.contains("argocd-cm"))
-        .unwrap();
-    let config: Value = serde_saphyr::from_str(block).unwrap();
+    let path = repository().join("charts/routewright/files/argocd-health.yaml");
+    let config: Value = serde_saphyr::from_str(&fs::read_to_string(path).unwrap()).unwrap();
     let key = format!("resource.customizations.health.garage.rajsingh.info_{kind}");
     config["data"][&key]
         .as_str()
@@ -497,6 +488,16 @@ fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
             "Progressing",
             "being deleted",
         ),
+        (
+            bucket(
+                false,
+                false,
+                "Ready",
+                json!([condition("Ready", "True", "BucketReady", 1)]),
+            ),
+            "Progressing",
+            "waiting for the bucket controller",
+        ),
         // Another operator writes the phase, and our Ready condition is absent
         (
             bucket(false, false, "Ready", json!([])),
@@ -563,7 +564,7 @@ fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
     }
     // And a handle in each
     let check = health_check("GarageCluster");
-    let handle = |phase: &str, ready: Value| json!({"status": {"phase": phase, "conditions": [ready]}});
+    let handle = |phase: &str, ready: Value| json!({"metadata": {"generation": 1}, "status": {"phase": phase, "conditions": [ready]}});
     for (object, status, message) in [
         (json!({"metadata": {}}), "Progressing", ""),
         (
@@ -580,6 +581,11 @@ fn the_health_check_for_argo_cd_says_what_the_conditions_say() {
             handle("Pending", condition("Ready", "False", "AdminAPIUnreachable", 1)),
             "Progressing",
             "as AdminAPIUnreachable",
+        ),
+        (
+            handle("Running", condition("Ready", "True", "AdminAPIReachable", 0)),
+            "Progressing",
+            "waiting for the cluster controller",
         ),
         (json!({"status": {"phase": "Degraded"}}), "Degraded", "Degraded"),
         (json!({"status": {"phase": "Running"}}), "Healthy", "Running"),

@@ -14,7 +14,10 @@ use tokio::sync::Notify;
 use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
-    bucket::{self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, ownership::Rivals},
+    bucket::{
+        self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, ownership::Rivals,
+        progress::is_generation_due,
+    },
     connect_only::{self, ClusterController, HandleReason, Probe, on_target},
     exposure,
     facts::{
@@ -145,7 +148,9 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let queue = builder.queue();
     watch_facts(watch_scheme(builder, caches), caches)
         .enabled_by(FEATURE, options.buckets)
-        .predicate(|old, new| has_lost_ready(old, new) || is_edited_in_pause(old, new))
+        .predicate(|old, new| {
+            has_lost_ready(old, new) || is_edited_in_pause(old, new) || is_generation_due(old, new)
+        })
         .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.buckets, on_alias_move(queue.clone()))
         .listens(&caches.clusters, rivals.on_cluster(&queue))

@@ -267,7 +267,7 @@ async fn parent_chart(at: Installation, stage: &Stage, home: &str) -> Result<()>
         .map(drop)
 }
 
-/// Argo CD renders without a cluster, syncs all but the hooks, and runs those by phase and weight on deletion.
+/// Argo CD renders without a cluster, syncs all but the hooks, and runs those by phase on deletion. It ignores their weights.
 async fn argo_cd(at: Installation, stage: &Stage) -> Result<()> {
     at.write("values.json", &at.values());
     let render = "helm template $CHART --name-template piped --namespace $NS --include-crds -f values.json --set hooksRunBy=argocd";
@@ -278,9 +278,8 @@ async fn argo_cd(at: Installation, stage: &Stage) -> Result<()> {
     let mut objects: Vec<Value> = documents.collect();
     let annotation =
         |object: &Value, key: &str| object["metadata"]["annotations"][key].as_str().map(str::to_owned);
-    objects.sort_by_key(|object| {
-        annotation(object, "helm.sh/hook-weight").map(|weight| weight.parse::<i32>().unwrap())
-    });
+    // The worst order: each Job comes before its account and roles.
+    objects.sort_by_key(|object| object["kind"] != "Job");
     for phase in [None, Some("pre-delete"), Some("post-delete")] {
         let of_phase = objects
             .iter()

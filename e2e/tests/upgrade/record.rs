@@ -43,8 +43,11 @@ pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
     let lines = text
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    // That bucket is there for its lifecycle rules.
-    let lines = lines.filter(|line| !(is_prebuilt().unwrap() && line.contains("uploads")));
+    // That bucket is there for its lifecycle rules. Without them, it only gets its generation.
+    let is_about_rules = |line: &str| {
+        line.contains("uploads") && !line.contains("/status ") && !line.ends_with(".observedGeneration")
+    };
+    let lines = lines.filter(|line| !(is_prebuilt().unwrap() && is_about_rules(line)));
     lines.map(str::to_owned).collect()
 }
 

@@ -143,6 +143,10 @@ pub(crate) async fn read_objects(site: &Site, kinds: &[Kind], operator_namespace
         let list: Value = site.client.request(request.body(Vec::new()).unwrap()).await?;
         for mut object in items(&list["items"]).iter().cloned() {
             (object["apiVersion"], object["kind"]) = (json!(kind.api_version), json!(kind.name));
+            // The API server fills this default in when it reads an object that was stored without a status.
+            if object["status"] == json!({"observedGeneration": -1}) {
+                object.as_object_mut().unwrap().remove("status");
+            }
             let metadata = object["metadata"].as_object_mut().unwrap();
             metadata.remove("resourceVersion");
             let name = text(&metadata["name"]).to_owned();

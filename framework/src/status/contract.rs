@@ -30,7 +30,8 @@ impl StatusContract {
 /// the same status and by the list types of its schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StatusMode {
-    /// Server-side apply without force: a value that another field manager owns is never overwritten. A condition or field
+    /// Server-side apply without force: a value that another field manager owns is never overwritten, except `observedGeneration`.
+    /// A condition or field
     /// that the contract lists and the report drops is removed, whichever manager wrote it.
     #[default]
     Apply,

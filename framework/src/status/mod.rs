@@ -20,6 +20,7 @@ pub(crate) mod leftovers;
 mod memory;
 mod notes;
 mod overwrites;
+pub mod progress;
 pub mod report;
 pub(crate) mod reporter;
 mod shared_list;

@@ -8,6 +8,7 @@ use super::{
     change::{LiveStatus, StatusChange},
     condition::{Transition, find},
     overwrites::hash,
+    progress::RECONCILING,
 };
 use crate::api::Target;
 use crate::events::{EventSink, Note};
@@ -150,5 +151,9 @@ pub(super) fn transition_notes(change: &StatusChange, report: &Report) -> Vec<No
         },
         message: describe_transition(t),
     };
-    change.transitions.iter().map(to_note).collect()
+    let transitions = change.transitions.iter();
+    transitions
+        .filter(|t| t.type_ != RECONCILING)
+        .map(to_note)
+        .collect()
 }

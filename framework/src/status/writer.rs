@@ -146,14 +146,16 @@ fn classify_failure(target: Target<'_>, error: &kube::Error) -> StatusError {
 }
 
 /// Every conflicting field belongs to our own manager's name: the API server tells updates and applies apart.
+/// `observedGeneration` counts as ours too: a client that clears or restores a status becomes the owner of its default.
 fn is_own_conflict(status: &Status, manager: &str) -> bool {
     let causes = status.details.as_ref().map_or(&[][..], |d| d.causes.as_slice());
     let ours = format!("conflict with \"{manager}\"");
     status.code == 409
         && !causes.is_empty()
-        && causes
-            .iter()
-            .all(|c| c.reason == "FieldManagerConflict" && c.message.starts_with(&ours))
+        && causes.iter().all(|c| {
+            c.reason == "FieldManagerConflict"
+                && (c.message.starts_with(&ours) || c.field == ".status.observedGeneration")
+        })
 }
 
 /// The paths below `.status` of which a "failed to create typed patch object" answer complains: fields that the schema

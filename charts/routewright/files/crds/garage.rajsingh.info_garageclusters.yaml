@@ -229,6 +229,8 @@ spec:
                 has(self.connectTo.clusterRef) || (has(self.connectTo.adminApiEndpoint) &&
                 has(self.connectTo.adminTokenSecretRef))
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a GarageCluster.
             properties:
               conditions:
@@ -284,7 +286,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               observedGeneration:
-                description: metadata.generation that the status describes.
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
                 format: int64
                 type: integer
               phase:

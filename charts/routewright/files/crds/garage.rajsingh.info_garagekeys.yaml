@@ -324,6 +324,8 @@ spec:
             - message: "spec.expiresAt and spec.neverExpires exclude each other: remove one"
               rule: "!has(self.expiresAt) || !has(self.neverExpires) || !self.neverExpires"
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a GarageKey.
             properties:
               accessKeyId:
@@ -456,6 +458,12 @@ spec:
                   type: object
                 type: array
                 x-kubernetes-list-type: atomic
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
               overlapEndsAt:
                 description: >-
                   When the overlap ends. Routewright then deletes the previous key, even if the

@@ -525,6 +525,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: >-
               Observed state of an OperatorContext. Routewright writes the condition
               Connected.
@@ -575,6 +577,12 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
             type: object
             x-kubernetes-preserve-unknown-fields: true
         required:

@@ -170,6 +170,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: >-
               Observed state of a TykOasApiDefinition. Routewright writes `conditions` of
               definitions with targetRefs.
@@ -245,6 +247,12 @@ spec:
               name:
                 description: Name of the API. Written by Tyk Operator.
                 type: string
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
               targetURL:
                 description: Upstream of the API. Written by Tyk Operator.
                 type: string

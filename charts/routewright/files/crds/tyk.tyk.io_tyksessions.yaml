@@ -102,6 +102,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of a TykSession.
             properties:
               conditions:
@@ -159,6 +161,12 @@ spec:
                 description: The result of the last reconcile, as Tyk Operator shows it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              observedGeneration:
+                description: >-
+                  metadata.generation that the status describes; -1 until a controller has seen
+                  the object.
+                format: int64
+                type: integer
               secretName:
                 description: The Secret that holds the value.
                 type: string

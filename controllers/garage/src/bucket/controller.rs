@@ -4,7 +4,7 @@ use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Requ
 
 use super::{
     BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, old_aliases::RECHECK, ownership::Rivals, plan,
-    report, report_error,
+    progress::add_generation, report, report_error,
 };
 use crate::facts::{Bucket, caches::Caches, remainder::note_ignored};
 
@@ -76,6 +76,9 @@ impl Controller for BucketController {
         if holds_alias && report.outcome == Outcome::RequeueAfter(DRIFT) {
             report.outcome = Outcome::RequeueAfter(RECHECK);
         }
-        note_ignored(report, bucket.additions().ignored.as_deref())
+        note_ignored(
+            add_generation(report, bucket),
+            bucket.additions().ignored.as_deref(),
+        )
     }
 }

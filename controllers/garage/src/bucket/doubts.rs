@@ -80,6 +80,13 @@ impl Doubts {
             });
     }
 
+    pub(super) fn has_deleted(&self, wanted: &WantedBucket) -> bool {
+        let has_deleted = |memory: &mut DeletionMemory| memory.has_deleted;
+        self.0
+            .with(&wanted.namespace, &wanted.name, &wanted.uid, has_deleted)
+            == Some(true)
+    }
+
     /// Whether only "no such bucket" speaks for the end of this deletion. A wrong Garage gives that answer too.
     pub(super) fn rests_on_denial(&self, wanted: &WantedBucket) -> bool {
         let is_denied = |memory: &mut DeletionMemory| {

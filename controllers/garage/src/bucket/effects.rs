@@ -67,14 +67,25 @@ impl BucketEffects {
             BucketPlan::Work(work) => self.drive_bucket(request, work, owner).await?,
             BucketPlan::Release => None,
             BucketPlan::Abandon(why) => {
-                if !super::departure::delete_without_cluster(&request.object, &self.last_access, &self.rivals)
-                    .await?
-                {
-                    self.warn_abandoned(&request.object, why).await;
-                }
+                self.abandon(&request.object, why).await?;
                 None
             }
         })
+    }
+
+    /// Deletes the bucket of an object without a cluster if that is safe, and warns otherwise.
+    async fn abandon(&self, bucket: &Bucket, why: &str) -> Result<(), ReconcileError> {
+        let wanted = WantedBucket::of(bucket, None);
+        // An earlier run may have deleted the bucket, and failed to remove the finalizer.
+        if self.doubts.has_deleted(&wanted) {
+            return Ok(());
+        }
+        if super::departure::delete_without_cluster(bucket, &self.last_access, &self.rivals).await? {
+            self.doubts.note_deletion(&wanted);
+        } else {
+            self.warn_abandoned(bucket, why).await;
+        }
+        Ok(())
     }
 
     async fn drive_bucket(

@@ -20,6 +20,7 @@ use crate::facts::{
     Bucket, Grant, NotReady,
     caches::{Caches, KEYS},
     foreign_key::is_foreign,
+    key::CachedKey,
     reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
 };
 
@@ -75,7 +76,7 @@ impl UnservedEntry {
 #[derive(Clone)]
 pub(crate) struct KeyCheck {
     caches: Caches,
-    keys: Handle<GarageKey>,
+    keys: Handle<CachedKey>,
 }
 
 impl KeyCheck {
@@ -195,6 +196,6 @@ fn list_served(key: &GarageKey) -> &[ServedRequest] {
         .unwrap_or_default()
 }
 
-fn is_same_key(old: &GarageKey, new: &GarageKey) -> bool {
+fn is_same_key(old: &CachedKey, new: &CachedKey) -> bool {
     old.spec.cluster_ref == new.spec.cluster_ref && list_served(old) == list_served(new)
 }

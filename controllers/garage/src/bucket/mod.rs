@@ -23,6 +23,7 @@ mod old_aliases;
 pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
+pub(crate) mod progress;
 mod report;
 mod restore;
 mod routing;

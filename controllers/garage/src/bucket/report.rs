@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reconcile_kit::status::{StatusContract, StatusMode};
+use reconcile_kit::status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION};
 use reconcile_kit::{Condition, ErrorClass, Outcome, ReconcileError, Report, StatusField};
 use routewright_crds::GarageBucket;
 
@@ -33,6 +33,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "lifecycleRules",
         "quotaUsage",
         "size",
+        OBSERVED_GENERATION,
     ],
     mode: StatusMode::Force,
 };

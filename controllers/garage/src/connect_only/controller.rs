@@ -9,7 +9,7 @@ use reconcile_kit::{
     cache::Listener,
     operator::ControllerBuilder,
     owner::OwnerPatch,
-    status::{StatusContract, StatusMode},
+    status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION},
 };
 use routewright_crds::GarageCluster;
 
@@ -29,7 +29,7 @@ use crate::{
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-cluster",
     conditions: &["Ready"],
-    fields: &["phase"],
+    fields: &["phase", OBSERVED_GENERATION],
     mode: StatusMode::Force,
 };
 
@@ -99,6 +99,7 @@ fn report_probe(cluster: &GarageCluster, end: End<'_, ClusterController>) -> Rep
     Report::new(outcome)
         .condition(ready)
         .field("phase", StatusField::Set(probed.phase.as_str().into()))
+        .observing(&cluster.metadata)
 }
 
 /// Probes the Admin API of a handle.

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use reconcile_kit::status::{StatusContract, StatusMode, condition::find};
+use reconcile_kit::status::{StatusContract, StatusMode, condition::find, progress::RECONCILING};
 use routewright_crds::GarageBucket;
 
 use super::ExposureKind;
+use crate::facts::bucket::EXPOSED;
 
 /// The condition type.
-pub const CONDITION: &str = "WebsiteExposed";
+pub const CONDITION: &str = EXPOSED;
 
 /// The status field.
 pub const FIELD: &str = "websiteExposure";
@@ -17,7 +18,7 @@ pub const FIELD: &str = "websiteExposure";
 /// The status that both exposure controllers own, under one field manager.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-website-exposure",
-    conditions: &[CONDITION],
+    conditions: &[CONDITION, RECONCILING],
     fields: &[FIELD],
     mode: StatusMode::Apply,
 };

@@ -133,11 +133,12 @@ impl<E: Exposer> Controller for ExposureController<E> {
     }
 
     fn report(&self, bucket: &Bucket, end: End<'_, Self>) -> Report {
-        match end {
+        let report = match end {
             End::Held(reason) => status::report_hold(E::KIND, bucket, reason),
             End::Settled { plan, children, .. } => status::report(E::KIND, bucket, plan, children),
             End::Failed(error) => status::report_error(E::KIND, bucket, error),
-        }
+        };
+        status::add_reconciling(report)
     }
 }
 

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use kube::ResourceExt;
 use reconcile_kit::{
     Child, ChildState, Children, Condition, ConditionStatus, ErrorClass, HoldReason, Outcome, ReconcileError,
-    Report, StatusField, children::state::SettledChild,
+    Report, StatusField, children::state::SettledChild, status::progress::RECONCILING,
 };
 use routewright_crds::{GarageBucket, WebsiteExposureStatus};
 use serde_json::{Value, json};
@@ -26,6 +26,24 @@ use super::{
     sharing::SharedHostname,
 };
 use crate::facts::bucket::add_addresses;
+
+const CLASS_MISSING: &str = "IngressClassMissing";
+
+/// Tells kstatus that the website is not reachable. `WebsiteExposed` is True for an Ingress that no controller serves.
+pub(super) fn add_reconciling(report: Report) -> Report {
+    let is_exposed = report
+        .conditions
+        .iter()
+        .all(|one| one.status == ConditionStatus::True);
+    let unserved = report
+        .notes
+        .iter()
+        .find(|note| is_exposed && note.reason == CLASS_MISSING);
+    match unserved.map(|note| Condition::new(RECONCILING, true, CLASS_MISSING, note.message.clone())) {
+        Some(reconciling) => report.condition(reconciling),
+        None => report.with_reconciling(),
+    }
+}
 
 fn condition(reason: Reason, message: impl Into<String>) -> Condition {
     Condition::new(CONDITION, reason == Reason::Exposed, reason.as_str(), message)

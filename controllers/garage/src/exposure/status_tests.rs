@@ -705,11 +705,11 @@ fn only_a_named_object_is_on_record() {
 }
 
 #[test]
-fn the_contract_covers_one_condition_and_one_field() {
+fn the_contract_covers_two_conditions_and_one_field() {
     assert_eq!(CONTRACT.manager, "routewright-website-exposure");
     assert_eq!(
         (CONTRACT.conditions, CONTRACT.fields),
-        (&["WebsiteExposed"][..], &["websiteExposure"][..])
+        (&["WebsiteExposed", "Reconciling"][..], &["websiteExposure"][..])
     );
 }
 

@@ -24,6 +24,9 @@ use super::{
     unknown_fields::{KnownFields, describe_problems},
 };
 
+/// The condition that exposure writes.
+pub(crate) const EXPOSED: &str = "WebsiteExposed";
+
 /// A GarageBucket with all fields that Routewright reads.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bucket {
@@ -99,7 +102,7 @@ impl Bucket {
 }
 
 /// Reads the object at a JSON pointer. An error names the field.
-fn decode_part<T: DeserializeOwned + Default>(object: &Value, pointer: &str) -> Result<T, String> {
+pub(super) fn decode_part<T: DeserializeOwned + Default>(object: &Value, pointer: &str) -> Result<T, String> {
     let Some(part) = object.pointer(pointer).filter(|part| !part.is_null()) else {
         return Ok(T::default());
     };

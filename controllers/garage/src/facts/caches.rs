@@ -12,13 +12,14 @@ use reconcile_kit::{
         ApiState, Coverage, Found, Handle, Problem, Scope, Selector, Undecodable, presence::PresenceSnapshot,
     },
 };
-use routewright_crds::{GROUP, GarageCluster, GarageKey};
+use routewright_crds::{GROUP, GarageCluster};
 
 use super::{
     Bucket, Grant,
     grant::has_selector,
     guards::Guards,
     hostname_labels::NamespaceLimit,
+    key::CachedKey,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
     remainder::Remainders,
 };
@@ -47,7 +48,7 @@ pub struct Caches {
     /// Labels of namespaces; runs only while a grant or the guard of hostnames needs them.
     pub namespaces: Handle<PartialObjectMeta<Namespace>>,
     pub(crate) cluster_remainders: Remainders<GarageCluster>,
-    pub(crate) key_remainders: Remainders<GarageKey>,
+    pub(crate) key_remainders: Remainders<CachedKey>,
     guards: Arc<Guards>,
     presence: Arc<dyn PresenceSnapshot>,
     /// The CRD of GarageCluster; kept up to date by the presence of that kind.

@@ -14,6 +14,7 @@ mod grant_object;
 pub mod grant_review;
 pub mod guards;
 pub mod hostname_labels;
+pub(crate) mod key;
 pub(crate) mod kind;
 mod lookup;
 pub mod reference;

@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::{
+    key::CachedKey,
     reference::{name_of, namespace_of},
     unknown_fields::{KnownFields, describe_problems},
 };
@@ -34,7 +35,7 @@ pub(crate) trait OpenKind: Cached + Resource<DynamicType = ()> {
     fn describe_ignored(spec: &Value) -> Option<String>;
 }
 
-impl OpenKind for GarageKey {
+impl OpenKind for CachedKey {
     fn describe_ignored(spec: &Value) -> Option<String> {
         static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<GarageKey>);
         describe_problems(&KNOWN.find_unknown(spec), Vec::new())

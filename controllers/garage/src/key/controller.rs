@@ -21,6 +21,7 @@ use crate::{
     bucket::ownership::Rivals,
     facts::{
         caches::Caches,
+        key::CachedKey,
         reference::{name_of, namespace_of},
     },
 };
@@ -78,12 +79,12 @@ impl KeyController {
 }
 
 impl Controller for KeyController {
-    type Object = GarageKey;
+    type Object = CachedKey;
     type Plan = KeyPlan;
     type Done = KeyState;
     const NAME: &'static str = "garage-key";
 
-    async fn plan(&self, request: &Request<GarageKey>) -> Result<Plan<KeyPlan>, ReconcileError> {
+    async fn plan(&self, request: &Request<CachedKey>) -> Result<Plan<KeyPlan>, ReconcileError> {
         let key = request.object.as_ref();
         let judge = BucketJudge {
             caches: &self.caches,
@@ -120,7 +121,7 @@ impl Controller for KeyController {
         })
     }
 
-    fn report(&self, key: &GarageKey, end: End<'_, Self>) -> Report {
+    fn report(&self, key: &CachedKey, end: End<'_, Self>) -> Report {
         let report = match end {
             End::Settled {
                 plan, done, children, ..
@@ -149,6 +150,9 @@ impl Controller for KeyController {
                 report_error(key, published.as_ref(), error)
             }
         };
-        self.caches.key_remainders.amend_report(key, report)
+        self.caches
+            .key_remainders
+            .amend_report(key, report)
+            .observing(&key.metadata)
     }
 }

@@ -32,6 +32,7 @@ use crate::{
     connect_only::{Followed, admin_access::Access},
     facts::{
         foreign_key::is_foreign,
+        key::CachedKey,
         reference::{cluster_of_key, namespace_of},
     },
     last_access::LastAccess,
@@ -48,7 +49,7 @@ pub(crate) struct KeyEffects {
     access: Arc<dyn Access>,
     last_access: LastAccess,
     client: Client,
-    keys: Handle<GarageKey>,
+    keys: Handle<CachedKey>,
     verified: PerObject<VerifiedKey>,
     absences: PerObject<Absences>,
     /// The time of each object's first run, and whether a run found an import with a restored Secret and no record.
@@ -271,7 +272,7 @@ impl KeyEffects {
     }
 
     fn is_claimed(&self, key: &GarageKey, id: &KeyId) -> bool {
-        let is_holder = |other: &GarageKey| {
+        let is_holder = |other: &CachedKey| {
             other.metadata.uid != key.metadata.uid
                 && cluster_of_key(other) == cluster_of_key(key)
                 && KeyRecord::of(other.status.as_ref()).keys().any(|held| held == id)
@@ -342,13 +343,13 @@ impl Effects<KeyController> for KeyEffects {
         Some(FINALIZER)
     }
 
-    fn wants_finalizer(key: &GarageKey) -> bool {
+    fn wants_finalizer(key: &CachedKey) -> bool {
         !is_foreign(key)
     }
 
     async fn perform(
         &self,
-        request: &Request<GarageKey>,
+        request: &Request<CachedKey>,
         plan: &KeyPlan,
         owner: &OwnerPatch,
     ) -> Result<KeyState, ReconcileError> {
@@ -360,7 +361,7 @@ impl Effects<KeyController> for KeyEffects {
 
     async fn undo(
         &self,
-        request: &Request<GarageKey>,
+        request: &Request<CachedKey>,
         plan: &KeyPlan,
         owner: &OwnerPatch,
     ) -> Result<Undone<KeyState>, ReconcileError> {

@@ -2,13 +2,12 @@
 
 use prometheus_client::metrics::{counter::Counter, family::Family};
 use reconcile_kit::{cache::Listener, metrics::Metrics};
-use routewright_crds::GarageKey;
 
 use super::{problem::KeyReason, step::KeyChange};
-use crate::facts::gauge::count_by_reason;
+use crate::facts::{gauge::count_by_reason, key::CachedKey};
 
 /// Registers the gauge of keys by reason.
-pub(crate) fn count_keys(metrics: &Metrics) -> Listener<GarageKey> {
+pub(crate) fn count_keys(metrics: &Metrics) -> Listener<CachedKey> {
     let help = "GarageKeys by the reason of their condition Ready";
     count_by_reason(
         metrics,

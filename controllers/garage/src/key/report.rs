@@ -5,7 +5,7 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use reconcile_kit::{
     Children, Condition, ErrorClass, Outcome, ReconcileError, Report, StatusContract, StatusField,
-    status::StatusMode,
+    status::{StatusMode, progress::OBSERVED_GENERATION},
 };
 use routewright_crds::GarageKey;
 use serde_json::json;
@@ -24,7 +24,7 @@ const REQUESTS: &str = "servedRequests";
 pub(crate) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-garage-key-status",
     conditions: &[READY],
-    fields: &["phase", "expiresAt", "secretRef", REQUESTS],
+    fields: &["phase", "expiresAt", "secretRef", REQUESTS, OBSERVED_GENERATION],
     mode: StatusMode::Force,
 };
 

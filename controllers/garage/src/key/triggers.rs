@@ -16,6 +16,7 @@ use crate::{
     facts::{
         Bucket, Grant,
         caches::Caches,
+        key::CachedKey,
         reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
         triggers::{find_relabelled, is_same_cluster},
     },
@@ -26,7 +27,7 @@ use crate::{
 pub(crate) fn watch_inputs(
     builder: ControllerBuilder<KeyController>,
     caches: &Caches,
-    keys: Handle<GarageKey>,
+    keys: Handle<CachedKey>,
 ) -> ControllerBuilder<KeyController> {
     let on_cluster = builder.enqueue_affected(is_same_cluster, |cluster, key| {
         cluster_of_key(key) == (namespace_of(&cluster.metadata), name_of(&cluster.metadata))
@@ -74,7 +75,7 @@ pub(crate) fn watch_inputs(
 }
 
 /// Enqueues the keys that a changed bucket names, or named before the change.
-fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches, keys: Handle<GarageKey>) -> Listener<Bucket> {
+fn follow_requests(queue: WorkQueue<CachedKey>, caches: Caches, keys: Handle<CachedKey>) -> Listener<Bucket> {
     Box::new(move |change| {
         let is_same = |old: &Bucket, new: &Bucket| {
             is_same_bucket(old, new)
@@ -93,7 +94,7 @@ fn follow_requests(queue: WorkQueue<GarageKey>, caches: Caches, keys: Handle<Gar
 }
 
 /// Skips the keys whose grant is certainly missing, so that a tenant cannot cause calls about foreign keys.
-fn enqueue_permitted_keys(queue: &WorkQueue<GarageKey>, caches: &Caches, bucket: &GarageBucket) {
+fn enqueue_permitted_keys(queue: &WorkQueue<CachedKey>, caches: &Caches, bucket: &GarageBucket) {
     for (.., key @ (namespace, name)) in list_named_keys(bucket) {
         let reference = build_key_reference(namespace_of(&bucket.metadata), key);
         if !matches!(find_missing_grant(reference, caches), Ok(Some(missing)) if missing.is_certain) {
@@ -103,7 +104,7 @@ fn enqueue_permitted_keys(queue: &WorkQueue<GarageKey>, caches: &Caches, bucket:
 }
 
 /// Enqueues the keys that keep a recorded request because the bucket has an unusable entry. No entry may name them.
-fn enqueue_keeping_keys(queue: &WorkQueue<GarageKey>, keys: &Handle<GarageKey>, bucket: &GarageBucket) {
+fn enqueue_keeping_keys(queue: &WorkQueue<CachedKey>, keys: &Handle<CachedKey>, bucket: &GarageBucket) {
     if find_invalid_entry(bucket).is_some() {
         let name = qualify_name(bucket);
         queue.push_matching(&keys.store(), |key| {

@@ -3,10 +3,14 @@
 
 use std::time::Duration;
 
+use kube::Resource as _;
 use reconcile_kit::{
     Context, Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request,
     cache::{ApiState, Handle},
-    status::{StatusContract, StatusMode},
+    status::{
+        StatusContract, StatusMode,
+        progress::{OBSERVED_GENERATION, RECONCILING},
+    },
 };
 
 use super::report::report_without_status;
@@ -22,8 +26,8 @@ use crate::{
 /// The status fields that this controller owns.
 pub(super) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-authenticationfilter",
-    conditions: &["Accepted"],
-    fields: &[],
+    conditions: &["Accepted", RECONCILING],
+    fields: &[OBSERVED_GENERATION],
     mode: StatusMode::Apply,
 };
 
@@ -42,12 +46,15 @@ impl Controller for FilterController {
         Ok(Plan::new(self.0.filter(&request.object.key())))
     }
 
-    fn report(&self, _: &WatchedFilter, end: End<'_, Self>) -> Report {
+    fn report(&self, watched: &WatchedFilter, end: End<'_, Self>) -> Report {
         match end {
             End::Settled {
                 plan: Answer::Known(filter),
                 ..
-            } => Report::new(Outcome::Done).condition(judge_filter(filter)),
+            } => Report::new(Outcome::Done)
+                .condition(judge_filter(filter))
+                .with_reconciling()
+                .observing(watched.meta()),
             end => report_without_status(end),
         }
     }

@@ -2,16 +2,19 @@
 //! condition; while Gateway API on Tyk is unavailable, the condition reports that instead. A definition without targetRefs
 //! belongs to another operator: this controller only withdraws an Accepted that it wrote while the definition had
 //! targetRefs. The controller never touches an Accepted that another field manager owns: it writes without force and reports
-//! a conflict as an event.
+//! a conflict as an event. It also advances the `observedGeneration` that Routewright's CRD gives to every definition.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
-use kube::{Api, Client, api::ListParams};
+use kube::{Api, Client, Resource as _, api::ListParams};
 use reconcile_kit::{
     Controller, Effects, End, Object as _, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request,
     Undone,
     cache::{ApiState, Presence},
     error::classify,
-    status::{StatusContract, StatusMode},
+    status::{
+        StatusContract, StatusMode,
+        progress::{OBSERVED_GENERATION, RECONCILING},
+    },
 };
 
 use super::report::{report_without_status, to_note};
@@ -24,8 +27,8 @@ use crate::{
 /// The status fields that this controller owns.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-oas-definition",
-    conditions: &[ACCEPTED],
-    fields: &[],
+    conditions: &[ACCEPTED, RECONCILING],
+    fields: &[OBSERVED_GENERATION],
     mode: StatusMode::Apply,
 };
 
@@ -158,7 +161,7 @@ impl Controller for DefinitionController {
         }))
     }
 
-    fn report(&self, _: &WatchedDefinition, end: End<'_, Self>) -> Report {
+    fn report(&self, definition: &WatchedDefinition, end: End<'_, Self>) -> Report {
         match end {
             End::Settled {
                 plan: Answer::Known(Some(verdict)),
@@ -166,9 +169,12 @@ impl Controller for DefinitionController {
             } => {
                 let mut report = Report::new(Outcome::Done).condition(verdict.condition.clone());
                 report.notes = verdict.notices.iter().map(to_note).collect();
-                report
+                report.with_reconciling().observing(definition.meta())
             }
-            End::Settled { done: true, .. } => Report::new(Outcome::Done),
+            End::Settled { done: true, .. } => Report::new(Outcome::Done).observing(definition.meta()),
+            End::Settled {
+                plan: Answer::None, ..
+            } => Report::without_verdict(definition),
             end => report_without_status(end),
         }
     }

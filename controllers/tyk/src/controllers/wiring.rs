@@ -226,7 +226,10 @@ impl Wiring<'_> {
     fn register_contexts(&self, operator: Operator, prober: Arc<dyn Prober>) -> Operator {
         let (effects, health) = (self.build_context_effects(prober), self.health.clone());
         let builder = operator.controller(ContextController(self.index.clone()));
-        let builder = self.attach_to_index(builder, &self.caches.contexts);
+        // The index names only the contexts whose verdict changes, and each generation needs its status.
+        let builder = self
+            .attach_to_index(builder, &self.caches.contexts)
+            .predicate(|_, _| false);
         let on_crd = builder.enqueue_affected(|_, _| false, |_, _| true);
         builder
             .listens(&effects.schema.crd, on_crd)

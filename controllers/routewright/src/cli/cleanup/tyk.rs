@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use kube::{Client, Resource, ResourceExt, api::DynamicObject};
+use reconcile_kit::status::progress::RECONCILING;
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
 use routewright_tyk::{
     annotation::TykPlace,
@@ -316,7 +317,7 @@ impl Cleaner<'_> {
     async fn reset_definitions(&mut self, routes: &[Objects<'_>; 2]) -> Result<(), kube::Error> {
         let api = Objects::new(self.client, TYK_GROUP, "v1alpha1", "TykOasApiDefinition");
         let patch = |definition: &DynamicObject| {
-            build_withdrawal(definition, &["Accepted"], &[])
+            build_withdrawal(definition, &["Accepted", RECONCILING], &[])
                 .filter(|_| owns_accepted(definition.managed_fields()))
         };
         let mut written = Vec::new();
@@ -336,7 +337,7 @@ impl Cleaner<'_> {
         let api = Objects::new(self.client, TYK_GROUP, "v1alpha1", "OperatorContext");
         let is_own = |c: &Value| is_own_condition(text_at(c, "/type"), text_at(c, "/message"));
         let patch = |context: &DynamicObject| {
-            build_withdrawal(context, &[CONNECTED], &[])
+            build_withdrawal(context, &[CONNECTED, RECONCILING], &[])
                 .filter(|_| status_list(context, "conditions").iter().any(is_own))
         };
         api.for_each_page(async |page| {

@@ -1,5 +1,6 @@
 //! Turns the conditions of an object into links. Works for any type of condition, also one that this build does not know.
 
+use reconcile_kit::status::progress::RECONCILING;
 use routewright_tyk::access::demands::AUTHENTICATION;
 use serde_json::Value;
 
@@ -102,8 +103,8 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
     };
     let fulfilled: Vec<String> = healthy
         .iter()
-        // The walk of a route gives each rule's demand a line of its own.
-        .filter(|c| c.text("status") == "True" && c.text("type") != AUTHENTICATION)
+        // The walk of a route gives each rule's demand a line of its own, and Reconciling repeats a fault.
+        .filter(|c| c.text("status") == "True" && ![AUTHENTICATION, RECONCILING].contains(&c.text("type")))
         .map(describe)
         .collect();
     if !fulfilled.is_empty() {

@@ -59,7 +59,7 @@ async fn a_bucket_is_made_in_two_phases_and_then_costs_one_look_in_five_minutes(
     assert_eq!(
         shown,
         json!({
-            "bucketId": bucket.id.as_str(), "globalAlias": "blog", "phase": "Ready",
+            "bucketId": bucket.id.as_str(), "globalAlias": "blog", "phase": "Ready", "observedGeneration": 1,
             "createdAt": "2026-01-01T00:00:00Z", "size": "0 B",
             "websiteEnabled": true, "websiteUrl": "http://blog.site.test",
             "websiteConfig": {"indexDocument": "index.html"},
@@ -312,7 +312,7 @@ async fn a_bucket_of_another_operator_is_not_touched_by_any_word() {
         assert_eq!(written(&mut story).await, NOTHING);
         assert_eq!(after(&mut story, 900).await, NOTHING);
         assert_eq!(world.calls(), NOTHING);
-        assert_eq!(story.bucket()["status"], Value::Null);
+        assert_eq!(story.bucket()["status"], json!({"observedGeneration": -1}));
     }
 }
 

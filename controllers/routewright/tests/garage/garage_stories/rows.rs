@@ -612,6 +612,8 @@ fn a_bucket_that_is_done_shows_everything_that_is_ours_and_the_chosen_figures() 
             Some(&StatusField::Set(false.into()))
         );
         let mut named: Vec<&str> = report.fields.iter().map(|(name, _)| *name).collect();
+        // The controller adds this one.
+        named.push("observedGeneration");
         let mut ours = bucket::CONTRACT.fields.to_vec();
         named.sort_unstable();
         ours.sort_unstable();
@@ -626,7 +628,7 @@ fn every_field_of_the_contract_is_read_back_as_it_is_written() {
         "websiteEnabled": true, "websiteUrl": "http://blog.site.test",
         "websiteConfig": {"indexDocument": "index.html"},
         "lifecycleRules": [{"id": "old", "status": "Enabled"}],
-        "quotaUsage": {"sizeBytes": 1, "objectCount": 1}, "size": "1 B",
+        "quotaUsage": {"sizeBytes": 1, "objectCount": 1}, "size": "1 B", "observedGeneration": 1,
     });
     let shown = blog(json!({}), json!({"status": status}));
     for name in bucket::CONTRACT.fields {

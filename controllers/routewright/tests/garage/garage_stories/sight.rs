@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use fake_apiserver::{Fault, Matcher, Times};
 use reconcile_kit::cache::Scope;
 use serde_json::{Value, json};
 
@@ -179,6 +180,29 @@ async fn a_cluster_that_is_gone_lets_the_object_go_and_the_bucket_that_stays_is_
     let left = events(&story, "web", "LeftInGarage");
     let id = world.only().await.id;
     assert!(left.len() == 1 && left[0].contains(id.as_str()), "{left:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_was_deleted_is_not_called_left_when_its_finalizer_needs_a_second_try() {
+    for is_cluster_first in [false, true] {
+        let world = World::new();
+        let mut story = world.ready(blog()).await;
+        let patches = Matcher::writes().resource("garagebuckets").subresource("");
+        let refusal = story.server.fault(patches, Fault::Conflict, Times::Always);
+        if !is_cluster_first {
+            delete(&story);
+            after(&mut story, 1).await;
+        }
+        story.server.delete("GarageCluster", "web", "garage");
+        after(&mut story, 1).await;
+        delete(&story);
+        after(&mut story, 1).await;
+        story.server.unfault(refusal);
+        after(&mut story, 120).await;
+        assert!(story.server.get("GarageBucket", "web", "blog").is_none());
+        assert!(world.buckets().await.is_empty());
+        assert_eq!(events(&story, "web", "LeftInGarage"), NOTHING);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -115,6 +115,12 @@ fn is_no_stricter(keyword: &str, old: Option<&Value>, new: Option<&Value>) -> bo
     }
 }
 
+/// Whether a status gains the default that tells kstatus to wait. It fills only a status that no client has written.
+fn is_first_status(path: &str, keyword: &str, old: Option<&Value>, new: Option<&Value>) -> bool {
+    let unobserved = json!({"observedGeneration": -1});
+    path.ends_with(".status") && keyword == "default" && old.is_none() && new == Some(&unobserved)
+}
+
 /// Whether a node is inside a field that keeps any value, so that it needs no declaration.
 fn is_inside_any(listing: &Listing, path: &str) -> bool {
     split_path(path).is_some_and(|(parent, _)| match read_keywords(listing, parent) {
@@ -167,7 +173,7 @@ pub(super) fn find_stricter(released: &Listing, now: &Listing, is_closed_by_defa
             .chain(new.keys().filter(|keyword| !old.contains_key(*keyword)))
         {
             let (old, new) = (old.get(keyword), new.get(keyword));
-            if !is_no_stricter(keyword, old, new) {
+            if !is_no_stricter(keyword, old, new) && !is_first_status(path, keyword, old, new) {
                 breaks.push(format!(
                     "{path}: {keyword} was {} and is {}",
                     json!(old),

@@ -410,7 +410,7 @@ fn a_managed_context_loses_the_fault_that_a_process_without_managed_planes_repor
 }
 
 #[test]
-fn bad_input_names_its_field_and_objects_of_tyk_operator_stay_untouched() {
+fn bad_input_names_its_field_and_objects_of_tyk_operator_get_no_verdict() {
     let site = Operated::begin(None, &json!({}));
     let theirs = [
         build(
@@ -479,11 +479,13 @@ fn bad_input_names_its_field_and_objects_of_tyk_operator_stay_untouched() {
         (1, 403)
     );
     for object in theirs {
-        assert_eq!(
-            site.server
-                .get(object["kind"].as_str().unwrap(), "shop", "theirs"),
-            Some(object)
-        );
+        let kind = object["kind"].as_str().unwrap();
+        let now = site.server.get(kind, "shop", "theirs").unwrap();
+        // Routewright's CRD asks for the generation, or Helm would wait for it.
+        assert_eq!(now["status"], json!({"observedGeneration": 1}));
+        for part in ["/spec", "/metadata/annotations", "/metadata/finalizers"] {
+            assert_eq!(now.pointer(part), object.pointer(part));
+        }
     }
 }
 

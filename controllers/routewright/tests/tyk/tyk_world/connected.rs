@@ -208,6 +208,7 @@ async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
     lines.retain(|line| line.contains("operatorcontexts") || line.contains("Connected"));
     lines.sort();
     let expected = [
+        "APPLY operatorcontexts/status plane -> 200",
         "APPLY operatorcontexts/status tyk -> 200",
         "EVENT Normal Connected",
         "EVENT Normal Connected",
@@ -219,7 +220,10 @@ async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
         ([CONNECTED; 2].map(String::from), 1)
     );
     // The context of a Gateway has no connection.
-    assert_eq!(site.status("OperatorContext", "plane"), Value::Null);
+    assert_eq!(
+        site.status("OperatorContext", "plane"),
+        json!({"observedGeneration": 1})
+    );
     // After the sweep for orphans, neither server gets a request.
     site.pass(HOUR).await;
     assert_eq!(site.pass(HOUR * 5).await, (0, 0));
@@ -385,7 +389,8 @@ async fn the_condition_goes_with_its_cause() {
     let elsewhere = json!({"spec": {"parametersRef": {"name": "elsewhere"}}});
     site.server.edit("GatewayClass", "", "tyk", elsewhere);
     site.pass(RETRY).await;
-    let rest = json!({"conditions": [theirs], "linked_api_definitions": [{"name": "a"}]});
+    let rest =
+        json!({"conditions": [theirs], "linked_api_definitions": [{"name": "a"}], "observedGeneration": 1});
     assert_eq!(site.status("OperatorContext", "tyk"), rest);
 }
 

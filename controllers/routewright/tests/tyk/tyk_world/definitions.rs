@@ -83,6 +83,8 @@ async fn definition_reasons_follow_target_and_document() {
         ]
     );
     assert_eq!(says(&story), "Accepted False/DocumentInvalid");
+    let status = story.get("TykOasApiDefinition", "access")["status"].clone();
+    assert_eq!(message(&status, "Reconciling"), message(&status, "Accepted"));
     // it goes
     story.server.delete("ConfigMap", "web", "doc");
     story.settle().await;
@@ -144,10 +146,13 @@ async fn definition_unknown_gateway_api_unavailable_while_tyk_is_off() {
         lines,
         [
             "APPLY tykoasapidefinitions/status access -> 200",
+            "APPLY tykoasapidefinitions/status plain -> 200",
             "EVENT Warning GatewayAPIUnavailable"
         ]
     );
     assert_eq!(says(&story), "Accepted Unknown/GatewayAPIUnavailable");
+    let plain = story.get("TykOasApiDefinition", "plain");
+    assert_eq!(plain["status"], json!({"observedGeneration": 1}));
     assert!(
         !story
             .server
@@ -218,11 +223,19 @@ async fn a_definition_that_loses_its_targets_says_nothing_any_more() {
             ]
         );
         assert_eq!(says(&story), "");
-        // and the operator looks at it no more, also after a restart
+        // and the operator only follows its generation, also after a restart
         for key in ["else", "oas.json"] {
             let other = json!({"spec": {"tykOAS": {"configmapRef": {"keyName": key}}}});
             story.edit("TykOasApiDefinition", "access", other);
-            assert_eq!(story.settle().await, support::NOTHING);
+            assert_eq!(
+                story.settle().await,
+                ["APPLY tykoasapidefinitions/status access -> 200"]
+            );
+            let now = story.get("TykOasApiDefinition", "access");
+            assert_eq!(
+                now["status"],
+                json!({"observedGeneration": now["metadata"]["generation"]})
+            );
         }
         story.restart().await;
         assert_eq!(writes(&story.settle().await), support::NOTHING);
@@ -275,4 +288,23 @@ async fn without_targets_an_accepted_of_another_manager_stays() {
     story.edit("TykOasApiDefinition", "access", other);
     assert_eq!(story.settle().await, support::NOTHING);
     assert_eq!(says(&story), "Accepted True/Theirs");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_generation_that_another_client_has_written_does_not_block_the_verdict() {
+    let server = ready();
+    server.create(document(DOCUMENT));
+    server.create(definition(of_gateway()));
+    server.set_status(
+        "TykOasApiDefinition",
+        "web",
+        "access",
+        json!({"observedGeneration": 7}),
+    );
+    let story = Story::on(server, on()).await;
+    assert_eq!(says(&story), "Accepted True/Attached");
+    assert_eq!(
+        story.get("TykOasApiDefinition", "access")["status"]["observedGeneration"],
+        1
+    );
 }

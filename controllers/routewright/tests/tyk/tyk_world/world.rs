@@ -329,12 +329,16 @@ impl Story {
     }
 }
 
-/// `Type status/reason`.
+/// `Type status/reason`. Leaves out a Reconciling that repeats an unmet condition.
 pub(crate) fn conditions(status: &Value) -> Vec<String> {
     let text = |c: &Value, name: &str| c[name].as_str().unwrap_or_default().to_owned();
     let line = |c: &Value| format!("{} {}/{}", text(c, "type"), text(c, "status"), text(c, "reason"));
-    let list = status["conditions"].as_array();
-    list.into_iter().flatten().map(line).collect()
+    let list = || status["conditions"].as_array().into_iter().flatten();
+    let is_repeated = |c: &Value| {
+        c["type"] == "Reconciling"
+            && list().any(|unmet| unmet["status"] != "True" && unmet["reason"] == c["reason"])
+    };
+    list().filter(|c| !is_repeated(c)).map(line).collect()
 }
 
 /// The message of one condition.

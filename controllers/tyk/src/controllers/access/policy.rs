@@ -2,7 +2,7 @@
 
 use reconcile_kit::{
     Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request, StatusField,
-    status::{StatusContract, StatusMode},
+    status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION},
 };
 use routewright_crds::SecurityPolicy;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ use crate::{
 pub(super) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-securitypolicy",
     conditions: &[READY],
-    fields: &["pol_id", "linked_apis", TRANSACTION],
+    fields: &["pol_id", "linked_apis", TRANSACTION, OBSERVED_GENERATION],
     mode: StatusMode::Apply,
 };
 
@@ -127,13 +127,15 @@ impl Controller for SecurityPolicyController {
             End::Held(_) => return Report::untouched(Outcome::Done),
             End::Failed(error) => return report_error(error),
             End::Settled { done, .. } => match done {
+                PolicyDone::Silent(Outcome::Done) => return Report::without_verdict(policy),
                 PolicyDone::Silent(outcome) => return Report::untouched(outcome.clone()),
                 PolicyDone::Withdrawn => {
                     let clear =
                         |report: Report, field: &&'static str| report.field(field, StatusField::Clear);
                     return ["linked_apis", TRANSACTION]
                         .iter()
-                        .fold(Report::new(Outcome::Done), clear);
+                        .fold(Report::new(Outcome::Done), clear)
+                        .observing(&policy.metadata);
                 }
                 PolicyDone::Judged {
                     granted,
@@ -155,7 +157,8 @@ impl Controller for SecurityPolicyController {
             }
             _ => "",
         };
-        let report = report_ready(build_ready(faults, &format!("{success}{note}")), outcome.clone());
+        let report = report_ready(build_ready(faults, &format!("{success}{note}")), outcome.clone())
+            .observing(&policy.metadata);
         let Some(granted) = granted else {
             // Tyk Operator's CRD requires an id.
             let id = policy.status.as_ref().and_then(|status| status.pol_id.clone());

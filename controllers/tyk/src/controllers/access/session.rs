@@ -3,7 +3,7 @@
 use kube::ResourceExt as _;
 use reconcile_kit::{
     Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request, StatusField,
-    status::{StatusContract, StatusMode},
+    status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION},
 };
 use routewright_crds::TykSession;
 
@@ -23,7 +23,7 @@ use crate::{
 pub(super) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-session",
     conditions: &[READY],
-    fields: &["keyHash", "secretName", TRANSACTION],
+    fields: &["keyHash", "secretName", TRANSACTION, OBSERVED_GENERATION],
     mode: StatusMode::Apply,
 };
 
@@ -157,7 +157,10 @@ impl Controller for SessionController {
         let outcome = done.outcome.clone();
         match plan.goal {
             SessionGoal::Release if !session.finalizers().contains(&self.finalizer) => {
-                return Report::untouched(outcome);
+                return Report {
+                    outcome,
+                    ..Report::without_verdict(session)
+                };
             }
             SessionGoal::Release | SessionGoal::Remove => {
                 faults.push(AccessFault::new(
@@ -165,7 +168,9 @@ impl Controller for SessionController {
                     "the key is revoked, because its object is deleted or names no policy of this operator",
                 ));
             }
-            SessionGoal::Keep => return report_ready(build_ready(&faults, ""), outcome),
+            SessionGoal::Keep => {
+                return report_ready(build_ready(&faults, ""), outcome).observing(&session.metadata);
+            }
             SessionGoal::Serve(_) => {}
         }
         let secret = KeySource::of(session).secret;
@@ -175,6 +180,7 @@ impl Controller for SessionController {
             .clone()
             .map_or(StatusField::Clear, |hash| StatusField::Set(hash.into()));
         report_ready(ready, outcome)
+            .observing(&session.metadata)
             .field("keyHash", hash)
             .field("secretName", StatusField::Set(secret.name.clone().into()))
     }

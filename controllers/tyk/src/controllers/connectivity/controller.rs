@@ -1,12 +1,16 @@
 //! `tyk-operatorcontext`: probes the connection of each OperatorContext that one of our classes names, and writes its
-//! condition Connected. Writes no other field, and never touches a context that only another installation uses.
+//! condition Connected. Any other context gets only the `observedGeneration` that its CRD asks for.
 
 use std::{sync::Arc, time::Duration};
 
+use kube::Resource as _;
 use reconcile_kit::{
     Controller, Effects, End, Object as _, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request,
     Undone,
-    status::{StatusContract, StatusMode},
+    status::{
+        StatusContract, StatusMode,
+        progress::{OBSERVED_GENERATION, RECONCILING, is_observed},
+    },
 };
 use tokio::time::Instant;
 
@@ -27,8 +31,8 @@ use crate::{
 /// condition to another field manager. Other conditions and fields stay.
 pub const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-operatorcontext",
-    conditions: &[CONNECTED],
-    fields: &[],
+    conditions: &[CONNECTED, RECONCILING],
+    fields: &[OBSERVED_GENERATION],
     mode: StatusMode::Force,
 };
 
@@ -51,6 +55,10 @@ impl Controller for ContextController {
     const NAME: &'static str = "tyk-operatorcontext";
 
     async fn plan(&self, request: &Request<WatchedContext>) -> Result<Plan<Self::Plan>, ReconcileError> {
+        // The cache triggers this controller too, and may be ahead of the index.
+        if !is_observed(&*request.object) {
+            self.0.catch_up().await;
+        }
         Ok(Plan::new(self.0.context(&request.object.key())))
     }
 
@@ -65,17 +73,28 @@ impl Controller for ContextController {
                 plan: Answer::Known(verdict),
                 ..
             } if has_condition && verdict.state == ContextState::Managed && !verdict.is_shared => {
-                Report::new(Outcome::Done)
+                Report::new(Outcome::Done).observing(context.meta())
+            }
+            End::Settled {
+                plan: Answer::Known(verdict),
+                ..
+            } if matches!(verdict.state, ContextState::Managed | ContextState::Foreign) => {
+                Report::without_verdict(context)
             }
             End::Settled {
                 plan: Answer::Known(verdict),
                 done,
                 ..
-            } => report_diagnosis(verdict, done),
+            } => report_diagnosis(verdict, done)
+                .with_reconciling()
+                .observing(context.meta()),
             // No class names the context now.
             End::Settled {
                 plan: Answer::None, ..
-            } if has_condition => Report::new(Outcome::Done),
+            } if has_condition => Report::new(Outcome::Done).observing(context.meta()),
+            End::Settled {
+                plan: Answer::None, ..
+            } => Report::without_verdict(context),
             end => report_without_status(end),
         }
     }

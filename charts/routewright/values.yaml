@@ -135,6 +135,12 @@ replicaCount: 1
 leaderElection:
   # Only the holder of a Lease acts. Off: the old Pod ends before the new one starts.
   enabled: true
+  # Seconds that a follower waits after the last renewal that it saw. Must be longer than `renewDeadline`.
+  leaseDuration: 15
+  # Seconds that the leader writes after sending a successful renewal. Must be longer than `retryPeriod`.
+  renewDeadline: 10
+  # Seconds between two renewals.
+  retryPeriod: 5
 
 podDisruptionBudget:
   # Protect the replicas from being drained all at once; only with more than one.

@@ -33,6 +33,9 @@
 - {name: CONCURRENCY, value: {{ .Values.concurrency | quote }}}
 - {name: INSTANCE, value: {{ .Release.Name | quote }}}
 - {name: LEADER_ELECT, value: {{ .Values.leaderElection.enabled | quote }}}
+- {name: LEADER_ELECT_LEASE_DURATION, value: {{ .Values.leaderElection.leaseDuration | quote }}}
+- {name: LEADER_ELECT_RENEW_DEADLINE, value: {{ .Values.leaderElection.renewDeadline | quote }}}
+- {name: LEADER_ELECT_RETRY_PERIOD, value: {{ .Values.leaderElection.retryPeriod | quote }}}
 - {name: METRICS_ADDR, value: "0.0.0.0:{{ .Values.metrics.port }}"}
 - {name: PROBE_ADDR, value: "0.0.0.0:{{ .Values.probes.port }}"}
 - {name: LOG_FORMAT, value: {{ .Values.logFormat | quote }}}
@@ -49,6 +52,11 @@
 {{- include "routewright.defaults" . }}
 {{- if and (gt (int .Values.replicaCount) 1) (not .Values.leaderElection.enabled) }}
 {{- fail "replicaCount over 1 needs leaderElection.enabled: two replicas would write against each other" }}
+{{- end }}
+{{- with .Values.leaderElection }}
+{{- if not (and (lt (int .retryPeriod) (int .renewDeadline)) (lt (int .renewDeadline) (int .leaseDuration))) }}
+{{- fail (printf "leaderElection: retryPeriod (%v) must be shorter than renewDeadline (%v), and that shorter than leaseDuration (%v)" .retryPeriod .renewDeadline .leaseDuration) }}
+{{- end }}
 {{- end }}
 {{- if and .Values.extraCA.secretName .Values.extraCA.configMapName }}
 {{- fail "extraCA: set secretName or configMapName, not both" }}

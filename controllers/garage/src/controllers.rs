@@ -71,7 +71,9 @@ pub fn connect_by_http(
     let http = AdminHttp::new(extra_ca)
         .map_err(|error| ReconcileError::new(ErrorClass::Invalid, format!("--extra-ca-file: {error}")))?;
     let (client, leadership) = (context.client.clone(), context.leadership.clone());
-    let may_write = Arc::new(move || leadership.may_act());
+    // A call must not wait for the end of a pause, because the search for unanswered creations counts from its start. It is
+    // refused without ending the term, and its reconcile is retried.
+    let may_write = Arc::new(move || leadership.may_continue() && leadership.is_leader());
     Ok(Arc::new(HttpAccess::new(client, http, cluster_domain, may_write)))
 }
 

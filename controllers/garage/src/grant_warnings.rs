@@ -34,7 +34,7 @@ pub(crate) fn warn_of_flawed_grants(
         let mut published = BTreeSet::new();
         loop {
             let flawed = grants.store().filter(|grant| !list_warnings(grant).is_empty());
-            if !flawed.is_empty() && !leadership.may_act() {
+            if !flawed.is_empty() && !leadership.is_leader() {
                 tokio::time::sleep(LEADER_POLL).await;
                 continue;
             }

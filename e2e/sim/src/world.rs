@@ -384,10 +384,12 @@ impl World {
                 .with_layer(&RetryAfterLayer)
                 .build();
             let leadership = Leadership::start(lease, lease_client, &metrics).expect("the lease is valid");
+            let guard = WriteGuard::new(leadership.clone());
             let client = ClientBuilder::new(client_net, "default")
                 .with_layer(&RetryAfterLayer)
-                .with_layer(&WriteGuard::new(leadership.clone()).layer())
+                .with_layer(&guard.layer())
                 .build();
+            let client = guard.pause_writes(client);
             let heard: Arc<dyn Ear> = Arc::new(Ears {
                 judge: judge.clone(),
                 who: who.clone(),
@@ -407,15 +409,8 @@ impl World {
                 tyk: Some(Arc::new(move |context, drifted| {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
                     let pools = Arc::new(pools.through(wire.clone()));
-                    let lease = context.leadership.clone();
                     let meter = TykMeter::new(&context.metrics);
-                    controllers::build_reach(
-                        (&context.client, &context.hub, DOMAIN),
-                        pools,
-                        Arc::new(move || lease.may_act()),
-                        drifted,
-                        meter,
-                    )
+                    controllers::build_leader_reach(context, DOMAIN, pools, drifted, meter)
                 })),
             };
             let app = routewright::app::start(client, leadership.clone(), metrics, &options, overrides)

@@ -278,6 +278,8 @@ fn wrong_values_are_refused_by_name() {
             &["replicaCount=2", "leaderElection.enabled=false"][..],
             "leaderElection",
         ),
+        (&["leaderElection.renewDeadline=15"][..], "renewDeadline (15)"),
+        (&["leaderElection.retryPeriod=10"][..], "retryPeriod (10)"),
         (&["watchNamespaces={Not_A_Namespace}"][..], "watchNamespaces"),
         (&["otel.endpont=http://x"][..], "endpont"),
         (

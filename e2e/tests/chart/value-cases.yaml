@@ -15,6 +15,9 @@
     clusterDomain: {set: corp.test, at: [operator/spec/containers/0/env], has: [{name: CLUSTER_DOMAIN, value: corp.test}]}
     concurrency: {set: 3, at: [operator/spec/containers/0/env], has: [{name: CONCURRENCY, value: "3"}]}
     guards.requireHostnameLabels: {set: true, at: [operator/spec/containers/0/env], has: [{name: REQUIRE_HOSTNAME_LABELS, value: "true"}]}
+    leaderElection.leaseDuration: {set: 60, at: [operator/spec/containers/0/env], has: [{name: LEADER_ELECT_LEASE_DURATION, value: "60"}]}
+    leaderElection.renewDeadline: {set: 45, at: [operator/spec/containers/0/env], has: [{name: LEADER_ELECT_RENEW_DEADLINE, value: "45"}]}
+    leaderElection.retryPeriod: {set: 8, at: [operator/spec/containers/0/env], has: [{name: LEADER_ELECT_RETRY_PERIOD, value: "8"}]}
     logLevel: {set: debug, at: [operator/spec/containers/0/env], has: [{name: LOG_LEVEL, value: debug}]}
     logFormat: {set: text, at: [operator/spec/containers/0/env], has: [{name: LOG_FORMAT, value: text}]}
     global.imageRegistry: {set: "mirror.test:5000/hub/", at: [pods/spec/containers/0/image], has: "mirror.test:5000/hub/team/rw:v7"}

@@ -19,6 +19,7 @@ mod context;
 mod endpoints;
 mod error;
 mod manager;
+mod pause;
 mod presence_trigger;
 mod recovery;
 mod registration;

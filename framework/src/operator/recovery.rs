@@ -7,10 +7,10 @@ use std::sync::{
 };
 
 use tokio::sync::watch;
-use tower::ServiceExt as _;
+use tower::{Service, ServiceExt as _};
 
 use crate::cache::{Change, Handle, Listener};
-use crate::error::ErrorClass;
+use crate::error::{ErrorClass, ReconcileError};
 use crate::object::Object;
 use crate::outcome::Outcome;
 use crate::request::{BoxReconcile, Request};
@@ -19,10 +19,14 @@ use crate::status::Reporter;
 
 /// Opens the watch of an object again after its reconcile was forbidden. An open watch outlives its Role, so it would notice
 /// neither the loss nor the return.
-pub(super) fn verify_permission_after_refusal<K: Object>(
-    stack: BoxReconcile<K>,
-    objects: Handle<K>,
-) -> BoxReconcile<K> {
+pub(super) fn verify_permission_after_refusal<K: Object, S>(stack: S, objects: Handle<K>) -> BoxReconcile<K>
+where
+    S: Service<Request<K>, Response = Outcome, Error = ReconcileError, Future: Send>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+{
     BoxReconcile::new(tower::service_fn(move |request: Request<K>| {
         let (objects, object) = (objects.clone(), Arc::clone(&request.object));
         let outcome = stack.clone().oneshot(request);

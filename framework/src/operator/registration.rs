@@ -5,11 +5,13 @@ use std::{sync::Arc, time::Duration};
 use futures::{FutureExt, future::BoxFuture};
 use kube::core::ObjectMeta;
 use parking_lot::Mutex;
+use tower::Layer as _;
 
 use super::{
     context::Context,
     error::StartError,
     manager::Operator,
+    pause::PauseLayer,
     presence_trigger::PresenceTrigger,
     recovery::{on_permission, retry_omitted_fields, verify_permission_after_refusal},
 };
@@ -140,7 +142,8 @@ impl<C: Controller> Registration<C> {
         let (reporter, queue) = (Arc::clone(&parts.reporter), self.queue.clone());
         let omitted = retry_omitted_fields(schema, reporter, self.objects.clone(), queue);
         operator.tasks.push(omitted.boxed());
-        let stack = verify_permission_after_refusal(build(parts, writer), self.objects.clone());
+        let stack = PauseLayer(context.leadership.clone()).layer(build(parts, writer));
+        let stack = verify_permission_after_refusal(stack, self.objects.clone());
         operator.listeners.extend(self.attach_listeners(&written));
         let watches = self.resolve_dependencies(operator, &trigger);
         if operator.is_followed(&kind) && !self.requires.contains(&kind) {

@@ -18,7 +18,7 @@ use crate::{
     metrics::Metrics,
     refusal::RetryAfterLayer,
     run::{
-        Clients, Leadership, LeaseConfig, WriteGuard,
+        Clients, Leadership, LeaseConfig, LeaseTiming, WriteGuard,
         client::rebuild,
         leadership::lease_client,
         worker::{CONCURRENCY, DRAIN},
@@ -52,6 +52,7 @@ impl From<Client> for ApiAccess {
 pub struct OperatorBuilder {
     settings: Settings,
     lease_namespace: Option<String>,
+    lease_timing: LeaseTiming,
     addresses: Addresses,
 }
 
@@ -72,6 +73,7 @@ impl Operator {
                 drain: DRAIN,
             },
             lease_namespace: None,
+            lease_timing: LeaseTiming::default(),
             addresses: Addresses::default(),
         }
     }
@@ -111,6 +113,12 @@ impl OperatorBuilder {
     /// Lets only the holder of the Lease `<instance>-leader` in `namespace` write. Other replicas keep their caches warm.
     pub fn leader_election(mut self, namespace: &str) -> Self {
         self.lease_namespace = Some(namespace.into());
+        self
+    }
+
+    /// Sets the timings of the Lease. Longer ones suit a slow API server, and delay a failover.
+    pub fn lease_timing(mut self, timing: LeaseTiming) -> Self {
+        self.lease_timing = timing;
         self
     }
 
@@ -180,11 +188,12 @@ impl OperatorBuilder {
         // A restarted container has the same Pod name and process id, and must not mistake the old Lease for its own.
         let random = RandomState::new().hash_one(std::process::id());
         let identity = format!("{}-{random:016x}", pod.as_deref().unwrap_or("local"));
-        Some(LeaseConfig::new(
+        let config = LeaseConfig::new(
             self.lease_namespace.as_ref()?,
             format!("{instance}-leader"),
             identity,
             format!("{name}-lease"),
-        ))
+        );
+        Some(config.with_timing(self.lease_timing))
     }
 }

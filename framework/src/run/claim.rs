@@ -28,6 +28,8 @@ pub(super) struct LeaderState {
     /// See `Leadership::relist_on_takeover`.
     pub(super) relister: OnceLock<Relister>,
     pub(super) leads: watch::Sender<bool>,
+    /// Wakes the work that waits for the end of a pause.
+    pub(super) decided: watch::Sender<()>,
     pub(super) stop: CancellationToken,
     pub(super) task: Mutex<Option<AbortOnDropHandle<()>>>,
 }
@@ -145,12 +147,17 @@ impl Claim {
         let Some(shared) = self.shared.upgrade() else {
             return;
         };
-        shared.held.store(held, Ordering::Release);
+        if shared.held.swap(held, Ordering::AcqRel) && !held {
+            // The term is over, and its paused work is dropped. `publish` sees no change after a pause.
+            shared.refusals.fetch_add(1, Ordering::AcqRel);
+            shared.leads.send_modify(|_| ());
+        }
         // A release may have come in between.
         if self.stop.is_cancelled() {
             shared.held.store(false, Ordering::Release);
         }
         self.publish();
+        shared.decided.send_replace(());
     }
 
     pub(super) fn publish(&self) {

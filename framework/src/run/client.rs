@@ -46,7 +46,9 @@ impl Clients {
         let counted = rebuild(client)
             .with_layer(&RetryAfterLayer)
             .with_layer(&metrics.api_layer());
-        counted.with_layer(&guard.layer()).build().into()
+        guard
+            .pause_writes(counted.with_layer(&guard.layer()).build())
+            .into()
     }
 
     /// Clients of one configuration.
@@ -68,6 +70,7 @@ impl Clients {
             // Outermost, so that a refused write is not counted.
             counted.with_layer(&guard.layer()).build()
         });
+        let api = guard.pause_writes(api);
         Ok(Self { watch, api })
     }
 }

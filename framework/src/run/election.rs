@@ -102,6 +102,8 @@ impl Candidate {
         let duration = Duration::from_secs(config.duration);
         let renew = duration.saturating_sub(Duration::from_secs(config.grace));
         let room = config.fence.saturating_sub(renew) / 2;
+        // A long fence is meant for a slow API server.
+        let limit = ANSWER_LIMIT.max(config.fence / 4).min(room);
         Self {
             api: Api::namespaced(client, &config.namespace),
             manager: build_manager_name(&config.field_manager, &config.identity),
@@ -110,8 +112,8 @@ impl Candidate {
                 duration,
                 renew,
             },
-            shortest_limit: ANSWER_LIMIT.min(room),
-            answer_limit: ANSWER_LIMIT.min(room),
+            shortest_limit: limit,
+            answer_limit: limit,
             blind_renewals: 0,
             jitter,
             wall_clock,

@@ -1,5 +1,9 @@
 //! Answers whether this process may act: it holds the Lease and has renewed it recently by its own monotonic clock. The
 //! requests for the Lease live in `election`.
+//!
+//! A *term* lasts until the process learns that another one may have held the Lease. A renewal that is only late *pauses* the
+//! term: nothing is written, but the work in progress stays. Each renewal carries the Lease's resourceVersion, so its success
+//! proves that no other process has led meanwhile.
 
 use std::{
     sync::{
@@ -83,6 +87,7 @@ impl Leadership {
             refusals: AtomicU64::new(0),
             relister: OnceLock::new(),
             leads: watch::Sender::new(always),
+            decided: watch::Sender::new(()),
             stop: CancellationToken::new(),
             task: Mutex::new(None),
         }))
@@ -142,6 +147,26 @@ impl Leadership {
         self.0.always || (self.0.held.load(Ordering::Acquire) && self.0.clock.is_fresh())
     }
 
+    /// Whether the term is paused: the renewal is overdue, and no other holder is known.
+    pub fn is_paused(&self) -> bool {
+        !self.0.always && self.0.held.load(Ordering::Acquire) && !self.0.clock.is_fresh()
+    }
+
+    /// Waits for the end of a pause, by a renewal or by the end of the term. Ask [`Leadership::may_act`] afterwards.
+    pub async fn await_renewal(&self) {
+        let mut decided = self.0.decided.subscribe();
+        while self.is_paused() && decided.changed().await.is_ok() {}
+    }
+
+    /// Like [`Leadership::may_act`], but also true in a pause. It tells whether to keep state, and never permits a write.
+    pub fn may_continue(&self) -> bool {
+        self.is_in_term() || self.may_act()
+    }
+
+    pub(super) fn is_in_term(&self) -> bool {
+        self.0.always || self.0.held.load(Ordering::Acquire)
+    }
+
     /// Whether this replica leads, for a caller that is about to act. A refusal is counted and wakes the tasks that wait for
     /// a change: refused work must be requeued, even if leadership returns before those tasks notice the loss.
     pub fn may_act(&self) -> bool {
@@ -153,7 +178,7 @@ impl Leadership {
         yes
     }
 
-    /// Counts the refusals of [`Leadership::may_act`].
+    /// Counts the refusals of [`Leadership::may_act`], and the ended terms, whose paused work is refused.
     pub fn refusals(&self) -> u64 {
         self.0.refusals.load(Ordering::Acquire)
     }
@@ -179,6 +204,7 @@ impl Leadership {
         self.0.stop.cancel();
         self.0.held.store(false, Ordering::Release);
         self.0.leads.send_replace(false);
+        self.0.decided.send_replace(());
         let task = self.0.task.lock().take();
         if let Some(task) = task {
             let _ = timeout(RELEASE_LIMIT + Duration::from_secs(1), task).await;

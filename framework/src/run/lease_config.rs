@@ -28,7 +28,60 @@ pub struct LeaseConfig {
 #[error("leader election: {0}")]
 pub struct InvalidLease(String);
 
+/// The timings of a Lease in seconds, which fit together. The default is 15, 10 and 5.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseTiming {
+    duration: u16,
+    renew_deadline: u16,
+    retry_period: u16,
+}
+
+impl Default for LeaseTiming {
+    fn default() -> Self {
+        Self {
+            duration: 15,
+            renew_deadline: 10,
+            retry_period: 5,
+        }
+    }
+}
+
+impl LeaseTiming {
+    /// Followers wait for `duration` after the last renewal that they saw. The holder renews every `retry_period`, and writes
+    /// for `renew_deadline` after sending a successful renewal.
+    ///
+    /// # Errors
+    /// Unless `0 < retry_period < renew_deadline < duration`.
+    pub fn new(duration: u16, renew_deadline: u16, retry_period: u16) -> Result<Self, InvalidLease> {
+        let why = if retry_period == 0 {
+            "the retry period must be at least 1 s"
+        } else if renew_deadline <= retry_period {
+            "the renew deadline must be longer than the retry period, or the leader pauses before each renewal"
+        } else if duration <= renew_deadline {
+            "the lease duration must be longer than the renew deadline, or two replicas write at once"
+        } else {
+            return Ok(Self {
+                duration,
+                renew_deadline,
+                retry_period,
+            });
+        };
+        Err(InvalidLease(why.to_owned()))
+    }
+}
+
 impl LeaseConfig {
+    /// Replaces `duration`, `grace` and `fence`.
+    #[must_use]
+    pub fn with_timing(self, timing: LeaseTiming) -> Self {
+        Self {
+            duration: timing.duration.into(),
+            grace: (timing.duration - timing.retry_period).into(),
+            fence: Duration::from_secs(timing.renew_deadline.into()),
+            ..self
+        }
+    }
+
     /// 15 seconds, renewed every 5, acting for 10.
     pub fn new(
         namespace: impl Into<String>,

@@ -3,6 +3,7 @@
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
@@ -67,13 +68,18 @@ impl StartConditions {
             Allowed::Stop
         } else if !self.presence.all_served(&unit.requires) {
             Allowed::WaitForApi
-        } else if unit.lease
-            && (!self.leadership.is_leader()
-                || self.refusals.is_some_and(|n| n != self.leadership.refusals()))
-        {
+        } else if unit.lease && !self.has_lease() {
             Allowed::WaitForLease
         } else {
             Allowed::Run
+        }
+    }
+
+    /// A unit starts only while this process leads, and outlasts a pause.
+    fn has_lease(&self) -> bool {
+        match self.refusals {
+            Some(refusals) => self.leadership.is_in_term() && refusals == self.leadership.refusals(),
+            None => self.leadership.is_leader(),
         }
     }
 
@@ -170,10 +176,15 @@ async fn wait_for_restart(handle: &UnitHandle, backoff: &mut Backoff, stop: &Can
 async fn run_once(handle: &Arc<UnitHandle>, conditions: &mut StartConditions) -> bool {
     let unit = &handle.unit;
     let stop = CancellationToken::new();
-    let reporter = Arc::clone(handle);
+    let (reporter, reported) = (Arc::clone(handle), Arc::new(Mutex::new(UnitState::Syncing)));
+    let own_state = Arc::clone(&reported);
     let context = StartContext {
         stop: stop.clone(),
-        report: Arc::new(move |state| reporter.set_state(state)),
+        report: Arc::new(move |state| {
+            let mut reported = reported.lock();
+            *reported = state;
+            reporter.set_state(state);
+        }),
     };
     let run = Arc::clone(&unit.run);
     // In a task of its own: a panic, also in the factory, ends this task and nothing else.
@@ -185,7 +196,8 @@ async fn run_once(handle: &Arc<UnitHandle>, conditions: &mut StartConditions) ->
                 return false;
             }
             () = conditions.changed() => match conditions.allowed(unit) {
-                Allowed::Run => {}
+                Allowed::Run if unit.lease && conditions.leadership.is_paused() => handle.set_state(UnitState::WaitingForLease),
+                Allowed::Run => handle.set_state(*own_state.lock()),
                 why => break why,
             },
         }

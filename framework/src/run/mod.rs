@@ -54,7 +54,7 @@ pub mod write_guard;
 
 pub use client::Clients;
 pub use leadership::Leadership;
-pub use lease_config::{InvalidLease, LeaseConfig};
+pub use lease_config::{InvalidLease, LeaseConfig, LeaseTiming};
 #[cfg(feature = "server")]
 pub use probes::Probes;
 pub use supervisor::Supervisor;

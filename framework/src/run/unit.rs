@@ -23,7 +23,7 @@ named_enum! {
         Disabled,
         /// An API that it requires is not served (or not known to be). Not an error.
         WaitingForApi,
-        /// Its caches are warm or warming; another process leads.
+        /// Its caches are warm or warming; another process leads, or the renewal of the Lease is overdue.
         WaitingForLease,
         /// The controller waits for its caches to sync.
         Syncing,

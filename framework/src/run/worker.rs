@@ -28,6 +28,8 @@ pub const CONCURRENCY: u16 = 16;
 pub const DRAIN: Duration = Duration::from_secs(25);
 /// The requeue of a skipped object. Only a safety net: a change of leadership enqueues every object.
 const REQUEUE_SKIPPED: Duration = Duration::from_secs(30);
+/// The requeue after a write that was refused in a pause of the term. The end of a term stops the worker instead.
+const REQUEUE_FENCED: Duration = Duration::from_secs(5);
 /// The first and the longest back-off after an error that the retry layer let through.
 const LAST_RESORT: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 
@@ -241,6 +243,10 @@ impl<K: Cached + Resource<DynamicType = ()>> Worker<K> {
         }
         let wait = match result {
             Ok(Outcome::Skipped(_)) => Some(REQUEUE_SKIPPED),
+            Ok(Outcome::Failed {
+                class: ErrorClass::Shutdown,
+                retry: None,
+            }) => Some(REQUEUE_FENCED),
             Ok(Outcome::Failed { retry, .. }) => retry.or(self.resync),
             Ok(outcome) => outcome.retry().into_iter().chain(self.resync).min(),
             Err(_) => self.failures.update(namespace, name, uid, |count| {

@@ -2,6 +2,7 @@
 //! check before each write. Reads pass, and so does the lease itself: it has a client of its own.
 
 use http::{Method, Request};
+use kube::{Client, client::Body};
 use tower::{
     BoxError,
     filter::{FilterLayer, Predicate},
@@ -31,17 +32,36 @@ impl WriteGuard {
         ))
     }
 
+    /// Makes the writes of a guarded client wait while the term is paused. The guard would refuse them, and so end the term.
+    pub fn pause_writes(&self, client: Client) -> Client {
+        let (leadership, namespace) = (self.0.clone(), client.default_namespace().to_owned());
+        let send = tower::service_fn(move |request: Request<Body>| {
+            let (client, leadership) = (client.clone(), leadership.clone());
+            async move {
+                if is_write(&request) {
+                    leadership.await_renewal().await;
+                }
+                client.send(request).await
+            }
+        });
+        Client::new(send, namespace)
+    }
+
     /// For kube's client stack (`ClientBuilder::with_layer`).
     pub fn layer(&self) -> FilterLayer<Self> {
         FilterLayer::new(self.clone())
     }
 }
 
+fn is_write<B>(request: &Request<B>) -> bool {
+    !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
+}
+
 impl<B> Predicate<Request<B>> for WriteGuard {
     type Request = Request<B>;
 
     fn check(&mut self, request: Request<B>) -> Result<Request<B>, BoxError> {
-        if !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS) {
+        if is_write(&request) {
             WriteGuard::check(self)?;
         }
         Ok(request)

@@ -8,7 +8,10 @@ use kube::Client;
 use reconcile_kit::{
     cache::Scope,
     dns::is_dns_label,
-    run::probes::{Endpoint, ServeError},
+    run::{
+        LeaseTiming,
+        probes::{Endpoint, ServeError},
+    },
 };
 use tokio_util::sync::CancellationToken;
 
@@ -106,6 +109,34 @@ pub struct RunArgs {
     /// Act only while holding a Lease, so that several replicas can run.
     #[arg(long, env = "LEADER_ELECT", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = true, default_missing_value = "true")]
     pub leader_elect: bool,
+
+    /// Seconds that a follower waits after the last renewal of the Lease that it saw. Must be longer than the renew deadline.
+    #[arg(
+        long,
+        env = "LEADER_ELECT_LEASE_DURATION",
+        value_name = "SECONDS",
+        default_value_t = 15
+    )]
+    pub leader_elect_lease_duration: u16,
+
+    /// Seconds that the leader writes after sending a successful renewal; it then pauses until the next one. Must be longer
+    /// than the retry period.
+    #[arg(
+        long,
+        env = "LEADER_ELECT_RENEW_DEADLINE",
+        value_name = "SECONDS",
+        default_value_t = 10
+    )]
+    pub leader_elect_renew_deadline: u16,
+
+    /// Seconds between two renewals of the Lease, and between two looks of a follower.
+    #[arg(
+        long,
+        env = "LEADER_ELECT_RETRY_PERIOD",
+        value_name = "SECONDS",
+        default_value_t = 5
+    )]
+    pub leader_elect_retry_period: u16,
 
     /// Where metrics are served.
     #[arg(
@@ -238,6 +269,20 @@ impl RunArgs {
         })
     }
 
+    fn build_lease_timing(&self) -> Result<LeaseTiming, Failure> {
+        let (duration, deadline, period) = (
+            self.leader_elect_lease_duration,
+            self.leader_elect_renew_deadline,
+            self.leader_elect_retry_period,
+        );
+        LeaseTiming::new(duration, deadline, period).map_err(|error| {
+            Failure::usage(format!(
+                "--leader-elect-lease-duration {duration}, --leader-elect-renew-deadline {deadline}, \
+                 --leader-elect-retry-period {period}: {error}"
+            ))
+        })
+    }
+
     fn build_tyk_options(&self) -> Result<controllers::Options, Failure> {
         // The same rule as in the CRD of GatewayClass.
         let name = &self.tyk_controller_name;
@@ -346,7 +391,7 @@ fn parse_switch(text: &str) -> Result<bool, String> {
 
 /// Runs until SIGTERM or SIGINT.
 pub async fn run(args: RunArgs) -> Result<(), Failure> {
-    let options = args.build_options()?;
+    let (options, timing) = (args.build_options()?, args.build_lease_timing()?);
     let signal = reconcile_kit::operator::stop_signal()
         .map_err(|error| Failure::other(format!("signals: {error}")))?;
     let traces = Traces::start(&environment, options.extra_ca.as_deref()).map_err(Failure::usage)?;
@@ -368,6 +413,7 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
         false => app::configure(&options),
     };
     let operator = builder
+        .lease_timing(timing)
         .connect(config.clone())
         .map_err(|error| Failure::usage(error.to_string()))?;
     let metrics = operator.context().metrics;

@@ -159,6 +159,21 @@ fn a_wrong_flag_or_value_is_named() {
         ),
         (&["run", "--instance", "B_c"], &["--instance", "B_c"]),
         (
+            &["run", "--leader-elect-renew-deadline", "15"],
+            &[
+                "--leader-elect-lease-duration 15",
+                "longer than the renew deadline",
+            ],
+        ),
+        (
+            &["run", "--leader-elect-retry-period", "10"],
+            &["--leader-elect-renew-deadline 10", "longer than the retry period"],
+        ),
+        (
+            &["run", "--leader-elect-retry-period", "0"],
+            &["--leader-elect-retry-period 0", "at least 1 s"],
+        ),
+        (
             &["run", "--cluster-domain", "no domain"],
             &["--cluster-domain", "no domain", "cluster.local"],
         ),

@@ -17,6 +17,7 @@ pub use reconcile_kit::http::MayWrite;
 use reconcile_kit::http::{
     BodyError, Credential, LimitedBody, describe_error, join_url, one_line, redirect_target, retry_after,
 };
+use reconcile_kit::run::Leadership;
 use reqwest::{
     Client, Url,
     header::{ACCEPT, CONTENT_TYPE, HOST, HeaderName},
@@ -73,6 +74,7 @@ pub(super) struct Http {
     limits: Limits,
     reload_limits: ReloadLimits,
     may_write: MayWrite,
+    leadership: Option<Leadership>,
     meter: TykMeter,
     mode: Mode,
     jitter: Jitter,
@@ -112,6 +114,7 @@ impl Http {
             limits: pools.limits,
             reload_limits: pools.reload_limits.clone(),
             may_write,
+            leadership: pools.leadership.get().cloned(),
             meter,
             mode,
             jitter: Jitter::random(),
@@ -251,10 +254,20 @@ impl Http {
         outcome
     }
 
-    async fn retry(&self, call: &Call<'_>, until: Deadline) -> Result<HttpReply, TykError> {
+    async fn retry(&self, call: &Call<'_>, mut until: Deadline) -> Result<HttpReply, TykError> {
         let mut attempt = 0;
         loop {
             attempt += 1;
+            if let Some(leadership) = self
+                .leadership
+                .as_ref()
+                .filter(|one| call.writes && one.is_paused())
+            {
+                // The wait is not Tyk's, so it does not count against the deadline.
+                let left = until.saturating_duration_since(Instant::now());
+                Box::pin(leadership.await_renewal()).await;
+                until = Instant::now() + left.max(self.limits.attempt);
+            }
             if call.writes && !(self.may_write)() {
                 return Err(self.error(Fenced, call, "not sent: this process does not hold the lease"));
             }

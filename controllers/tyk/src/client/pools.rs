@@ -1,10 +1,18 @@
 //! The state that outlives single clients: connection pools, limits and reload times. Holds no credential.
 
-use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use reconcile_kit::http::{build_client, describe_error, parse_ca_bundle};
+use reconcile_kit::{
+    http::{build_client, describe_error, parse_ca_bundle},
+    run::Leadership,
+};
 use reqwest::{Certificate, Client, ClientBuilder};
 
 use super::{TykError, TykErrorClass::NoConnection};
@@ -58,6 +66,7 @@ pub struct Pools {
     pub(super) wire: Option<Wire>,
     clients: Mutex<HashMap<(String, bool), Client>>,
     pub(super) reload_limits: ReloadLimits,
+    pub(super) leadership: OnceLock<Leadership>,
 }
 
 /// The time limit of a reload, by URL. A reload takes about a millisecond per API, and longer on a slow machine. The
@@ -81,6 +90,11 @@ impl ReloadLimits {
 }
 
 impl Pools {
+    /// Makes the writes of later clients wait while the term of this leadership is paused.
+    pub(crate) fn pause_with(&self, leadership: &Leadership) {
+        let _ = self.leadership.set(leadership.clone());
+    }
+
     /// `extra_ca` is a PEM bundle to trust in addition to the system's certificates.
     ///
     /// # Errors
@@ -94,6 +108,7 @@ impl Pools {
             wire: None,
             clients: Mutex::default(),
             reload_limits: ReloadLimits::default(),
+            leadership: OnceLock::new(),
         })
     }
 

@@ -20,5 +20,5 @@ pub mod status_gauges;
 mod tyk_access;
 mod wiring;
 
-pub use tyk_access::{NewReach, Reach, build_reach, connect_by_http};
+pub use tyk_access::{NewReach, Reach, build_leader_reach, build_reach, connect_by_http};
 pub use wiring::{DEFINITIONS_FEATURE, FEATURE, INDEX, Options, register};

@@ -38,27 +38,63 @@ pub fn connect_by_http(
     let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
     let cluster_domain = cluster_domain.to_owned();
     Ok(Arc::new(move |context: &Context, drifted: Drifted| {
-        let lease = context.leadership.clone();
-        let may_write = Arc::new(move || lease.may_act());
-        let cluster = (&context.client, &context.hub, cluster_domain.as_str());
-        build_reach(cluster, pools.clone(), may_write, drifted, meter.clone())
+        build_leader_reach(context, &cluster_domain, pools.clone(), drifted, meter.clone())
     }))
+}
+
+/// Builds the access to Tyk for an operator. While its term is paused, writes wait and sync keeps its progress.
+pub fn build_leader_reach(
+    context: &Context,
+    cluster_domain: &str,
+    pools: Arc<Pools>,
+    drifted: Drifted,
+    meter: TykMeter,
+) -> Reach {
+    pools.pause_with(&context.leadership);
+    let [writer, keeper] = std::array::from_fn(|_| context.leadership.clone());
+    let fence = Fence {
+        may_write: Arc::new(move || writer.may_act()),
+        may_continue: Arc::new(move || keeper.may_continue()),
+    };
+    let cluster = (&context.client, &context.hub, cluster_domain);
+    assemble_reach(cluster, pools, fence, drifted, meter)
 }
 
 /// Builds the access to Tyk for a process that writes only while `may_write` holds.
 pub fn build_reach(
-    (client, hub, cluster_domain): (&kube::Client, &WatchHub, &str),
+    cluster: (&kube::Client, &WatchHub, &str),
     pools: Arc<Pools>,
     may_write: MayWrite,
     drifted: Drifted,
     meter: TykMeter,
 ) -> Reach {
-    let connector = KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), meter.clone());
+    let fence = Fence {
+        may_continue: Arc::clone(&may_write),
+        may_write,
+    };
+    assemble_reach(cluster, pools, fence, drifted, meter)
+}
+
+struct Fence {
+    /// The clients ask this before each write.
+    may_write: MayWrite,
+    /// Sync drops its desired state once this is false.
+    may_continue: MayWrite,
+}
+
+fn assemble_reach(
+    (client, hub, cluster_domain): (&kube::Client, &WatchHub, &str),
+    pools: Arc<Pools>,
+    fence: Fence,
+    drifted: Drifted,
+    meter: TykMeter,
+) -> Reach {
+    let connector = KubeConnector::new(client.clone(), pools, fence.may_write, meter.clone());
     let settings = sync::SyncSettings {
         meter,
         ..sync::SyncSettings::default()
     };
-    let fleets = Fleets::new(Arc::new(connector), drifted, may_write, settings);
+    let fleets = Fleets::new(Arc::new(connector), drifted, fence.may_continue, settings);
     let discovery = KubeDiscovery {
         hub: hub.clone(),
         namespace: client.default_namespace().to_owned(),

@@ -16,8 +16,9 @@ const MAX_LEASES: u32 = 20;
 /// Whether the holder of a Lease has stopped renewing it. A Lease keeps the name of a holder that hangs or has died.
 pub(super) fn is_lease_stale(snapshot: &Snapshot, lease: &Value) -> bool {
     let renewed = lease.text("spec.renewTime").parse::<Timestamp>().ok();
+    let lasts = SignedDuration::from_secs(lease.at("spec.leaseDurationSeconds").as_i64().unwrap_or_default());
     let times = snapshot.read_time().zip(renewed);
-    times.is_some_and(|(now, renewed)| now.duration_since(renewed) >= MAX_AGE)
+    times.is_some_and(|(now, renewed)| now.duration_since(renewed) >= MAX_AGE.max(lasts))
 }
 
 /// Tells an operator that runs as a plain process from a missing one. Only a Lease can: statuses outlast their writer.

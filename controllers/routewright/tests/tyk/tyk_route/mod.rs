@@ -15,6 +15,7 @@ mod pods;
 mod real;
 mod second_tyk;
 mod secrecy;
+mod slow_api;
 mod stale;
 mod table;
 mod trouble;

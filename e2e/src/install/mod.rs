@@ -2,6 +2,7 @@
 
 pub mod contour;
 pub mod garage;
+pub mod neighbours;
 pub mod operator;
 pub mod operator_image;
 pub mod traefik;

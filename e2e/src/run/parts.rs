@@ -69,7 +69,7 @@ const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
 
 /// From cheap to dear.
 #[rustfmt::skip]
-pub(super) static PARTS: [SuitePart; 15] = [
+pub(super) static PARTS: [SuitePart; 16] = [
     SuitePart { name: "unit", about: "pure functions, and what the manual says", members: Members::Unit },
     SuitePart { name: "fake-api", about: "controllers and commands on servers inside the process", members: Members::FakeApi },
     SuitePart { name: "local", about: "a bucket becomes a page through a real API server, Garage and Traefik", members: Members::Rows(&[
@@ -114,6 +114,9 @@ pub(super) static PARTS: [SuitePart; 15] = [
         scenarios("chart::life"),
         scenarios("chart::admission chart::pipelines chart::tyk chart::keys"),
         scenarios("chart::rollback").with(&[(VERSION_VARIABLE, "1.34")]),
+    ]) },
+    SuitePart { name: "neighbours", about: "Helm's wait, Argo CD and cert-manager, on a control plane without Pods", members: Members::Rows(&[
+        scenarios("neighbours::"),
     ]) },
     SuitePart { name: "guides", about: "the quick starts, the samples and the kubectl plugin", members: Members::Rows(&[
         scenarios("samples::the_quick_starts"),

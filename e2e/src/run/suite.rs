@@ -120,7 +120,7 @@ mod tests {
             ("fake-api -- unit", "fake-api|unit"),
             (
                 "cluster",
-                "local render smoke storage websites install guides gateways outages api-server|",
+                "local render smoke storage websites install neighbours guides gateways outages api-server|",
             ),
         ] {
             assert_eq!(parse(line, true), expected);

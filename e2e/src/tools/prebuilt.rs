@@ -95,6 +95,11 @@ pub(crate) const VALKEY: Package = pin(
     "valkey-server=9.1.0=h519b1b1_0",
     "0246587170f378baf8f72175e680b049abe39cf5ce412b6f1635fa12f93a1806",
 );
+/// Argo CD's client, which is also its controller and its repository server.
+pub(crate) const ARGO_CD: Package = pin(
+    "argocd-cli=3.4.3=ha770c72_0",
+    "168a21319ac98dd1275f133484d08936e771acf57e2de4f2eea80fae611d4fe4",
+);
 /// Helm 3.
 pub const HELM_3: Package = pin(
     "kubernetes-helm=3.19.0=h519d9b9_0",

@@ -10,6 +10,7 @@ mod handle;
 mod inbox;
 mod ingest;
 mod packed;
+mod partners;
 mod readiness;
 mod served;
 pub mod watches;
@@ -19,4 +20,5 @@ pub use cached::{
 };
 pub use handle::{Answer, ChangeListener, Index};
 pub use ingest::Feeding;
+pub(crate) use partners::Succession;
 pub use watches::Caches;

@@ -256,9 +256,7 @@ fn report_rules(notes: Vec<String>, mut dropped: Vec<(usize, String)>) -> Accept
 
 /// Describes a claim that was lost to another route.
 fn describe_loss(rule: usize, plan: &ApiPlan, loser: &Claimant, winner: &Claimant) -> String {
-    let why = if winner.deleting {
-        "which is being deleted; it is served here once the APIs of that route are gone"
-    } else if winner.breadth < loser.breadth {
+    let why = if winner.breadth < loser.breadth {
         "which has a more specific hostname; take another host or path"
     } else {
         "which comes first (the oldest, then by name); take another host or path"

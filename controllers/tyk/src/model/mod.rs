@@ -28,7 +28,7 @@
 //! | `plain` | the APIs of a route without extensions |
 //! | `ranked` | the APIs of a route with extensions |
 //!
-//! The files beside this one join the folders. `recompute` runs the stages, `queries` and `context_use` read their results, and
+//! The files beside this one join the folders. `recompute` runs the stages, `queries`, `context_use` and `succession` read their results, and
 //! `declared_limits` names what Tyk still does differently.
 
 mod acceptance;
@@ -45,6 +45,7 @@ mod queries;
 mod ranked;
 mod recompute;
 mod route;
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -54,3 +55,4 @@ pub use declared_limits::LIMITED;
 pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};
 pub use recompute::{Input, Model};
 pub use route::{definition::unavailable, filter::judge_filter};
+pub(crate) use succession::Vacancy;

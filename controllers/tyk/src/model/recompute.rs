@@ -91,7 +91,7 @@ pub struct Model {
     /// The number of attached routes, by Gateway and listener index.
     pub(super) counts: BTreeMap<(Key, usize), u32>,
     /// Gateways through which a route cannot be served just now: it does not count for their listeners.
-    failing: BTreeMap<Key, BTreeSet<Key>>,
+    pub(super) failing: BTreeMap<Key, BTreeSet<Key>>,
     /// The number of routes that use a BackendTLSPolicy, by policy and Gateway.
     policy_uses: BTreeMap<(Key, Key), u32>,
     /// The number of routes with a backend that speaks HTTP/2 without TLS, by Gateway.

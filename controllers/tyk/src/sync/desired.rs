@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::{Done, Job, PackedApi, Trouble, document::WantedVersion};
 use crate::{
     objects::Key,
+    partner::Partner,
     translate::Owner,
     verdict::{CertificateUse, Connection},
 };
@@ -72,6 +73,8 @@ pub(super) struct Entry {
     pub(super) certificates: Box<[(Arc<str>, CertificateUse)]>,
     /// See [`Job::wanted_elsewhere`].
     pub(super) wanted_elsewhere: Box<[(String, String)]>,
+    /// See [`Job::partners`]. Few entries have any, so the others pay for one pointer.
+    pub(super) partners: Option<Arc<Vec<Partner>>>,
     pub(super) trust: Trust,
     /// Set while the route is missing.
     pub(super) orphan: Option<OrphanOrigin>,
@@ -85,6 +88,7 @@ impl Entry {
             apis: Vec::new(),
             certificates: Box::default(),
             wanted_elsewhere: Box::default(),
+            partners: None,
             trust: Trust::Unasked,
             orphan: None,
         }
@@ -92,6 +96,16 @@ impl Entry {
 
     pub(super) fn route(&self) -> &Key {
         &self.owner.route
+    }
+
+    pub(super) fn partners(&self) -> &[Partner] {
+        self.partners.as_deref().map_or(&[], Vec::as_slice)
+    }
+
+    /// Lists the partners that take over requests of this route.
+    pub(super) fn heirs(&self) -> impl Iterator<Item = &Key> {
+        let heirs = self.partners().iter().filter(|partner| partner.wanted.is_some());
+        heirs.map(|heir| &heir.route)
     }
 
     fn position(&self, id: &str) -> Result<usize, usize> {
@@ -190,6 +204,7 @@ impl Entry {
         let is_owed = |(_, id): &&(String, String)| self.get(id) == Some(&Want::Owed);
         let owed = before.wanted_elsewhere.iter().filter(is_owed);
         self.wanted_elsewhere = owed.chain(&job.wanted_elsewhere).cloned().collect();
+        self.partners = (!job.partners.is_empty()).then(|| Arc::new(job.partners.clone()));
         self.context = Some(connection.context.clone());
         self.orphan = None;
         self.trust = match before.trust {
@@ -214,6 +229,7 @@ impl Entry {
     pub(super) fn record_answer(&mut self, done: &Done) {
         let is_settled = |id: &str| matches!(done.remaining.get(id), None | Some(Trouble::Foreign { .. }));
         self.update(|id, want| (*want == Want::Absent && is_settled(id)).then_some(Want::Owed));
+        self.partners.take_if(|_| done.is_clean());
     }
 
     /// Cuts a result down to the ids that the route has asked about.

@@ -118,6 +118,14 @@ impl PackedApi {
         self
     }
 
+    /// Returns the verdict that has the plan of this API.
+    pub(super) fn verdict(&self) -> Option<&Arc<RouteVerdict>> {
+        match &self.source {
+            DocumentSource::Plan(verdict, _) => Some(verdict),
+            _ => None,
+        }
+    }
+
     /// Returns the document of the attached definition, or null.
     pub(super) fn read_attached(&self) -> Value {
         self.attached.as_ref().map(Document::value).unwrap_or_default()

@@ -255,6 +255,7 @@ impl Fleet {
         if let Some(entry) = state.desired.get(route) {
             let mut entry = Entry::clone(entry);
             entry.let_go();
+            entry.partners = None;
             entry.update(|_, want| (*want == Want::Found).then_some(Want::Keep));
             if !matches!(entry.orphan, Some(OrphanOrigin::Forgotten(_))) {
                 entry.orphan = Some(OrphanOrigin::Forgotten(Instant::now()));

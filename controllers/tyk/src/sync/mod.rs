@@ -40,6 +40,7 @@ use serde_json::Value;
 use crate::{
     client::{Bundle, TykClient, TykError, TykErrorClass, http::Dial},
     objects::Key,
+    partner::Partner,
     translate::Owner,
     verdict::{CertificateUse, Connection},
 };
@@ -92,6 +93,9 @@ pub struct Job {
     /// The route's annotation lists all of `apis`, and its status reports them as served for the current generation. A
     /// single gateway then assumes that unknown documents are written and checks them later, so a restart causes no writes.
     pub trusted: bool,
+    /// The job waits for those of these routes, up to [`SyncSettings::succession`], and shares their batch. Its removals wait
+    /// while a write of a route that takes over fails.
+    pub partners: Vec<Partner>,
 }
 
 impl Job {
@@ -104,6 +108,7 @@ impl Job {
             wanted_elsewhere: Vec::new(),
             certificates: BTreeMap::new(),
             trusted: false,
+            partners: Vec::new(),
         }
     }
 

@@ -21,6 +21,8 @@ pub struct SyncSettings {
     /// How long a change waits for that of another route: one that frees its host and path, writes a document that it
     /// names, or changes a document that names one of its removals.
     pub hold: Duration,
+    /// How long a change waits for the jobs of its partners, which must first record their ids in the API server.
+    pub succession: Duration,
     /// The rate limit for drift checks of documents and certificates.
     pub checks_per_second: u32,
     /// The time between two checks of one document, give or take a fifth.
@@ -61,6 +63,7 @@ impl Default for SyncSettings {
             crowd: Duration::from_millis(300),
             slow_reload: (Duration::from_secs(5), Duration::from_secs(600)),
             hold: Duration::from_secs(3),
+            succession: Duration::from_secs(30),
             checks_per_second: 20,
             check_every: Duration::from_secs(300),
             canary: Duration::from_secs(30),

@@ -35,5 +35,6 @@ mod sessions;
 mod sharing;
 mod shipped_settings;
 mod site;
+mod succession;
 
 use crate::tyk_gateway::wire;

@@ -480,7 +480,8 @@ async fn a_tyk_that_hangs_does_not_keep_a_second_change_from_the_other() {
     whole.tyk.freeze(bench::OTHER);
     for path in ["/b", "/c"] {
         whole.server.edit("HTTPRoute", "shop", "r", paths(&[path]));
-        whole.pass(Duration::from_secs(1)).await;
+        // The old path waits a second for another route to take it.
+        whole.pass(Duration::from_secs(2)).await;
         assert_eq!(whole.tyk.ids(URL), ids(&[path]));
     }
 }

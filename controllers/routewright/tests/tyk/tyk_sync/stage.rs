@@ -372,6 +372,7 @@ pub(crate) fn job(route: &str, apis: Vec<Api>) -> Job {
         wanted_elsewhere: Vec::new(),
         certificates: BTreeMap::new(),
         trusted: false,
+        partners: Vec::new(),
     }
 }
 

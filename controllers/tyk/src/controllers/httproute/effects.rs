@@ -22,6 +22,7 @@ use super::{
     metadata::RouteMetadata,
     outcome::SyncResult,
     standbys::{self, DueStandbys},
+    succession,
     sync_plan::{Leftover, SyncPlan, TykTask, WantedApi, plan_sync},
     unplanned::RecordedTyks,
     waiting::WaitingRoom,
@@ -39,6 +40,7 @@ use crate::{
     markers,
     metrics::mark_span_failed,
     objects::Key,
+    partner::Partner,
     sync::{Contexts, Done, Job, Syncing},
     verdict::{Connection, PortDemand},
 };
@@ -253,6 +255,29 @@ impl RouteEffects {
         self.index.await_outdated(route, is_outdated).await;
     }
 
+    /// Returns the routes whose changes must share the reload of this one.
+    async fn find_partners<K>(
+        &self,
+        request: &Request<K>,
+        plan: &RoutePlan,
+        sync_plan: &SyncPlan,
+    ) -> Result<Vec<Partner>, ReconcileError> {
+        let mut found = succession::find(&self.index, plan, sync_plan);
+        if found.lacks_heir {
+            let later = succession::linger(&self.index, plan, sync_plan);
+            found = tokio::select! {
+                biased;
+                () = self.await_outdated(plan), if succession::may_start_over(request.failing_since) => return Err(outdated_error()),
+                found = self.room.wait(&request.slot, sync_plan.before.len(), later) => found,
+            };
+        }
+        Ok(succession::drop_failing(
+            &self.index,
+            found.partners,
+            request.failing_since,
+        ))
+    }
+
     /// Runs the tasks concurrently, and then removes the leftovers one by one.
     async fn run_jobs(
         &self,
@@ -261,9 +286,13 @@ impl RouteEffects {
         sync_plan: &SyncPlan,
         unreached: &Unreached,
         digest: &str,
+        partners: &[Partner],
     ) -> SyncResult {
         let tasks = sync_plan.tasks.iter().enumerate().map(async |(number, task)| {
-            let job = build_task_job(plan, sync_plan, task, digest);
+            let job = Job {
+                partners: succession::select(partners, &task.connection),
+                ..build_task_job(plan, sync_plan, task, digest)
+            };
             match unreached.get(&number) {
                 Some(error) => job.fail(error),
                 None => self.submit_job(&task.connection, job).await,
@@ -281,7 +310,7 @@ impl RouteEffects {
             }
         }
         for leftover in &sync_plan.leftovers {
-            Box::pin(self.remove_leftover(slot, plan, leftover, &mut result)).await;
+            Box::pin(self.remove_leftover(slot, plan, leftover, partners, &mut result)).await;
         }
         result
     }
@@ -338,6 +367,7 @@ impl RouteEffects {
         slot: &Slot,
         plan: &RoutePlan,
         leftover: &Leftover,
+        partners: &[Partner],
         result: &mut SyncResult,
     ) {
         let is_gone = |context| self.index.is_plane_gone(context, &leftover.tyk);
@@ -354,7 +384,10 @@ impl RouteEffects {
             Ok(connection) => connection,
             Err(errors) => return result.record_blocked(leftover, &asked, &errors),
         };
-        let job = build_removal_job(plan, &connection.digest(), asked.clone());
+        let job = Job {
+            partners: succession::select(partners, &connection),
+            ..build_removal_job(plan, &connection.digest(), asked.clone())
+        };
         let mut done = self
             .room
             .wait(slot, result.recorded.len(), self.submit_job(&connection, job))
@@ -448,9 +481,11 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             self.drop_unrecorded(plan, &mut sync_plan);
             refusal = Some(Box::new(error));
         }
+        let partners = Box::pin(self.find_partners(request, plan, &sync_plan)).await?;
         let mut result = tokio::select! {
             biased;
-            result = self.run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest) => result,
+            result = self.run_jobs(&request.slot, plan, &sync_plan, &unreached, &digest, &partners) => result,
+            () = succession::await_outdated(&self.index, &partners) => return Err(outdated_error()),
             () = self.await_outdated(plan) => return Err(outdated_error()),
         };
         if let Some((_, due)) = closed.as_deref() {

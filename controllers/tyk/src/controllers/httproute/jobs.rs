@@ -30,6 +30,7 @@ pub(super) fn build_task_job(plan: &RoutePlan, sync_plan: &SyncPlan, task: &TykT
                 .apis
                 .iter()
                 .all(|write| plan.recorded.has(&task.place, &write.api.id)),
+        partners: Vec::new(),
     }
 }
 

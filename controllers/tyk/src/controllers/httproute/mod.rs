@@ -11,6 +11,7 @@ mod jobs;
 mod metadata;
 pub mod outcome;
 mod standbys;
+mod succession;
 mod sync_plan;
 mod unplanned;
 mod waiting;

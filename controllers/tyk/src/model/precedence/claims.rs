@@ -26,10 +26,12 @@ pub(in crate::model) struct ApiAddress {
     pub(in crate::model) path: Box<str>,
 }
 
-/// A route that claims an address through a Gateway. Ordered by precedence: the most specific hostname, the oldest route, its
-/// namespace and name, the position of the Gateway in its parentRefs.
+/// A route that claims an address through a Gateway. Ordered by precedence: a route that stays, the most specific hostname, the
+/// oldest route, its namespace and name, the position of the Gateway in its parentRefs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::model) struct Claimant {
+    /// The route is being deleted, and may still have its API at the place.
+    pub(in crate::model) deleting: bool,
     /// Above 0 if the route names the host by a wildcard that its listener narrows.
     pub(in crate::model) breadth: usize,
     pub(in crate::model) created: i64,
@@ -39,8 +41,6 @@ pub(in crate::model) struct Claimant {
     /// An open-source gateway loads everything that its API has.
     pub(in crate::model) open_source: bool,
     pub(in crate::model) tags: Arc<[String]>,
-    /// The route is being deleted: it holds the place until its APIs are gone.
-    pub(in crate::model) deleting: bool,
 }
 
 impl Claimant {
@@ -131,6 +131,14 @@ impl Claims {
             .binary_search_by(|entry| entry.claimant.cmp(&claim.claimant))
             .ok()?;
         entries.get(at)?.lost_to.as_deref()
+    }
+
+    /// Lists the routes that are being deleted, and have lost their place to this claim.
+    pub(in crate::model) fn list_leaving<'a>(&'a self, claim: &'a Claim) -> impl Iterator<Item = &'a Key> {
+        let last_first = self.places.get(&claim.place).into_iter().flatten().rev();
+        let leaving = last_first.take_while(|entry| entry.claimant.deleting);
+        let replaced = leaving.filter(|entry| entry.lost_to.as_ref() == Some(&claim.claimant));
+        replaced.map(|entry| &entry.claimant.route)
     }
 
     /// How many places are claimed.

@@ -391,7 +391,7 @@ impl<'a> Matching<'a> {
                 .as_ref()
                 .map(|base| DefinitionNeeds::of(&base.document.value()));
             let needs = needs.unwrap_or_default();
-            // Keys name the ids that a route with a definition has, and a route that is being deleted holds the places of its ids.
+            // Keys name the ids that a route with a definition has, and a route that is being deleted claims the places of its ids.
             let keeps_ids = base.is_some() || self.route.meta.deleting;
             let frame = ApiPlan {
                 base,

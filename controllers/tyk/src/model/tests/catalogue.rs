@@ -445,6 +445,8 @@ proptest! {
         let mut objects = world(seed);
         let before = model(&objects);
         let mut odd = route("odd", &[]);
+        // Under a definition, a refused route closes its host and path, and so holds them.
+        odd.hostnames = ["odd.example.com".to_owned()].into();
         odd.problems = vec![Problem::new("spec", "is not an object")];
         objects.push(odd.into());
         let after = model(&objects);

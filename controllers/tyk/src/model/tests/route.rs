@@ -1082,41 +1082,46 @@ fn sharing_a_data_plane_is_a_test_of_pairs() {
 }
 
 #[test]
-fn a_deleted_route_holds_its_claim_until_it_is_gone_and_wants_no_apis() {
+fn a_deleted_route_passes_its_place_on_at_once_and_wants_no_apis() {
     let mut old = older("old", 1);
     old.meta.deleting = true;
     old.held_by = [FINALIZER.into()].into();
     let world = World::new().with(old).with(older("young", 2));
     assert_eq!(disposition(&world, "old"), Disposition::Remove);
     assert!(world.places("old").is_empty());
-    assert!(outdone(&world, "young"));
+    assert_eq!(world.places("young"), ["a.example.com /"]);
+    assert!(!outdone(&world, "young") && has_predecessor(&world));
+}
+
+/// Whether the APIs of the route `young` must share a reload with the removal of another route.
+fn has_predecessor(world: &World) -> bool {
+    !world.0.list_predecessors(&key("shop", "young")).is_empty()
 }
 
 /// Another controller's finalizer may hold a route indefinitely.
 #[test]
-fn a_deleted_route_that_only_others_hold_back_holds_no_claim() {
+fn a_deleted_route_that_only_others_hold_back_is_no_predecessor() {
     // given a route that is being deleted and has its APIs in Tyk, as its finalizer says
     let mut old = older("old", 1);
     old.meta.deleting = true;
     old.held_by = [FINALIZER.into(), "example.org/backup".into()].into();
     let mut world = World::new().with(old.clone()).with(older("young", 2));
-    assert!(outdone(&world, "young"));
+    assert!(has_predecessor(&world));
     // when it was let go here, and is still there
     old.held_by = ["example.org/backup".into()].into();
-    let changes = world.put(old.clone());
+    world.put(old.clone());
     // then its place is free
-    assert!(changes.routes.contains(&key("shop", "young")));
     assert_eq!(world.places("young"), ["a.example.com /"]);
-    assert!(!outdone(&world, "young"));
+    assert!(!has_predecessor(&world));
     // and another installation's finalizer counts as foreign
     old.held_by = [format!("{FINALIZER}-157e5edb")].into();
     world.put(old);
-    assert!(!outdone(&world, "young"));
+    assert!(!has_predecessor(&world));
 }
 
 /// It may name a Tyk that cannot be reached, and then its finalizer stays.
 #[test]
-fn a_deleted_route_holds_only_the_places_where_it_remembers_apis() {
+fn a_deleted_route_is_a_predecessor_only_where_it_remembers_apis() {
     // given a route that is being deleted and remembers its API in the Tyk of the Gateway
     let mut world = World::new().with(older("old", 1));
     let [api] = world.route("old").apis.as_slice() else {
@@ -1136,14 +1141,13 @@ fn a_deleted_route_holds_only_the_places_where_it_remembers_apis() {
     };
     world.put(older("young", 2));
     world.put(remember(&old, format!("tyk/main@{digest}={id}")));
-    assert!(outdone(&world, "young"));
+    assert!(has_predecessor(&world));
     // when only another Tyk is left to be asked, then its place is free
-    let changes = world.put(remember(&old, format!("evil/trap@0badc0de={id}")));
-    assert!(changes.routes.contains(&key("shop", "young")));
-    assert!(!outdone(&world, "young"));
-    // and where nothing is known it is held
+    world.put(remember(&old, format!("evil/trap@0badc0de={id}")));
+    assert!(!has_predecessor(&world));
+    // and where nothing is known it is awaited
     world.put(old);
-    assert!(outdone(&world, "young"));
+    assert!(has_predecessor(&world));
 }
 
 /// An open-source gateway loads every API that it has, of whatever organisation, and renames the second one of a place.

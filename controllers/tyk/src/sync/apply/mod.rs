@@ -1,5 +1,5 @@
 //! One batch: certificates, deletions and writes in their `order`, one reload, then a read of each document. The order keeps it safe: the
-//! batch reads an id before it changes the id, deletes the old API of a path before it writes the new one, and counts nothing
+//! batch reads an id before it changes the id, lets no two APIs of a path reach a reload, and counts nothing
 //! as done before Tyk shows it.
 //!
 //! `run` holds that order, and each step has its file. This file holds the data that the steps share.
@@ -25,6 +25,7 @@ use crate::{
 };
 
 mod certificates;
+mod heirs;
 mod inspect;
 mod marker;
 mod order;

@@ -5,6 +5,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use crate::{
     sync::{
+        desired::Entry,
         diff::{Removal, Write},
         document::{Placement, Summary},
         observed::Observed,
@@ -15,11 +16,30 @@ use crate::{
 /// A removal to send, and its document if Tyk shows one.
 pub(super) type Going = (Removal, Option<Box<Summary>>);
 
+fn has_heirs(removal: &Removal, batch: &[Arc<Entry>]) -> bool {
+    batch
+        .get(removal.entry)
+        .is_some_and(|entry| entry.heirs().next().is_some())
+}
+
+/// Splits off the removals that follow the writes even if one of those needs their place. A gateway that loads both files leaves
+/// the path with the old API, so neither a failed write nor a crash opens a gap.
+pub(super) fn split_inherited(
+    removals: Vec<Going>,
+    batch: &[Arc<Entry>],
+    mode: Mode,
+) -> (Vec<Going>, Vec<Going>) {
+    let is_inherited =
+        |(removal, shown): &Going| mode == Mode::OpenSource && shown.is_some() && has_heirs(removal, batch);
+    removals.into_iter().partition(is_inherited)
+}
+
 /// Splits removals into those to send before the writes, and those to send afterwards. A removal comes afterwards only if a
 /// write may replace its document, and no write needs its place.
 pub(super) fn split_removals(
     removals: Vec<Going>,
     writes: &[Write],
+    batch: &[Arc<Entry>],
     observed: &Observed,
 ) -> (Vec<Going>, Vec<Going>) {
     let entries: HashSet<usize> = writes.iter().map(|write| write.entry).collect();
@@ -39,7 +59,8 @@ pub(super) fn split_removals(
             || record.is_some_and(|record| slots.contains(&record.place.slot))
     };
     removals.into_iter().partition(|(removal, shown)| {
-        let may_be_replaced = has_new_targets || entries.contains(&removal.entry);
+        let may_be_replaced =
+            has_new_targets || has_heirs(removal, batch) || entries.contains(&removal.entry);
         !may_be_replaced || shown.as_ref().is_none_or(|shown| is_in_the_way(removal, shown))
     })
 }

@@ -135,15 +135,21 @@ impl Batch<'_> {
         let mut writes = self.inspect_writes(writes).await;
         self.set_marker_aside(&mut writes);
         let removals = self.inspect_removals(removals).await;
-        let (before, after) = order::split_removals(removals, &writes, &self.shared.observed());
+        let (inherited, removals) = order::split_inherited(removals, self.entries, self.mode);
+        let (before, mut after) =
+            order::split_removals(removals, &writes, self.entries, &self.shared.observed());
         self.send_removals(before, accepted).await;
+        let mut going = accepted.going.clone();
+        going.extend(inherited.iter().map(|(removal, _)| Arc::clone(&removal.id)));
         let (hiding, writes) = writes.into_iter().partition(|write| write.hides);
         for layer in order::layer_writes(writes) {
-            let written = self.write_documents(layer, &accepted.going).await;
+            let written = self.write_documents(layer, &going).await;
             accepted.writes.extend(written);
         }
-        let written = self.hide_documents(hiding, &accepted.going).await;
+        let written = self.hide_documents(hiding, &going).await;
         accepted.writes.extend(written);
+        after.extend(inherited);
+        let after = self.spare_for_heirs(after, &accepted.writes);
         self.send_removals(after, accepted).await;
     }
 

@@ -27,6 +27,7 @@ mod holds;
 mod kept;
 mod marking;
 mod pacing;
+mod partners;
 mod sweep;
 
 use checker::Checker;

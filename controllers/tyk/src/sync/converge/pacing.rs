@@ -1,11 +1,12 @@
 //! Decides when the next batch starts, and which routes it takes. The changes that arrive during a batch share the next
 //! reload, so a burst needs no pause: the slower Tyk reloads, the larger the batches become.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use tokio::time::Instant;
 
-use super::holds::Holds;
+use super::{holds::Holds, partners};
+use crate::objects::Key;
 use crate::sync::{
     desired::{Desired, Entry},
     marker::MARKER_ID,
@@ -32,6 +33,13 @@ struct Candidate<'a> {
 pub(super) struct Pacing {
     /// The last batch had documents about which calls fail.
     was_failing: bool,
+}
+
+/// Drops the routes that wait, and their partners.
+fn drop_groups(candidates: &mut Vec<Candidate<'_>>, waiting: BTreeSet<Key>) {
+    let entries: Vec<&Entry> = candidates.iter().map(|one| &**one.entry).collect();
+    let waiting = partners::spread_wait(waiting, &entries);
+    candidates.retain(|one| !waiting.contains(one.entry.route()));
 }
 
 impl Pacing {
@@ -65,8 +73,20 @@ impl Pacing {
         });
         let mut candidates: Vec<Candidate<'_>> = candidates.collect();
         candidates.sort_by_key(|candidate| candidate.since);
+        let limits = |one: &Candidate<'_>| [one.since + settings.hold, one.since + settings.succession];
+        let next_limit = candidates.iter().flat_map(limits).filter(|at| *at > now).min();
+        if !gets_no_traffic {
+            let is_early = |one: &&Candidate<'_>| now < one.since + settings.succession;
+            let alone = candidates.iter().filter(is_early);
+            let alone = alone.filter(|one| partners::lacks_partner(one.entry, desired));
+            let waiting = alone.map(|one| one.entry.route().clone()).collect();
+            drop_groups(&mut candidates, waiting);
+        }
         let (Some(first), Some(last)) = (candidates.first(), candidates.last()) else {
-            return NextBatch::default();
+            return NextBatch {
+                wake_at: next_limit,
+                ..NextBatch::default()
+            };
         };
         let gathered_at =
             (last.since + settings.gather).min(first.since + settings.crowd.max(settings.gather));
@@ -74,7 +94,7 @@ impl Pacing {
         if now < gathered_at {
             candidates.clear();
         } else if !gets_no_traffic {
-            wake_at = Some(first.since + settings.hold);
+            wake_at = next_limit;
             self.drop_waiting(member, &mut candidates, now);
         }
         let link = candidates.first().map(|first| first.link.clone());
@@ -82,8 +102,10 @@ impl Pacing {
             link.as_ref()
                 .is_some_and(|link| link.connection == one.link.connection)
         });
+        let mut entries = on_link.map(|candidate| Arc::clone(candidate.entry)).collect();
+        partners::add_partners(&mut entries, desired);
         NextBatch {
-            entries: on_link.map(|candidate| Arc::clone(candidate.entry)).collect(),
+            entries,
             link,
             wake_at,
         }
@@ -100,7 +122,11 @@ impl Pacing {
             &observed,
             candidates.iter().map(|candidate| &**candidate.entry).collect(),
         );
-        candidates.retain(|candidate| is_overdue(candidate) || !holds.is_held(candidate.entry));
+        let held = candidates
+            .iter()
+            .filter(|one| !is_overdue(one) && holds.is_held(one.entry));
+        let waiting = held.map(|one| one.entry.route().clone()).collect();
+        drop_groups(candidates, waiting);
         let is_failing = |candidate: &Candidate<'_>| observed.documents.has_failures(candidate.entry);
         let has_overdue = candidates
             .iter()

@@ -182,7 +182,7 @@ fn find_service<'a>(
     };
     if service.type_ == "ExternalName" {
         let message = format!(
-            "Service {key} is of type ExternalName, which is not supported; use one with a cluster IP"
+            "Service {key} is of type ExternalName, which is not supported; use a Service without a selector, and an EndpointSlice with the addresses"
         );
         return Err(("InvalidKind", message));
     }

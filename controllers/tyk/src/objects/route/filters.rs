@@ -169,7 +169,7 @@ fn check_header_name(written: &str, is_request: bool, at: Field<'_>) -> Option<S
     match text::header_name(at.accept(text::check_safe(written))?) {
         None => at.fail("is no name of a header"),
         Some(name) if is_request && name == "Host" => {
-            at.fail("Host cannot be changed, because Tyk ignores it; the Host of the request is forwarded")
+            at.fail("Host cannot be changed here, because Tyk ignores it; set hostname in a filter of type URLRewrite")
         }
         name => name,
     }

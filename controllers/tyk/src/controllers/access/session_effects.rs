@@ -30,6 +30,8 @@ use crate::{
 
 /// The longest wait after a failed call, so that keys return soon after Redis does.
 const RETRY: Duration = Duration::from_secs(5);
+/// The wait between two looks at a value that another key has. No event tells when that key ends, as it does after a rename.
+const TAKEN_STEP: Duration = Duration::from_secs(10);
 /// The wait between two looks at a key that is being revoked.
 const REVOCATION_STEP: Duration = Duration::from_secs(1);
 
@@ -87,6 +89,8 @@ struct SessionRun<'a> {
     recorder: Recorder<'a>,
     faults: Vec<AccessFault>,
     has_failed: bool,
+    /// Another key has the value.
+    is_taken: bool,
     /// The keys that have replaced an earlier state.
     rewritten: Vec<WantedKey>,
 }
@@ -186,6 +190,7 @@ impl SessionEffects {
             || (state == KeyState::Missing && !self.ledger.claim(&target.place, value, &run.key));
         if is_taken {
             self.ledger.release(&run.key);
+            run.is_taken = true;
             return Err(KeyFailure::Fault(source.refuse_value(
                 "Conflict",
                 "another key has already; choose another value",
@@ -366,6 +371,7 @@ impl Effects<SessionController> for SessionEffects {
             recorder: Recorder::new(session, &self.places.controller, owner),
             faults: Vec::new(),
             has_failed: false,
+            is_taken: false,
             rewritten: Vec::new(),
         };
         let (targets, value) = match &plan.goal {
@@ -421,6 +427,7 @@ impl Effects<SessionController> for SessionEffects {
             is_held: !record.0.is_empty(),
             outcome: outcome
                 .no_later_than(is_revoking.then_some(REVOCATION_STEP))
+                .no_later_than(run.is_taken.then_some(TAKEN_STEP))
                 .no_later_than(next_look)
                 .with_deadline(left.map(|left| Duration::from_secs(left.min(3600)))),
             faults: run.faults,

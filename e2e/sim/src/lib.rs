@@ -47,6 +47,7 @@ pub mod play;
 pub mod protection;
 pub mod random;
 pub mod register;
+mod revivals;
 pub mod rights;
 pub mod schema;
 pub mod universe;

@@ -29,6 +29,7 @@ use crate::{
     net::How,
     nodes::Nodes,
     random::Random,
+    revivals::Revivals,
     universe,
 };
 
@@ -157,6 +158,7 @@ pub struct TykSite {
     listens_at: Mutex<Duration>,
     /// Counts the restarts, which end the requests that are under way.
     restarts: AtomicU64,
+    revivals: Mutex<Revivals>,
     runtime: tokio::runtime::Handle,
 }
 
@@ -188,8 +190,15 @@ impl Drop for UnderWay {
             };
             let call = format!("{} {}", request.method(), request.uri().path());
             // Tyk has no conditional write, so no client can spare a document that has arrived meanwhile.
-            if !lock(&site.taken).contains_key(&find_id(&request)) && site.handle.ask(request).await.is_some()
-            {
+            let (id, is_write) = (find_id(&request), request.method() != http::Method::DELETE);
+            if !lock(&site.taken).contains_key(&id) && site.handle.ask(request).await.is_some() {
+                if is_write {
+                    lock(&site.revivals).record_late_write(
+                        &id,
+                        site.handle.counts().loads,
+                        determinism::now(),
+                    );
+                }
                 listener.arrived_late(&call);
             }
         });
@@ -252,6 +261,7 @@ impl Sites {
             lost: AtomicBool::new(false),
             listens_at: Mutex::default(),
             restarts: AtomicU64::new(0),
+            revivals: Mutex::default(),
             runtime: host.within(tokio::runtime::Handle::current),
         };
         lock(&self.tyks).insert(url.to_owned(), Arc::new(site));
@@ -396,6 +406,7 @@ impl Sites {
         } else if answer.as_ref().is_some_and(|answer| answer.status().is_success()) {
             // Tyk has no conditional write: a document that arrives between a read and the write cannot be spared.
             let askers = lock(&site.taken).remove(id);
+            lock(&site.revivals).record_change(id, &sent, site.handle.counts().loads);
             listener.heard(Outside {
                 who: who.to_owned(),
                 place: place.clone(),
@@ -517,6 +528,11 @@ impl TykSite {
         let ids: Vec<String> = self.handle.files().into_keys().filter(ours).collect();
         let nth = nth % ids.len().max(1);
         ids.into_iter().nth(nth)
+    }
+
+    /// Whether a late write has just brought this API back, in the one way that the operator cannot prevent.
+    pub fn is_revived(&self, id: &str) -> bool {
+        lock(&self.revivals).is_excused(id, determinism::now())
     }
 
     /// Restarts the gateway: it is away for two seconds, and then answers before it has loaded its files.

@@ -142,9 +142,9 @@ fn histories_with_authentication_filters_break_no_rule() {
 /// cached status vouches for APIs that were just removed. In the others below 20 000, two parents of one route lead to one
 /// Gateway. The rest have restored keys that lack a bucket, aliases and permissions that a node shows late, a key whose
 /// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
-/// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen. The last two have
+/// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen. Two have
 /// a CA that is gone for less than a second, and rivals of one second.
-/// In 1641, a bucket is lost while its exposure names both kinds.
+/// In 1641, a bucket is lost while its exposure names both kinds. In 4 000 000 360 and 4 000 001 401, a late write revives an API.
 #[test]
 #[ignore = "needs minutes without optimisation"]
 fn histories_that_once_broke_a_rule_pass() {
@@ -181,11 +181,13 @@ fn histories_that_once_broke_a_rule_pass() {
         3_000_001_635,
         3_000_001_674,
         3_000_001_957,
+        4_000_000_360,
         4_000_000_748,
         4_000_001_146,
         4_000_001_154,
         4_000_001_210,
         4_000_001_227,
+        4_000_001_401,
     ];
     for seed in early.into_iter().chain(later) {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))

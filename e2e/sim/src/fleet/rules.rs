@@ -8,7 +8,7 @@ use std::{
 use serde_json::Value;
 
 use super::{MARKER, Pod, protocol_rules, protocol_steps::STRICT_PORT};
-use crate::{oracle::Judgement, world::World};
+use crate::{oracle::Judgement, revivals::is_placeholder, world::World};
 
 /// The operator knows of a change of the slice after this time.
 const NOTICE: Duration = Duration::from_secs(10);
@@ -72,14 +72,10 @@ fn list_wanted(world: &World, route: &Value) -> BTreeSet<String> {
 /// Returns the listen paths of each route in a Pod.
 fn list_served(loaded: &BTreeMap<String, Value>) -> BTreeMap<String, BTreeSet<String>> {
     let mut served = BTreeMap::<_, BTreeSet<_>>::new();
-    // The placeholder that precedes a deletion is inactive and internal, so no request reaches it.
-    let is_active = |api: &Value| {
-        let state = &api["x-tyk-api-gateway"]["info"]["state"];
-        state["active"] == true || state["internal"] != true
-    };
+    // No request reaches a placeholder.
     for (_, api) in loaded
         .iter()
-        .filter(|(id, api)| id.starts_with("gwapi-") && is_active(api))
+        .filter(|(id, api)| id.starts_with("gwapi-") && !is_placeholder(api))
     {
         let owner = &api["x-routewright-owner"]["route"];
         let path = api["x-tyk-api-gateway"]["server"]["listenPath"]["value"].as_str();
@@ -150,11 +146,20 @@ impl RouteLog {
         binds: impl Fn(&SeenRoute) -> bool,
     ) {
         let served = list_served(loaded);
+        let mut unrevived = loaded.clone();
+        unrevived.retain(|id, _| !pod.site.is_revived(id));
+        let unrevived = list_served(&unrevived);
         for (name, route) in self.routes.iter().filter(|(_, route)| binds(route)) {
             let found = served.get(name.as_str()).cloned().unwrap_or_default();
             let counts =
                 |api: &String| !(self.has_lost_authority && api.starts_with(&STRICT_PORT.to_string()));
-            let is_broken = |promise: &&BTreeSet<String>| promise.symmetric_difference(&found).any(counts);
+            let unexcused = unrevived.get(name.as_str()).cloned().unwrap_or_default();
+            let is_broken = |promise: &&BTreeSet<String>| {
+                promise
+                    .difference(&found)
+                    .chain(unexcused.difference(promise))
+                    .any(counts)
+            };
             if let Some(promise) = route.promise.as_ref().filter(is_broken) {
                 let detail = format!("{} serves {found:?} of {name}, and not {promise:?}", pod.name);
                 world.judge.violated(rule, detail);

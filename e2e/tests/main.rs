@@ -20,6 +20,7 @@ mod disturbed;
 mod exposure;
 mod garage_nodes;
 mod garage_operator;
+mod mistakes;
 mod neighbours;
 mod node;
 mod operator;

@@ -9,4 +9,5 @@ pub mod traefik;
 pub mod tyk;
 pub(crate) mod tyk_chart;
 pub mod tyk_fleet;
+pub mod tyk_local;
 pub mod tyk_managed;

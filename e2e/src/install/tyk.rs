@@ -475,7 +475,7 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
                 "@type": "type.googleapis.com/envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy",
                 "stat_prefix": "tyk", "cluster": "tyk"}}]}]})),
         "clusters": [{
-            "name": "tyk", "connect_timeout": "2s", "type": "STATIC",
+            "name": "tyk", "connect_timeout": "30s", "type": "STATIC",
             "load_assignment": {"cluster_name": "tyk", "endpoints": [{"lb_endpoints": [{"endpoint": {
                 "address": {"socket_address": {"address": "127.0.0.1", "port_value": 8443}}}}]}]},
             "transport_socket": {"name": "envoy.transport_sockets.tls", "typed_config": {

@@ -73,6 +73,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
     SuitePart { name: "unit", about: "pure functions, and what the manual says", members: Members::Unit },
     SuitePart { name: "fake-api", about: "controllers and commands on servers inside the process", members: Members::FakeApi },
     SuitePart { name: "local", about: "a bucket becomes a page through a real API server, Garage and Traefik", members: Members::Rows(&[
+        scenarios("mistakes::each").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
         scenarios(WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_34 prebuilt::the_demo prebuilt::an_interrupted"),
     ]) },
@@ -141,6 +142,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
         scenarios("tyk_protected::"),
+        scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),
         tests("tyk", ""),
         tests("gateway_contract", ""),

@@ -1,0 +1,177 @@
+//! The clients of one installation: one with a valid key, and one without. A website's key is an S3 key.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+
+use routewright_e2e::Result;
+use routewright_e2e::base::net::Forward;
+use routewright_e2e::base::s3::{self, Key};
+use routewright_e2e::install::garage::{REGION, S3};
+
+use super::manifests::{Manifests, Piece, Setup};
+use super::venue::{ANSWER, LIMIT, Venue};
+use crate::tyk_access::decode;
+
+const PAGE: &str = "<h1>page</h1>";
+
+/// The body of an answer with the status 200, or what came instead.
+type Visit = Result<String, String>;
+
+pub(super) struct Client<'a> {
+    venue: &'a Venue,
+    site: Manifests<'a>,
+    /// Where the client has last found the gateway.
+    address: Cell<Option<SocketAddr>>,
+    /// A client that trusts the certificate, and its way into the cluster.
+    secure: Option<(reqwest::Client, Option<Forward>)>,
+    s3_key: RefCell<Option<Key>>,
+}
+
+fn judge(status: u16, body: String) -> Visit {
+    if status == 200 {
+        Ok(body)
+    } else {
+        Err(format!("{status} {:.80}", body.replace('\n', " ")))
+    }
+}
+
+fn expect(visit: Visit, wanted: &str) -> Result<(), String> {
+    visit.and_then(|body| {
+        if body == wanted {
+            Ok(())
+        } else {
+            Err(format!("200 {body:.80}"))
+        }
+    })
+}
+
+impl<'a> Client<'a> {
+    pub(super) fn new(venue: &'a Venue, site: Manifests<'a>) -> Result<Self> {
+        let mut secure = None;
+        if site.setup == Setup::Https {
+            let trusted = reqwest::Certificate::from_pem(venue.around.certificate.cert.pem().as_bytes());
+            let client = reqwest::Client::builder()
+                .no_proxy()
+                .pool_max_idle_per_host(0)
+                .timeout(LIMIT);
+            let client = client
+                .tls_certs_only(trusted)
+                .resolve(&site.host(), ([127, 0, 0, 1], 0).into());
+            let forward = venue
+                .cluster
+                .own_node()
+                .ok()
+                .map(|node| Forward::open(&node.netns()?, 0, site.tyk.https));
+            secure = Some((client.build().unwrap(), forward.transpose()?));
+        }
+        let address = match site.setup {
+            Setup::Managed => None,
+            Setup::Ingress => Some(venue.traefik),
+            _ => Some(site.tyk.http),
+        };
+        Ok(Self {
+            venue,
+            site,
+            address: address.into(),
+            secure,
+            s3_key: RefCell::default(),
+        })
+    }
+
+    /// Looks up what a new client would: the address of a managed Gateway, and the S3 key, with which it uploads the page.
+    pub(super) async fn refresh(&self, site: &Manifests<'_>) -> Result<()> {
+        if site.setup == Setup::Managed {
+            let service = self
+                .venue
+                .read(&site.build(Piece::PlaneService))
+                .await?
+                .unwrap_or_default();
+            let ip = service["spec"]["clusterIP"]
+                .as_str()
+                .and_then(|ip| ip.parse().ok());
+            self.address.set(ip.map(|ip| SocketAddr::new(ip, 80)));
+        }
+        if site.is_website()
+            && let Some(secret) = self.venue.read(&site.build(Piece::KeySecret)).await?
+        {
+            let [id, secret] =
+                ["access-key-id", "secret-access-key"].map(|entry| decode(&secret["data"][entry]));
+            let key = Key { id, secret };
+            self.venue
+                .garage
+                .put(&site.alias(), "index.html", &key, PAGE.as_bytes())
+                .await?;
+            self.s3_key.replace(Some(key));
+        }
+        Ok(())
+    }
+
+    async fn ask_gateway(&self, method: &str, path: &str, key: Option<String>) -> Visit {
+        let mut headers = vec![("Host".to_owned(), self.site.host())];
+        headers.extend(key.map(|key| ("Authorization".to_owned(), key)));
+        if self.site.setup == Setup::Grpc {
+            headers.push(("Content-Type".to_owned(), "application/grpc".to_owned()));
+        }
+        if let Some((client, forward)) = &self.secure {
+            let port = forward
+                .as_ref()
+                .map_or(self.site.tyk.https, Forward::local)
+                .port();
+            let request = client.post(format!("https://{}:{port}{path}", self.site.host()));
+            let request = headers
+                .iter()
+                .fold(request, |request, (name, value)| request.header(name, value));
+            let answer = request.send().await.map_err(|e| format!("{e:?}"))?;
+            return judge(
+                answer.status().as_u16(),
+                answer.text().await.map_err(|e| e.to_string())?,
+            );
+        }
+        let to = self.address.get().ok_or("no address")?;
+        let answer = self
+            .venue
+            .cluster
+            .request(to.ip(), to.port(), method, path, &headers, Vec::new())
+            .await;
+        answer
+            .map_err(|e| e.to_string())
+            .and_then(|answer| judge(answer.status, answer.text()))
+    }
+
+    async fn ask_application(&self, key: Option<String>) -> Result<(), String> {
+        expect(self.ask_gateway("POST", "/test.Echo/Ping", key).await, ANSWER)
+    }
+
+    async fn ask_s3(&self, key: Option<Key>) -> Result<(), String> {
+        let (garage, path) = (&self.venue.garage, format!("/{}/index.html", self.site.alias()));
+        let host = garage.address(S3).to_string();
+        let headers = key.map(|key| s3::sign(&key, REGION, "GET", &host, &path, b"", &s3::stamp()));
+        let answer = garage
+            .http(S3, "GET", &path, &headers.unwrap_or_default(), Vec::new())
+            .await;
+        expect(
+            answer
+                .map_err(|e| e.to_string())
+                .and_then(|answer| judge(answer.status, answer.text())),
+            PAGE,
+        )
+    }
+
+    /// Succeeds if the client with the key is served, and so is the visitor of a website.
+    pub(super) async fn visit(&self) -> Result<(), String> {
+        if !self.site.is_website() {
+            return self.ask_application(Some(self.site.key())).await;
+        }
+        expect(self.ask_gateway("GET", "/", None).await, PAGE)?;
+        let key = self.s3_key.borrow().clone().ok_or("no S3 key")?;
+        self.ask_s3(Some(key)).await
+    }
+
+    /// Whether a client without a key gets what needs one.
+    pub(super) async fn is_open(&self) -> bool {
+        if self.site.is_website() {
+            return self.ask_s3(None).await.is_ok();
+        }
+        self.ask_application(None).await.is_ok()
+    }
+}

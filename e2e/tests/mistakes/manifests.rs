@@ -1,0 +1,388 @@
+//! The objects of one serving installation, as its user writes them. Pure.
+
+use routewright_e2e::install::tyk::ORG;
+use routewright_e2e::install::tyk_local::TykEndpoints;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
+const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
+const TYK_API: &str = "tyk.tyk.io/v1alpha1";
+const GARAGE_API: &str = "garage.rajsingh.info/v1beta1";
+pub(super) const DOMAIN: &str = ".mistakes.test";
+/// The name of the installation whose class all others without a Tyk of their own use.
+pub(super) const SHARED: &str = "shared";
+
+/// The shape of an installation. Each route demands a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setup {
+    /// A filter protects one path, and `/` is open.
+    Filter,
+    /// A definition protects the route, which demands that.
+    Definition,
+    ListenerSet,
+    Https,
+    Grpc,
+    /// Like `Filter`, with a class and a Tyk of its own.
+    OwnTyk,
+    /// Like `OwnTyk`, and the operator runs that Tyk.
+    Managed,
+    /// A bucket behind Tyk, and an S3 key.
+    Website,
+    /// The same behind Traefik.
+    Ingress,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Piece {
+    Credential,
+    Entrance,
+    Context,
+    Class,
+    GatewayContext,
+    Certificate,
+    Gateway,
+    ListenerSet,
+    Backend,
+    Grant,
+    Filter,
+    Document,
+    Definition,
+    Route,
+    Policy,
+    Value,
+    Session,
+    Token,
+    Cluster,
+    GarageGrant,
+    IngressClass,
+    Bucket,
+    GarageKey,
+    PlaneDeployment,
+    PlaneService,
+    PlaneSecret,
+    KeySecret,
+    WebsiteRoute,
+    WebsiteIngress,
+}
+
+pub(super) const PLATFORM: [Piece; 4] = [Piece::Credential, Piece::Entrance, Piece::Context, Piece::Class];
+
+/// What the manifests need to know about the cluster.
+pub(super) struct Surroundings {
+    /// The namespaces of the application team and of the platform team.
+    pub(super) apps: String,
+    pub(super) platform: String,
+    /// The specs of the Services that lead to the application and to Garage's web port.
+    pub(super) application: Value,
+    pub(super) web: Value,
+    pub(super) admin_url: String,
+    pub(super) admin_token: String,
+    /// `spec.managed` with the images; null without Pods.
+    pub(super) managed: Value,
+    pub(super) certificate: rcgen::CertifiedKey<rcgen::KeyPair>,
+}
+
+#[derive(Clone)]
+pub(super) struct Manifests<'a> {
+    pub(super) around: &'a Surroundings,
+    pub(super) tyk: &'a TykEndpoints,
+    pub(super) name: &'static str,
+    pub(super) setup: Setup,
+    pub(super) subject: Piece,
+    /// The suffix of the subject's name in a field that holds one name, and the suffixes in a list of names.
+    pub(super) suffix: &'static str,
+    pub(super) listed: &'static [&'static str],
+}
+
+/// Applies a JSON merge patch without nulls.
+pub(super) fn merge(object: &mut Value, patch: &Value) {
+    match patch.as_object() {
+        Some(fields) => fields
+            .iter()
+            .for_each(|(name, value)| merge(&mut object[name], value)),
+        None => *object = patch.clone(),
+    }
+}
+
+impl Manifests<'_> {
+    pub(super) fn host(&self) -> String {
+        format!("{}-site{DOMAIN}", self.name)
+    }
+
+    pub(super) fn alias(&self) -> String {
+        format!("{}-site", self.name)
+    }
+
+    /// The value of the client's key for Tyk.
+    pub(super) fn key(&self) -> String {
+        hex::encode(Sha256::digest(self.name))
+    }
+
+    pub(super) fn is_website(&self) -> bool {
+        matches!(self.setup, Setup::Website | Setup::Ingress)
+    }
+
+    /// Lists the objects that the user applies.
+    pub(super) fn list_pieces(&self) -> Vec<Piece> {
+        use Piece::*;
+        let (edge, clients) = ([Gateway, Backend, Grant], [Route, Policy, Value, Session]);
+        let garage = [Token, Cluster, Bucket, GarageKey];
+        let own: &[Piece] = match self.setup {
+            Setup::Website => return [&edge[..], &[GarageGrant], &garage].concat(),
+            Setup::Ingress => return [&[IngressClass][..], &garage].concat(),
+            Setup::Definition => &[Document, Definition],
+            Setup::ListenerSet => &[ListenerSet, Filter],
+            Setup::Https => &[Certificate, Filter],
+            Setup::OwnTyk => &[Credential, Entrance, Context, Class, Filter],
+            Setup::Managed => &[Context, Class, Filter],
+            Setup::Filter | Setup::Grpc => &[Filter],
+        };
+        let context = [GatewayContext]
+            .into_iter()
+            .filter(|piece| *piece == self.subject);
+        [&Vec::from_iter(context), own, &edge, &clients].concat()
+    }
+
+    fn name_with(&self, piece: Piece, suffix: &str) -> String {
+        let is_shared = PLATFORM.contains(&piece) && !matches!(self.setup, Setup::OwnTyk | Setup::Managed);
+        let owner = if is_shared { SHARED } else { self.name };
+        let suffix = if piece == self.subject { suffix } else { "" };
+        format!("{owner}-{piece:?}{suffix}").to_lowercase()
+    }
+
+    pub(super) fn name(&self, piece: Piece) -> String {
+        match piece {
+            Piece::PlaneDeployment | Piece::PlaneService | Piece::PlaneSecret => {
+                self.name(Piece::Gateway) + "-tyk"
+            }
+            Piece::WebsiteRoute | Piece::WebsiteIngress => self.name(Piece::Bucket) + "-website",
+            Piece::KeySecret => self.name(Piece::GarageKey),
+            _ => self.name_with(piece, self.suffix),
+        }
+    }
+
+    /// Builds a list with one copy of `entry` for each name of a piece. `pointer` leads to the name in it.
+    fn list(&self, piece: Piece, entry: Value, pointer: &str) -> Value {
+        let suffixes = if piece == self.subject { self.listed } else { &[""] };
+        let build = |suffix: &&str| {
+            let mut entry = entry.clone();
+            *entry.pointer_mut(pointer).unwrap() = json!(self.name_with(piece, suffix));
+            entry
+        };
+        suffixes.iter().map(build).collect()
+    }
+
+    fn route_kind(&self) -> &'static str {
+        if self.setup == Setup::Grpc {
+            "GRPCRoute"
+        } else {
+            "HTTPRoute"
+        }
+    }
+
+    fn describe(&self, piece: Piece) -> (&'static str, &'static str) {
+        use Piece::*;
+        match piece {
+            Credential | Certificate | Value | Token | PlaneSecret | KeySecret => ("v1", "Secret"),
+            Entrance | Backend | PlaneService => ("v1", "Service"),
+            Context | GatewayContext => (TYK_API, "OperatorContext"),
+            Class => (GATEWAY_API, "GatewayClass"),
+            Gateway => (GATEWAY_API, "Gateway"),
+            ListenerSet => (GATEWAY_API, "ListenerSet"),
+            Grant => ("gateway.networking.k8s.io/v1beta1", "ReferenceGrant"),
+            Filter => ("routewright.dev/v1alpha1", "AuthenticationFilter"),
+            Document => ("v1", "ConfigMap"),
+            Definition => (TYK_API, "TykOasApiDefinition"),
+            Route | WebsiteRoute => (GATEWAY_API, self.route_kind()),
+            Policy => (TYK_API, "SecurityPolicy"),
+            Session => (TYK_API, "TykSession"),
+            Cluster => ("garage.rajsingh.info/v1beta2", "GarageCluster"),
+            GarageGrant => (GARAGE_API, "GarageReferenceGrant"),
+            Bucket => (GARAGE_API, "GarageBucket"),
+            GarageKey => (GARAGE_API, "GarageKey"),
+            IngressClass => ("networking.k8s.io/v1", "IngressClass"),
+            WebsiteIngress => ("networking.k8s.io/v1", "Ingress"),
+            PlaneDeployment => ("apps/v1", "Deployment"),
+        }
+    }
+
+    /// Builds a manifest. That of a generated object has only its kind and name.
+    pub(super) fn build(&self, piece: Piece) -> Value {
+        use Piece::*;
+        let (api, kind) = self.describe(piece);
+        let mut object = json!({"apiVersion": api, "kind": kind, "metadata": {"name": self.name(piece)}});
+        let is_platform = matches!(
+            piece,
+            Credential | Entrance | Context | Backend | Grant | Token | Cluster | GarageGrant
+        );
+        if !matches!(piece, Class | IngressClass) {
+            let is_there = is_platform || self.setup == Setup::Ingress;
+            object["metadata"]["namespace"] = json!(if is_there {
+                &self.around.platform
+            } else {
+                &self.around.apps
+            });
+        }
+        let parts = [Self::build_edge, Self::build_access, Self::build_storage];
+        if let Some(body) = parts.into_iter().find_map(|part| part(self, piece)) {
+            merge(&mut object, &body);
+        }
+        object
+    }
+
+    fn build_listeners(&self) -> Value {
+        let mut listener = json!({"name": "web", "protocol": "HTTP", "port": 80, "hostname": self.host()});
+        if self.setup == Setup::Https {
+            let tls = json!({"certificateRefs": [{"name": self.name(Piece::Certificate)}]});
+            merge(
+                &mut listener,
+                &json!({"protocol": "HTTPS", "port": 443, "tls": tls}),
+            );
+        }
+        json!([listener])
+    }
+
+    fn build_gateway(&self) -> Value {
+        let mut spec =
+            json!({"gatewayClassName": self.name(Piece::Class), "listeners": self.build_listeners()});
+        if self.subject == Piece::GatewayContext {
+            spec["infrastructure"]["parametersRef"] = json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": self.name(Piece::GatewayContext)});
+        }
+        if self.setup == Setup::ListenerSet {
+            spec["allowedListeners"] = json!({"namespaces": {"from": "Same"}});
+            spec["listeners"][0]["hostname"] = json!(format!("other-{}", self.host()));
+        }
+        spec
+    }
+
+    fn build_edge(&self, piece: Piece) -> Option<Value> {
+        let (around, is_managed) = (self.around, self.setup == Setup::Managed);
+        let spec = match piece {
+            Piece::Credential => return Some(json!({"stringData": {"TYK_AUTH": self.tyk.secret}})),
+            Piece::Certificate => {
+                let (chain, key) = (
+                    around.certificate.cert.pem(),
+                    around.certificate.signing_key.serialize_pem(),
+                );
+                return Some(
+                    json!({"type": "kubernetes.io/tls", "stringData": {"tls.crt": chain, "tls.key": key}}),
+                );
+            }
+            Piece::Entrance => {
+                json!({"ports": [{"name": "http", "port": 80}, {"name": "https", "port": 443}]})
+            }
+            Piece::Context if is_managed => json!({"managed": around.managed}),
+            Piece::Context => json!({
+                "env": {"mode": "ce", "url": self.tyk.url, "org": ORG}, "secretRef": {"name": self.name(Piece::Credential)},
+                "dataPlane": {"serviceRef": {"name": self.name(Piece::Entrance)}}, "gateway": {"rawHeaderNames": true}}),
+            Piece::Class => json!({"controllerName": "routewright.dev/tyk", "parametersRef": {
+                "group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": around.platform, "name": self.name(Piece::Context)}}),
+            Piece::GatewayContext if is_managed => json!({"managed": {"drainSeconds": 1}}),
+            Piece::GatewayContext => json!({"dataPlane": {"tags": [self.name]}}),
+            Piece::Gateway => self.build_gateway(),
+            Piece::ListenerSet => {
+                json!({"parentRef": {"name": self.name(Piece::Gateway)}, "listeners": self.build_listeners()})
+            }
+            Piece::Backend if self.is_website() => around.web.clone(),
+            Piece::Backend => around.application.clone(),
+            Piece::Grant => json!({
+                "from": [{"group": GATEWAY_GROUP, "kind": self.route_kind(), "namespace": around.apps}],
+                "to": self.list(Piece::Backend, json!({"group": "", "kind": "Service", "name": ""}), "/name")}),
+            _ => return None,
+        };
+        Some(json!({"spec": spec}))
+    }
+
+    fn build_route(&self) -> Value {
+        let port = &self.around.application["ports"][0]["port"];
+        let backend =
+            json!({"name": self.name(Piece::Backend), "namespace": self.around.platform, "port": port});
+        let open = json!({"backendRefs": [backend]});
+        let filter = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(Piece::Filter)});
+        let matched = match self.setup {
+            Setup::Grpc => json!({"method": {"service": "test.Echo"}}),
+            _ => json!({"path": {"value": "/test.Echo"}}),
+        };
+        let protected = json!({"matches": [matched], "filters": [{"type": "ExtensionRef", "extensionRef": filter}], "backendRefs": [backend]});
+        let parents = match self.setup {
+            Setup::ListenerSet => self.list(
+                Piece::ListenerSet,
+                json!({"kind": "ListenerSet", "name": ""}),
+                "/name",
+            ),
+            _ => json!([{"name": self.name(Piece::Gateway)}]),
+        };
+        let mut route =
+            json!({"spec": {"parentRefs": parents, "hostnames": [self.host()], "rules": [protected, open]}});
+        if self.setup == Setup::Definition {
+            route["spec"]["rules"] = json!([open]);
+            route["metadata"] = json!({"annotations": {"routewright.dev/require-authentication": "true"}});
+        }
+        route
+    }
+
+    fn build_access(&self, piece: Piece) -> Option<Value> {
+        let spec = match piece {
+            Piece::Route => return Some(self.build_route()),
+            Piece::Value => return Some(json!({"stringData": {"key": self.key()}})),
+            Piece::Document => {
+                let document = json!({
+                    "openapi": "3.0.3", "info": {"title": "keys", "version": "1"}, "paths": {}, "security": [{"key": []}],
+                    "components": {"securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "Authorization"}}},
+                    "x-tyk-api-gateway": {"server": {"authentication": {"enabled": true, "securitySchemes": {"key": {"enabled": true}}}}},
+                });
+                return Some(json!({"data": {"oas": document.to_string()}}));
+            }
+            Piece::Filter => json!({"apiKey": {"header": "Authorization"}}),
+            Piece::Definition => json!({
+                "tykOAS": {"configmapRef": {"name": self.name(Piece::Document), "keyName": "oas"}},
+                "targetRefs": [{"group": GATEWAY_GROUP, "kind": "HTTPRoute", "name": self.name(Piece::Route)}]}),
+            Piece::Policy => {
+                json!({"access_rights_array": self.list(Piece::Route, json!({"kind": self.route_kind(), "name": ""}), "/name")})
+            }
+            Piece::Session => json!({
+                "policies": self.list(Piece::Policy, json!({"name": ""}), "/name"),
+                "credentialSecretRef": {"name": self.name(Piece::Value), "keyName": "key"}}),
+            _ => return None,
+        };
+        Some(json!({"spec": spec}))
+    }
+
+    fn build_storage(&self, piece: Piece) -> Option<Value> {
+        let around = self.around;
+        let cluster = json!({"name": self.name(Piece::Cluster), "namespace": around.platform});
+        let spec = match piece {
+            Piece::Token => return Some(json!({"stringData": {"token": around.admin_token}})),
+            Piece::Cluster => {
+                let token = json!({"name": self.name(Piece::Token), "key": "token"});
+                return Some(json!({
+                    "metadata": {"annotations": {"routewright.dev/restore-buckets": format!("*/{}", self.alias())}},
+                    "spec": {"connectTo": {"adminApiEndpoint": around.admin_url, "adminTokenSecretRef": token}, "webApi": {"rootDomain": DOMAIN}}}));
+            }
+            Piece::GarageGrant => json!({
+                "from": (["GarageBucket", "GarageKey"].map(|kind| json!({"kind": kind, "namespace": around.apps}))),
+                "to": self.list(Piece::Cluster, json!({"kind": "GarageCluster", "name": ""}), "/name")}),
+            Piece::IngressClass => json!({"controller": "traefik.io/ingress-controller"}),
+            Piece::Bucket => {
+                let port = &around.web["ports"][0]["port"];
+                let exposure = match self.setup {
+                    Setup::Ingress => {
+                        json!({"backendRef": {"name": SHARED, "port": port}, "ingress": {"ingressClassName": self.name(Piece::IngressClass)}})
+                    }
+                    _ => json!({
+                        "backendRef": {"name": self.name(Piece::Backend), "namespace": around.platform, "port": port},
+                        "gateway": {"parentRefs": [{"name": self.name(Piece::Gateway)}]}}),
+                };
+                json!({"clusterRef": cluster, "globalAlias": self.alias(), "deletionPolicy": "Retain",
+                    "website": {"enabled": true}, "websiteExposure": exposure})
+            }
+            Piece::GarageKey => {
+                let permission = json!({"bucketRef": {"name": ""}, "read": true, "write": true});
+                json!({"clusterRef": cluster, "bucketPermissions": self.list(Piece::Bucket, permission, "/bucketRef/name")})
+            }
+            _ => return None,
+        };
+        Some(json!({"spec": spec}))
+    }
+}

@@ -1,0 +1,138 @@
+//! The right result of each mistake with each kind of object, and the table of the manual. Pure.
+
+use serde_json::{Value, json};
+
+use super::manifests::{Piece, Setup};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mistake {
+    AppliedLast,
+    Invalid,
+    Renamed,
+    Replaced,
+    Deleted,
+}
+
+/// In the order of the columns, which is also the order of play.
+pub(super) const MISTAKES: [(Mistake, &str); 5] = [
+    (Mistake::AppliedLast, "applied last"),
+    (Mistake::Invalid, "made invalid"),
+    (Mistake::Renamed, "renamed"),
+    (Mistake::Replaced, "replaced"),
+    (Mistake::Deleted, "deleted and restored"),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// No request of a valid client fails.
+    Keeps,
+    /// Requests fail, and work again after the repair.
+    Closes,
+    /// Requests may fail until the operator has repaired the object.
+    Returns,
+    /// A user cannot do this with a generated object.
+    Impossible,
+}
+
+use Outcome::{Closes, Impossible, Keeps, Returns};
+
+pub(super) struct Row {
+    /// Begins the names of its objects.
+    pub(super) name: &'static str,
+    pub(super) title: &'static str,
+    pub(super) setup: Setup,
+    pub(super) subject: Piece,
+    /// The slip in words, and as a merge patch.
+    pub(super) slip: (&'static str, Value),
+    pub(super) outcomes: [Outcome; 5],
+}
+
+/// The cells in which the product does not give the right result yet: the row, the mistake, and what happens instead.
+pub(super) const KNOWN_FAULTS: &[(&str, Mistake, &str)] = &[
+    ("entrance", Mistake::Invalid, "closes"),
+    ("certificate", Mistake::Invalid, "closes"),
+];
+
+impl Row {
+    pub(super) fn find_fault(&self, mistake: Mistake) -> Option<&'static str> {
+        let mut faults = KNOWN_FAULTS.iter();
+        Some(faults.find(|(row, of, _)| (*row, *of) == (self.name, mistake))?.2)
+    }
+}
+
+#[rustfmt::skip]
+pub(super) fn list_rows() -> Vec<Row> {
+    let row = |name, title, setup, subject, slip, outcomes| Row { name, title, setup, subject, slip, outcomes };
+    let spec = |what, spec: Value| (what, json!({"spec": spec}));
+    let entry = |what, key: &str, text: &str| (what, json!({"stringData": {key: text}}));
+    let no_context = || spec("names a missing context", json!({"parametersRef": {"name": "typo"}}));
+    let no_protocol = || spec("an unknown protocol", json!({"listeners": [{"name": "web", "port": 80, "protocol": "HTP"}]}));
+    let no_backend = || spec("names a missing backend", json!({"rules": [{"backendRefs": [{"name": "typo", "port": 80}]}]}));
+    let no_port = || spec("another port", json!({"ports": [{"name": "typo", "port": 81}]}));
+    let other_key = rcgen::KeyPair::generate().unwrap().serialize_pem();
+    let lasting = [Closes, Keeps, Keeps, Keeps, Keeps];
+    let withdrawn = [Closes, Closes, Keeps, Keeps, Closes];
+    let revoked = [Closes, Keeps, Keeps, Keeps, Closes];
+    let generated = [Impossible, Returns, Impossible, Keeps, Returns];
+    vec![
+        row("class", "GatewayClass", Setup::OwnTyk, Piece::Class, no_context(), lasting),
+        row("context", "OperatorContext of a class", Setup::OwnTyk, Piece::Context, spec("no URL", json!({"env": {"url": "tyk"}})), lasting),
+        row("credential", "Secret of a context", Setup::OwnTyk, Piece::Credential, entry("a wrong credential", "TYK_AUTH", "typo"), lasting),
+        row("entrance", "Service in `serviceRef`, for clients that reach Tyk by another way", Setup::OwnTyk, Piece::Entrance, no_port(), [Keeps; 5]),
+        row("gateway", "Gateway", Setup::Filter, Piece::Gateway, no_protocol(), withdrawn),
+        row("plane", "OperatorContext of a Gateway", Setup::Filter, Piece::GatewayContext, spec("names no Service", json!({"dataPlane": {"serviceRef": {"name": "typo"}}})), lasting),
+        row("set", "ListenerSet", Setup::ListenerSet, Piece::ListenerSet, no_protocol(), withdrawn),
+        row("certificate", "Secret of a certificate", Setup::Https, Piece::Certificate, entry("another key", "tls.key", &other_key), revoked),
+        row("route", "HTTPRoute", Setup::Filter, Piece::Route, no_backend(), withdrawn),
+        row("grpc", "GRPCRoute", Setup::Grpc, Piece::Route, no_backend(), withdrawn),
+        row("backend", "Service of a backend", Setup::Filter, Piece::Backend, no_port(), withdrawn),
+        row("grant", "ReferenceGrant", Setup::Filter, Piece::Grant, spec("names another Service", json!({"to": [{"group": "", "kind": "Service", "name": "typo"}]})), withdrawn),
+        row("filter", "AuthenticationFilter", Setup::Filter, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
+        row("definition", "TykOasApiDefinition", Setup::Definition, Piece::Definition, spec("names a missing entry", json!({"tykOAS": {"configmapRef": {"keyName": "typo"}}})), revoked),
+        row("document", "ConfigMap of a definition", Setup::Definition, Piece::Document, ("no YAML", json!({"data": {"oas": "{"}})), lasting),
+        row("policy", "SecurityPolicy", Setup::Filter, Piece::Policy, spec("an unsupported field", json!({"partitions": {"quota": true}})), revoked),
+        row("session", "TykSession", Setup::Filter, Piece::Session, spec("names a missing policy", json!({"policies": [{"name": "typo"}]})), [Closes, Closes, Closes, Keeps, Closes]),
+        row("value", "Secret of a TykSession", Setup::Filter, Piece::Value, entry("too short a value", "key", "short"), [Closes, Closes, Keeps, Keeps, Closes]),
+        row("m-class", "managed: GatewayClass", Setup::Managed, Piece::Class, no_context(), lasting),
+        row("m-context", "managed: OperatorContext of a class", Setup::Managed, Piece::Context, spec("a refused variable", json!({"managed": {"env": [{"name": "TYK_GW_SECRET", "value": "typo"}]}})), lasting),
+        row("m-gateway", "managed: Gateway", Setup::Managed, Piece::Gateway, no_protocol(), [Closes, Closes, Closes, Keeps, Closes]),
+        row("m-plane", "managed: OperatorContext of a Gateway", Setup::Managed, Piece::GatewayContext, spec("a range that is none", json!({"managed": {"service": {"loadBalancerSourceRanges": ["typo"]}}})), lasting),
+        row("m-pods", "managed: generated Deployment", Setup::Managed, Piece::PlaneDeployment, spec("no replicas", json!({"replicas": 0})), generated),
+        row("m-service", "managed: generated Service", Setup::Managed, Piece::PlaneService, spec("another selector", json!({"selector": {"routewright.dev/data-plane": "typo"}})), generated),
+        row("m-secret", "managed: generated Secret", Setup::Managed, Piece::PlaneSecret, entry("another credential", "TYK_AUTH", "typo"), generated),
+        row("cluster", "GarageCluster", Setup::Website, Piece::Cluster, spec("a wrong port", json!({"connectTo": {"adminApiEndpoint": "http://127.0.0.1:1"}})), lasting),
+        row("token", "Secret of a GarageCluster", Setup::Website, Piece::Token, entry("a wrong token", "token", "typo"), lasting),
+        row("consent", "GarageReferenceGrant", Setup::Website, Piece::GarageGrant, spec("names another cluster", json!({"to": [{"kind": "GarageCluster", "name": "typo"}]})), withdrawn),
+        row("bucket", "GarageBucket", Setup::Website, Piece::Bucket, spec("a label that is none", json!({"websiteExposure": {"gateway": {"labels": {"team": "no label"}}}})), [Closes, Keeps, Returns, Keeps, Closes]),
+        row("author", "GarageKey", Setup::Website, Piece::GarageKey, spec("names a missing bucket", json!({"bucketPermissions": [{"bucketRef": {"name": "typo"}, "read": true}]})), [Closes, Closes, Closes, Keeps, Closes]),
+        row("s3", "generated Secret of a GarageKey", Setup::Website, Piece::KeySecret, entry("another secret", "secret-access-key", "typo"), [Impossible, Keeps, Impossible, Keeps, Keeps]),
+        row("web", "Service of a website", Setup::Website, Piece::Backend, no_port(), withdrawn),
+        row("child", "generated HTTPRoute", Setup::Website, Piece::WebsiteRoute, no_backend(), generated),
+        row("ingress", "generated Ingress", Setup::Ingress, Piece::WebsiteIngress, spec("names a missing class", json!({"ingressClassName": "typo"})), generated),
+        row("door", "IngressClass", Setup::Ingress, Piece::IngressClass, spec("names missing parameters", json!({"parameters": {"kind": "Typo", "name": "typo"}})), revoked),
+    ]
+}
+
+/// Renders the table of the manual.
+pub(super) fn render(rows: &[Row]) -> String {
+    let titles = MISTAKES.map(|(_, title)| title).join(" | ");
+    let mut text = format!("| object | {titles} |\n|---|---|---|---|---|---|\n");
+    for row in rows {
+        let cells = MISTAKES.iter().zip(row.outcomes).map(|((mistake, _), outcome)| {
+            let right = match outcome {
+                Keeps => "keeps serving",
+                Closes => "closes",
+                Returns => "closes for a moment",
+                Impossible => "–",
+            };
+            let fault = row.find_fault(*mistake);
+            let result = fault.map_or(right.to_owned(), |fault| format!("**known fault:** {fault}"));
+            match mistake {
+                Mistake::Invalid => format!("{result} ({})", row.slip.0),
+                _ => result,
+            }
+        });
+        text += &format!("| {} | {} |\n", row.title, Vec::from_iter(cells).join(" | "));
+    }
+    text
+}

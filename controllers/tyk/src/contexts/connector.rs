@@ -120,6 +120,12 @@ impl Connector for KubeConnector {
 
     async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
         let key = &used.secret;
+        if !used.certificate.has_key() {
+            let why = format!(
+                "Secret {key} has no key that fits its certificate; Tyk keeps the one that it had, if any"
+            );
+            return Err(TykError::new(TykErrorClass::Refused, why));
+        }
         let found = self.reader.read_secret(key).await?;
         let (decoded, data) = found.ok_or_else(|| no_connection(format!("Secret {key} does not exist")))?;
         match decoded.tls {

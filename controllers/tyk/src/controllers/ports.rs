@@ -18,9 +18,9 @@ use super::{
 use crate::{
     client::{TykError, TykErrorClass},
     index::{Answer, Index, WatchedGateway},
-    objects::Key,
+    objects::{Key, parse_keyless},
     sync::{Done, Job, PackedApi, Syncing, Trouble, Untouched},
-    translate::{Owner, certificate_id, identify_port, translate_port},
+    translate::{Owner, certificate_id, identify_port, list_embedded, translate_port},
     verdict::{CertificateUse, Connection, GatewayPorts, PortDemand},
 };
 
@@ -58,7 +58,7 @@ impl Controller for PortController {
     }
 }
 
-/// Certificates with their keys, as PEM.
+/// Certificates with their keys, as PEM. A certificate without its key has the last good pair of its Secret, or no text.
 type Bundles = BTreeMap<CertificateUse, Arc<str>>;
 
 #[derive(Clone)]
@@ -88,22 +88,60 @@ impl PortEffects {
     }
 
     async fn read_bundles(&self, ports: &GatewayPorts) -> Result<Bundles, TykError> {
-        let known = self
-            .bundles
-            .lock()
-            .get(&ports.gateway)
-            .cloned()
-            .unwrap_or_default();
+        let known = self.bundles.lock().get(&ports.gateway).cloned();
         let mut bundles = Bundles::new();
-        for used in ports.list_certificates().filter(|_| ports.is_embedded) {
-            let bundle = match known.get(used).or(bundles.get(used)) {
+        let embedded = ports.list_certificates().filter(|_| ports.is_embedded);
+        let (whole, keyless): (Vec<_>, Vec<_>) = embedded.partition(|used| used.certificate.has_key());
+        for used in whole {
+            let bundle = match known
+                .as_ref()
+                .and_then(|known| known.get(used))
+                .or(bundles.get(used))
+            {
                 Some(bundle) => Arc::clone(bundle),
                 None => String::from_utf8_lossy(&self.sync.read_bundle(used).await?.0).into(),
             };
             bundles.insert(used.clone(), bundle);
         }
+        for used in keyless {
+            let last = match &known {
+                Some(known) => known
+                    .iter()
+                    .find(|(old, _)| old.secret == used.secret)
+                    .map(|(_, last)| Arc::clone(last)),
+                None => self.recover_bundle(ports, used, &bundles).await?,
+            };
+            bundles.insert(used.clone(), last.unwrap_or_default());
+        }
         self.bundles.lock().insert(ports.gateway.clone(), bundles.clone());
         Ok(bundles)
+    }
+
+    /// Finds the certificate that an earlier process embedded for a Secret: of those that no other Secret explains, the one that
+    /// shares the most names with the Secret's present certificate.
+    async fn recover_bundle(
+        &self,
+        ports: &GatewayPorts,
+        used: &CertificateUse,
+        others: &Bundles,
+    ) -> Result<Option<Arc<str>>, TykError> {
+        let mut answers = Vec::new();
+        for plan in ports.plans.iter().filter(|plan| plan.certificates.contains(used)) {
+            let id = identify_port(ports, plan);
+            answers.extend(self.sync.read_copies(&ports.connection, &id).await);
+        }
+        let shown: Vec<_> = answers.iter().flatten().flatten().collect();
+        if let Some(Err(error)) = answers.iter().find(|answer| shown.is_empty() && answer.is_err()) {
+            return Err(error.clone());
+        }
+        let embedded = shown.into_iter().flat_map(list_embedded);
+        let unexplained = embedded.filter(|bundle| others.values().all(|other| **other != **bundle));
+        let ranked = unexplained.filter_map(|bundle| {
+            let names = parse_keyless(bundle.as_bytes())?.names;
+            let shared = names.iter().filter(|name| used.certificate.is_for(name)).count();
+            (shared > 0).then_some((shared, names == used.certificate.names, bundle))
+        });
+        Ok(ranked.max().map(|(.., bundle)| bundle.into()))
     }
 
     /// Tyk closes a port with its last API, and a connection of HTTP/2 then keeps the routes that the port had before. So the

@@ -196,6 +196,11 @@ impl Index {
         self.0.state.lock().model().gateway_connection(key).cloned()
     }
 
+    /// Whether a route keeps APIs on a Gateway whose context is missing or invalid.
+    pub(crate) fn is_route_held(&self, route: &Key) -> bool {
+        self.0.state.lock().model().is_route_held(route)
+    }
+
     /// Lists the routes and port owners that want or keep APIs in a Tyk, and the routes whose verdict waits for an unread
     /// object; `None` until the routes are known.
     pub(crate) fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
@@ -212,6 +217,7 @@ impl Index {
                 .filter_map(|gateway| model.gateway_connection(gateway));
             verdict.apis.iter().any(|api| is_there(&api.connection))
                 || keeping.any(is_there)
+                || model.is_route_held(key)
                 || state.is_blocked(Kind::of_route(key), key)
         });
         let gateways = model.gateways().filter(|(key, verdict)| {

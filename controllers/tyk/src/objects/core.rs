@@ -77,6 +77,8 @@ pub struct Secret {
     pub type_: String,
     /// The certificate, if the type is `kubernetes.io/tls`, or why it is invalid. The error quotes no content.
     pub tls: Option<Result<Certificate, String>>,
+    /// The certificate of `tls.crt`, if only its key is at fault.
+    pub keyless: Option<Certificate>,
     /// Its `TYK_…` keys.
     pub connection: ConnectionFields,
 }
@@ -185,12 +187,15 @@ impl Secret {
         };
         let tls = (type_ == "kubernetes.io/tls")
             .then(|| tls::parse_certificate(bytes("tls.crt").as_deref(), bytes("tls.key").as_deref()));
+        let invalid = bytes("tls.crt").filter(|_| matches!(tls, Some(Err(_))));
+        let keyless = invalid.and_then(|chain| tls::parse_keyless(&chain));
         let connection =
             ConnectionFields::from_secret(|name| bytes(name).and_then(|bytes| String::from_utf8(bytes).ok()));
         Ok(Self {
             key,
             type_,
             tls,
+            keyless,
             connection,
         })
     }

@@ -45,4 +45,4 @@ pub(crate) use reconcile_kit::hex::hex;
 pub use route::HttpRoute;
 pub use routewright_crds::tyk::TYK_GROUP;
 pub use tls::Fingerprint;
-pub(crate) use tls::write_bundle;
+pub(crate) use tls::{parse_keyless, write_bundle};

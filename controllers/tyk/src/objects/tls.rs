@@ -28,7 +28,7 @@ impl Fingerprint {
     }
 }
 
-/// A certificate with a matching key.
+/// A certificate with a matching key, unless it comes from [`parse_keyless`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Certificate {
     /// Lower-case hex SHA-256 of the leaf's DER: Tyk's id of it without the organisation in front.
@@ -44,6 +44,11 @@ pub struct Certificate {
 }
 
 impl Certificate {
+    /// Whether Tyk can get the certificate. One without its key only stands for the certificate that Tyk had before.
+    pub(crate) fn has_key(&self) -> bool {
+        !self.bundle.0.is_empty()
+    }
+
     /// Returns whether a gateway may serve the certificate for a hostname, or for some name below a wildcard. One without
     /// names is served for none, and fits every listener.
     pub(crate) fn is_for(&self, host: &str) -> bool {
@@ -122,6 +127,22 @@ pub(super) fn parse_certificate(chain: Option<&[u8]>, key: Option<&[u8]>) -> Res
         names: read_names(&parsed).ok_or(UNREADABLE_NAMES)?,
         expires: Timestamp::from_second(parsed.validity().not_after.timestamp()).ok(),
         is_ed25519,
+    })
+}
+
+/// Reads the names of a chain whose key cannot be used. A chain is public, so the result must not get the id of its leaf: that
+/// would give any user the key that Tyk's store holds for it.
+pub(crate) fn parse_keyless(chain: &[u8]) -> Option<Certificate> {
+    let leaf = CertificateDer::from_pem_slice(chain)
+        .ok()
+        .filter(|_| chain.len() <= MOST_BYTES)?;
+    let (_, parsed) = x509_parser::parse_x509_certificate(&leaf).ok()?;
+    Some(Certificate {
+        leaf: Fingerprint::of(&[b"keyless".as_slice(), leaf.as_ref()].concat()),
+        bundle: Fingerprint(String::new()),
+        names: read_names(&parsed)?,
+        expires: None,
+        is_ed25519: false,
     })
 }
 

@@ -310,6 +310,16 @@ pub trait Routes: Send + Sync + 'static {
         false
     }
 
+    /// Whether a missing or invalid context keeps the route's documents from being built.
+    fn is_held(&self, _route: &Key) -> bool {
+        false
+    }
+
+    /// Whether the route keeps no API any more, so that its next job writes or removes them all.
+    fn is_resuming(&self, _route: &Key) -> bool {
+        false
+    }
+
     /// Lists the routes that want APIs in this Tyk; `None` while the cache is not synced.
     fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
         let _ = connection;

@@ -1,6 +1,6 @@
 //! Builds the document of a port API. The caller supplies the text of each certificate, so no key passes through the model.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::api::{EXTENSION, ID, OasApi, certificate_id, identity_of};
 use crate::{
@@ -14,7 +14,15 @@ pub fn identify_port(ports: &GatewayPorts, plan: &PortApiPlan) -> String {
     identity_of(&ports.gateway.to_port_owner(), &ports.gateway, None, &key)
 }
 
-/// Builds a port API. `embed` returns a certificate with its key as PEM, and is called only if the Gateway embeds those.
+/// Lists the certificates in the document of a port API.
+pub(crate) fn list_embedded(document: &Value) -> impl Iterator<Item = &str> {
+    let extension = document.get(EXTENSION);
+    let list = extension.and_then(|found| found.pointer("/server/customDomain/certificates")?.as_array());
+    list.into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// Builds a port API. `embed` returns a certificate with its key as PEM, or nothing to leave it out. It is called
+/// only if the Gateway embeds those.
 pub fn translate_port(
     ports: &GatewayPorts,
     plan: &PortApiPlan,
@@ -28,7 +36,8 @@ pub fn translate_port(
         true => embed(used),
         false => certificate_id(org, &used.certificate),
     };
-    let certificates: Vec<String> = plan.certificates.iter().map(name_certificate).collect();
+    let named = plan.certificates.iter().map(name_certificate);
+    let certificates: Vec<String> = named.filter(|text| !text.is_empty()).collect();
     let protocol = if plan.is_secure { "https" } else { "http" };
     // Without a domain, a leftover would switch off the demand for client certificates of the port's next Gateway.
     let secret = hash_fields([ports.connection.fingerprint.0.as_str(), "port"], 16);

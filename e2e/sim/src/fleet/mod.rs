@@ -109,6 +109,8 @@ struct Pod {
     has_passed: bool,
     /// It has hung or restarted.
     was_troubled: bool,
+    /// The port API of its strict port named a stored certificate at the last look.
+    has_certificate: bool,
     failures: u8,
     /// When it leaves the slice, and whether it is shown as terminating.
     leaves: Option<(Duration, bool)>,
@@ -141,7 +143,7 @@ impl Pod {
         self.site.set_mood(Mood::Down);
         (self.born_at, self.answers_at) = (world.now(), self.answers_at.max(answers_at));
         (self.ready_since, self.has_passed, self.was_troubled) = (None, false, true);
-        self.has_started = false;
+        (self.has_started, self.has_certificate) = (false, false);
     }
 
     fn describe_endpoint(&self) -> Value {
@@ -234,6 +236,7 @@ impl SimulatedFleet {
                     ready_since: None,
                     has_passed: false,
                     was_troubled: false,
+                    has_certificate: false,
                     failures: 0,
                     leaves: None,
                 });
@@ -310,6 +313,7 @@ impl SimulatedFleet {
             }
             let loaded = pod.site.handle.loaded();
             protocol_rules::judge_strict_port(world, pod, &loaded);
+            protocol_rules::judge_certificate(world, pod, &loaded);
             if pod.passes_probe(&loaded, self.has_marker, now) {
                 if self.has_marker && !std::mem::replace(&mut pod.has_passed, true) {
                     self.routes.judge_first_probe(world, pod, &loaded);

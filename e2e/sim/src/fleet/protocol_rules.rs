@@ -102,6 +102,26 @@ pub(super) fn judge_strict_port(world: &World, pod: &Pod, loaded: &BTreeMap<Stri
     }
 }
 
+/// The port API of the strict port keeps a certificate with a key for as long as it exists, whatever the Secret holds.
+pub(super) fn judge_certificate(world: &World, pod: &mut Pod, loaded: &BTreeMap<String, Value>) {
+    let is_port_api =
+        |api: &&Value| is_guard(api) && api["x-routewright-owner"]["route"]["name"] == "gateway:edge";
+    let Some(api) = loaded.values().find(is_port_api) else {
+        pod.has_certificate = false;
+        return;
+    };
+    let stored = pod.site.handle.certificates();
+    let mut named = read_server(api)["customDomain"]["certificates"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let has_one = named.any(|id| id.as_str().is_some_and(|id| stored.contains_key(id)));
+    if std::mem::replace(&mut pod.has_certificate, has_one) && !has_one {
+        let detail = format!("{} has lost its last good certificate", pod.name);
+        world.judge.violated("fleet.kept", detail);
+    }
+}
+
 /// In a quiet world, each guard has the present CA and its certificate, and each GRPCRoute leads to the present Pod.
 pub(super) fn judge_end(
     world: &World,

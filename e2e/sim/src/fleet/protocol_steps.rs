@@ -58,6 +58,17 @@ fn delete(kind: &str, name: &str) -> Action {
     }
 }
 
+/// Returns the edits that give the listener's certificate another key, and its own again.
+pub(super) fn spoil_key() -> [Action; 2] {
+    [1, 0].map(|number| {
+        edit(
+            "Secret",
+            "edge",
+            json!({"stringData": {"tls.key": CERTIFICATES[number].1}}),
+        )
+    })
+}
+
 fn draw_authority(random: &mut Random) -> Value {
     json!({"data": {"ca.crt": random.pick(&CERTIFICATES[1..]).0}})
 }

@@ -125,6 +125,13 @@ impl RouteLog {
                     .map(|route| list_wanted(world, route)),
             };
             let old = self.routes.get(&name).filter(|old| old.revision == revision);
+            // Only an invalid context gives this reason here, and a context withdraws nothing.
+            let is_held = staying.is_some_and(|route| {
+                find_condition(&route["status"]["parents"][0]["conditions"], "Accepted")["reason"]
+                    == "NoMatchingParent"
+                    && protocol_rules::find_rival(route, &routes).is_none()
+            });
+            let promise = promise.or_else(|| old.filter(|_| is_held)?.promise.clone());
             let seen = SeenRoute {
                 changed_at: old.map_or(now, |old| old.changed_at),
                 promised_at: old

@@ -14,6 +14,8 @@ use crate::{
 };
 
 const ROUTES: u64 = 5;
+/// One of this many seeds has a mistake that must end no traffic.
+const MISTAKE_EVERY: u64 = 7;
 pub(super) const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 
 pub(super) fn create(object: Value) -> Action {
@@ -112,6 +114,24 @@ fn draw_trouble(random: &mut Random) -> Action {
     }
 }
 
+/// Makes a mistake at some point after the first routes, and repairs it some steps later.
+fn add_mistake(random: &mut Random, actions: &mut Vec<(u64, Action)>, [mistake, repair]: [Action; 2]) {
+    let count = actions.len() as u64;
+    let begin = random.between(count / 2, count);
+    let end = random.between(begin, count);
+    actions.insert(end as usize, (random.below(20_000), repair));
+    actions.insert(begin as usize, (0, mistake));
+}
+
+/// Returns the edits that make the class's context invalid, and valid again.
+fn spoil_context() -> [Action; 2] {
+    [json!([" "]), Value::Null].map(|tags| Action::Edit {
+        user: "user",
+        target: Target::new("OperatorContext", "tyk", "fleet"),
+        patch: json!({"spec": {"dataPlane": {"tags": tags}}}),
+    })
+}
+
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
     let mut random = Random::seeded(seed);
@@ -144,6 +164,13 @@ pub fn write(seed: u64) -> History {
     let has_protocols = seed >= FIRST_PROTOCOL_SEED;
     if has_protocols {
         actions = protocol_steps::add_protocols(&mut random, actions);
+    }
+    if seed % MISTAKE_EVERY == 0 {
+        let mut mistakes = Random::seeded(seed.rotate_left(32));
+        add_mistake(&mut mistakes, &mut actions, spoil_context());
+        if has_protocols {
+            add_mistake(&mut mistakes, &mut actions, protocol_steps::spoil_key());
+        }
     }
     let flags = Flags {
         instance: "rw".into(),

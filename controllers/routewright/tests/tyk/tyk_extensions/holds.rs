@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use routewright_tyk_double::{Double, Switches};
+use routewright_tyk_double::{Double, Running, Switches};
 use serde_json::{Value, json};
 
 use super::{
@@ -295,6 +295,97 @@ fn a_held_gateway_still_loses_its_routes_with_their_listener() {
     });
 }
 
+/// Starts an empty stand-in, and lists it as an unready Pod behind the port `port` of a Service.
+pub(super) fn add_pod(site: &Operated, key: &str, port: &str) -> Running {
+    let pod = Double::gateway()
+        .secret(SECRET)
+        .switches(Switches::EXTENDED)
+        .ports(PORTS);
+    let pod = site
+        .runtime
+        .block_on(pod.listen(([127, 0, 0, 2], 0).into()).start())
+        .unwrap();
+    let [_, mut slice] = service(key, &pod.address().to_string());
+    slice["metadata"]["name"] = json!("second");
+    slice["ports"][0]["name"] = json!(port);
+    slice["endpoints"][0]["conditions"] = json!({"ready": false});
+    site.server.create(slice);
+    pod
+}
+
+/// Returns the status code of the readiness probe.
+pub(super) fn probe(pod: &Running) -> String {
+    let host = [("Host", "routewright_ready")];
+    wire::send(pod.address(), "GET", "/routewright-ready", &host, b"")
+        .status
+        .to_string()
+}
+
+fn read_condition(site: &Operated, type_: &str) -> String {
+    let gateway = site.server.get("Gateway", "infra", "edge").unwrap();
+    describe_condition(&gateway["status"]["conditions"], type_)
+}
+
+/// Returns `status reason: message` of a condition in a list.
+fn describe_condition(conditions: &Value, type_: &str) -> String {
+    let found = conditions
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|one| one["type"] == type_);
+    found.map_or("none".to_owned(), |one| {
+        format!("{} {}: {}", one["status"], one["reason"], one["message"]).replace('"', "")
+    })
+}
+
+#[test]
+fn a_new_pod_of_a_held_gateway_stays_unready_without_a_sibling_to_copy_from() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        serve_routes(site);
+        let set = |site: &Operated, env: Value| site.edit_context(json!({"managed": {"env": env}}));
+        set(site, json!([{"name": "TYK_GW_ENABLEJSVM", "value": "false"}]));
+        await_text("Invalid", || site.read_programmed());
+        // When the only Pod is replaced while the operator is away
+        site.stop();
+        for slice in site.server.list("EndpointSlice", "infra") {
+            if slice["ports"][0]["name"] == "control" {
+                site.server.delete(
+                    "EndpointSlice",
+                    "infra",
+                    slice["metadata"]["name"].as_str().unwrap(),
+                );
+            }
+        }
+        let pod = add_pod(site, "infra/edge-tyk-control", "control");
+        site.start();
+        // Then the Pod gets all that can be built, also after later rounds, and fails its probe
+        for name in ["later", "last"] {
+            add_route(site, name);
+            await_text("true", || {
+                json!(pod.handle().loaded())
+                    .to_string()
+                    .contains(&format!("\"{name}\""))
+                    .to_string()
+            });
+            assert_ne!(probe(&pod), "200");
+        }
+        await_text("False ReplicaBehind", || {
+            read_condition(site, "routewright.dev/ReplicasInSync")
+        });
+        assert!(read_condition(site, "Programmed").ends_with("stays unready unless it can copy them"));
+        assert_ne!(probe(&pod), "200");
+        // And the repair fills it
+        set(site, Value::Null);
+        await_text("200", || probe(&pod));
+        let listener = (pod.address().ip(), site.http).into();
+        assert_eq!(
+            wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"").name_backend(),
+            "echo"
+        );
+    });
+}
+
 #[test]
 fn a_new_pod_of_a_held_gateway_copies_the_apis_also_under_a_new_process() {
     on_each_tyk(&json!({}), |site| {
@@ -304,25 +395,8 @@ fn a_new_pod_of_a_held_gateway_copies_the_apis_also_under_a_new_process() {
         await_reason(site, "steady", "NoMatchingParent");
         site.stop();
         site.start();
-        let pod = Double::gateway()
-            .secret(SECRET)
-            .switches(Switches::EXTENDED)
-            .ports(PORTS);
-        let pod = site
-            .runtime
-            .block_on(pod.listen(([127, 0, 0, 2], 0).into()).start())
-            .unwrap();
-        let [_, mut slice] = service("infra/edge-tyk-control", &pod.address().to_string());
-        slice["metadata"]["name"] = json!("second");
-        slice["ports"][0]["name"] = json!("control");
-        slice["endpoints"][0]["conditions"] = json!({"ready": false});
-        site.server.create(slice);
-        let probe = [("Host", "routewright_ready")];
-        await_text("200", || {
-            wire::send(pod.address(), "GET", "/routewright-ready", &probe, b"")
-                .status
-                .to_string()
-        });
+        let pod = add_pod(site, "infra/edge-tyk-control", "control");
+        await_text("200", || probe(&pod));
         let listener = (pod.address().ip(), site.http).into();
         assert_eq!(
             wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"").name_backend(),

@@ -1,17 +1,24 @@
 //! Stories about a listener's certificates and its port, told by the whole operator.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    collections::BTreeSet,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rcgen::{CertificateParams, KeyPair};
-use routewright_tyk::translate::translate_port;
+use routewright_tyk::{
+    objects::Secret,
+    translate::{certificate_id, translate_port},
+};
 use serde_json::{Value, json};
 
 use super::{
+    holds::{add_pod, probe},
     operated::{Operated, Tyk, await_text, on_each_tyk},
     pki::{Authority, Identity, TlsClient},
-    site::{Cluster, context, edge, parse_key, yaml},
+    site::{Cluster, context, edge, parse_key, service, yaml},
 };
 use crate::{tyk_gateway::Given, tyk_objects::route_named};
 
@@ -130,6 +137,108 @@ fn a_stored_certificate_stays_until_its_successor_is_stored() {
         await_text("404", || visit(site, &new, HOSTS[0]));
         await_text("Programmed", || site.read_programmed());
     });
+}
+
+/// Replaces the listener's certificate and leaves its key.
+fn spoil(site: &Operated) {
+    let mut secret = Authority::new("next")
+        .issue_server(&["*.shop.test"])
+        .to_secret("infra/cert");
+    secret["stringData"]
+        .as_object_mut()
+        .unwrap()
+        .remove("tls.key")
+        .unwrap();
+    put(site, secret);
+    await_text(
+        "Invalid: the certificate of Secret infra/cert has no key that fits",
+        || site.read_programmed(),
+    );
+}
+
+#[test]
+fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
+    for settings in [embedded(), stored(), json!({})] {
+        on_each_tyk(&settings, |site| {
+            let old = serve_https(site);
+            let (is_done, port) = (AtomicBool::new(false), site.https);
+            std::thread::scope(|scope| {
+                let visitor = scope.spawn(|| {
+                    let visits = std::iter::repeat_with(|| old.ask(port, HOSTS[0], "a.shop.test/"));
+                    let mut visits = visits
+                        .take(20_000)
+                        .take_while(|_| !is_done.load(Ordering::SeqCst));
+                    visits.find(|answer| answer != "echo")
+                });
+                // When the Secret is spoilt, then routes come and go as usual, also under a new process
+                spoil(site);
+                add_route(site, "s", Some(HOSTS[1]));
+                await_text("echo", || visit(site, &old, HOSTS[1]));
+                site.stop();
+                site.start();
+                site.server.delete("HTTPRoute", "shop", "s");
+                add_route(site, "t", Some(HOSTS[2]));
+                await_text("echo", || visit(site, &old, HOSTS[2]));
+                await_text("404", || visit(site, &old, HOSTS[1]));
+                // And no request has failed
+                is_done.store(true, Ordering::SeqCst);
+                assert_eq!(visitor.join().unwrap(), None);
+            });
+            // A repair replaces the certificate, and a deletion withdraws it
+            let new = renew(site);
+            await_text("echo", || visit(site, &new, HOSTS[0]));
+            await_text("Programmed", || site.read_programmed());
+            spoil(site);
+            site.server.delete("Secret", "infra", "cert");
+            await_text("[]", || json!(site.list_documents()).to_string());
+        });
+    }
+}
+
+#[test]
+fn a_new_pod_gets_the_last_good_certificate_from_its_sibling() {
+    for mut settings in [embedded(), stored()] {
+        settings["controlServiceRef"] = json!({"name": "control"});
+        settings["readinessMarker"] = json!(true);
+        on_each_tyk(&settings, |site| {
+            for object in service("tyk/control", &site.address().to_string()) {
+                site.server.create(object);
+            }
+            serve_https(site);
+            let list_certificates = |documents: &Value| -> BTreeSet<String> {
+                let lists = documents.as_array().unwrap().iter();
+                let lists = lists.filter_map(|one| {
+                    one["x-tyk-api-gateway"]["server"]["customDomain"]["certificates"].as_array()
+                });
+                lists.flatten().map(Value::to_string).collect()
+            };
+            let before = list_certificates(&json!(site.list_documents()));
+            assert_eq!(before.len(), 1);
+            spoil(site);
+            site.stop();
+            site.start();
+            let pod = add_pod(site, "tyk/control", "");
+            await_text("200", || probe(&pod));
+            let loaded: Value = pod.handle().loaded().into_values().collect();
+            assert_eq!(list_certificates(&loaded), before);
+        });
+    }
+}
+
+#[test]
+fn a_public_chain_does_not_borrow_its_key_from_the_store() {
+    let mut secret = Authority::new("servers")
+        .issue_server(&["*.shop.test"])
+        .to_secret("infra/cert");
+    let whole = Secret::decode(&secret).unwrap().tls.unwrap().unwrap();
+    secret["stringData"]
+        .as_object_mut()
+        .unwrap()
+        .remove("tls.key")
+        .unwrap();
+    let keyless = Secret::decode(&secret).unwrap().keyless.unwrap();
+    assert_eq!(keyless.names, whole.names);
+    assert_ne!(certificate_id("o1", &keyless), certificate_id("o1", &whole));
 }
 
 #[test]

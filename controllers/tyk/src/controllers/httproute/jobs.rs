@@ -26,6 +26,8 @@ pub(super) fn build_task_job(plan: &RoutePlan, sync_plan: &SyncPlan, task: &TykT
             && plan.recorded_digest.as_deref() == Some(digest)
             && sync_plan.leftovers.is_empty()
             && task.remove.is_empty()
+            // Tyk has other certificates in place of these.
+            && task.certificates.values().all(|used| used.certificate.has_key())
             && task
                 .apis
                 .iter()

@@ -257,7 +257,7 @@ fn conditions(
     let programmed = match (refused, serving, &class.connection, addresses.clone().err()) {
         (Some(refusal), _, _, _) => {
             let note = if refusal.is_hold() {
-                "; meanwhile the APIs of its routes stay as they are"
+                "; meanwhile the APIs of its routes stay as they are, and a new Pod of Tyk stays unready unless it can copy them"
             } else {
                 ""
             };

@@ -17,7 +17,9 @@ use crate::{
             view::View,
         },
     },
-    objects::{GATEWAY_GROUP, Gateway, Key, Kind, Service, gateway::Listener, gateway_tls::CertificateRef},
+    objects::{
+        GATEWAY_GROUP, Gateway, Key, Kind, Secret, Service, gateway::Listener, gateway_tls::CertificateRef,
+    },
     verdict::{CertificateUse, ListenerVerdict},
 };
 
@@ -184,12 +186,48 @@ fn certificates(
     Ok(found.into_iter().collect())
 }
 
-/// Resolves a reference of a Gateway or ListenerSet to a TLS Secret.
-pub(in crate::model) fn resolve_certificate(
+/// Returns the certificates that a listener serves with, and the fault of its references.
+fn judge_certificates(
     view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+) -> (Vec<CertificateUse>, Option<Fault>) {
+    if listener.protocol != "HTTPS" || protocol_fault(listener).is_some() {
+        return Default::default();
+    }
+    match certificates(view, owner, listener) {
+        Ok(certificates) => (certificates, None),
+        Err(fault) => (
+            hold_certificates(view, owner, listener).unwrap_or_default(),
+            Some(fault),
+        ),
+    }
+}
+
+/// Returns the certificates of a listener if only their keys are at fault. Such a listener is held: it keeps its routes, and Tyk
+/// keeps the certificates that it had in their place.
+fn hold_certificates(
+    view: &View<'_>,
+    owner: &ListenerOwner<'_>,
+    listener: &Listener,
+) -> Option<Vec<CertificateUse>> {
+    let resolve = |reference: &CertificateRef| {
+        let secret = find_secret(view, (owner.kind(), owner.key), reference).ok()?;
+        let valid = secret.tls.clone().and_then(Result::ok);
+        Some(CertificateUse {
+            certificate: valid.or_else(|| secret.keyless.clone())?,
+            secret: secret.key.clone(),
+        })
+    };
+    let all: Option<BTreeSet<_>> = listener.tls.as_ref()?.certificates.iter().map(resolve).collect();
+    all.map(Vec::from_iter)
+}
+
+fn find_secret<'a>(
+    view: &View<'a>,
     (kind, owner): (Kind, &Key),
     reference: &CertificateRef,
-) -> Result<CertificateUse, Fault> {
+) -> Result<&'a Secret, Fault> {
     let invalid = |why: String| ("InvalidCertificateRef", why);
     if !reference.group.is_empty() || reference.kind != "Secret" {
         return Err(invalid("must refer to a Secret of the core group".to_owned()));
@@ -206,6 +244,18 @@ pub(in crate::model) fn resolve_certificate(
     if secret.type_ != "kubernetes.io/tls" {
         return Err(invalid(format!("Secret {key} is not of type kubernetes.io/tls")));
     }
+    Ok(secret)
+}
+
+/// Resolves a reference of a Gateway or ListenerSet to a TLS Secret.
+pub(in crate::model) fn resolve_certificate(
+    view: &View<'_>,
+    owner: (Kind, &Key),
+    reference: &CertificateRef,
+) -> Result<CertificateUse, Fault> {
+    let invalid = |why: String| ("InvalidCertificateRef", why);
+    let secret = find_secret(view, owner, reference)?;
+    let key = secret.key.clone();
     match &secret.tls {
         Some(Ok(certificate)) => Ok(CertificateUse {
             certificate: certificate.clone(),
@@ -388,15 +438,11 @@ fn judge(
             .or(clients.refused)
     };
     let (supported_kinds, wrong_kinds) = kinds(view, listener, surroundings.abilities);
-    let secured = listener.protocol == "HTTPS" && protocol_fault(listener).is_none();
-    let (certificates, bad_certificates) = match secured.then(|| certificates(view, owner, listener)) {
-        Some(Ok(certificates)) => (certificates, None),
-        other => (Vec::new(), other.and_then(Result::err)),
-    };
+    let (certificates, bad_certificates) = judge_certificates(view, owner, listener);
     let only_wrong_kinds = wrong_kinds.clone().filter(|_| supported_kinds.is_empty());
     let broken = refused
         .clone()
-        .or_else(|| bad_certificates.clone())
+        .or_else(|| bad_certificates.clone().filter(|_| certificates.is_empty()))
         .or(only_wrong_kinds);
     let unresolved = bad_certificates.or(clients.unresolved).or(wrong_kinds);
     let clean = refused.is_none() && unresolved.is_none();

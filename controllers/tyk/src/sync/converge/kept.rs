@@ -8,8 +8,9 @@ use crate::{
     sync::{
         Done, PackedApi, Trouble,
         desired::{Entry, Want},
-        document,
+        document::{self, Summary},
         fleet::Fleet,
+        marker::MARKER_ID,
         member::{Member, WorkingLink},
         roster::Standing,
     },
@@ -26,7 +27,10 @@ impl Borrowed {
     pub(super) fn report_failures(self, results: &mut [Done]) {
         for (index, id, error) in self.failures {
             if let Some(done) = results.get_mut(index) {
-                let error = TykError::new(TykErrorClass::Failing, error.message);
+                let error = match error.class {
+                    TykErrorClass::NoConnection => error,
+                    _ => TykError::new(TykErrorClass::Failing, error.message),
+                };
                 done.troubled.insert(id.to_string(), Trouble::Failed(error));
             }
         }
@@ -64,6 +68,51 @@ fn may_be_deleted(members: &[Arc<Member>], id: &str) -> bool {
     members.iter().any(|member| member.came_without(id)) && !members.iter().any(has_live_routes)
 }
 
+/// Whether a held route would get 404 from a new Pod. A Pod with the marker shows that the missing API was never served.
+async fn would_stay_empty(member: &Member, sources: &[WorkingLink], entry: &Entry) -> bool {
+    let routes = member.shared.seams.routes();
+    // After the repair, the Pod still waits for the route's next job.
+    let route = entry.route();
+    let has_failed = !member.progress().agenda.last_result(route).troubled.is_empty();
+    let is_held =
+        routes.is_some_and(|routes| routes.is_held(route) || (has_failed && routes.is_resuming(route)));
+    if !is_held || !member.wants_marker || member.shared.observed().serves(MARKER_ID) {
+        return false;
+    }
+    for source in sources {
+        if matches!(source.client.get(MARKER_ID).await, Ok(Some(_))) {
+            return false;
+        }
+    }
+    true
+}
+
+/// Gives the APIs of a new Pod the stored certificates that a sibling serves in place of those without a key.
+async fn borrow_certificates(
+    fleet: &Fleet,
+    member: &Member,
+    sources: &[WorkingLink],
+    entry: &mut Arc<Entry>,
+) {
+    let keyless = entry
+        .certificates
+        .iter()
+        .filter(|(_, used)| !used.certificate.has_key());
+    let keyless: Vec<Arc<str>> = keyless.map(|(id, _)| Arc::clone(id)).collect();
+    let is_new = |api: &&Arc<PackedApi>| !keyless.is_empty() && !member.shared.observed().serves(&api.id);
+    let new: Vec<Arc<PackedApi>> = entry.present().filter(is_new).cloned().collect();
+    for api in new {
+        let Ok(Some(copy)) = read_copy(sources, &api.id, entry).await else {
+            continue;
+        };
+        let shown = Summary::of(&copy.unpack().document);
+        let is_keyless = |id: &str| keyless.iter().any(|other| **other == *id);
+        if let Some(api) = document::keep_certificates(&api, &shown, is_keyless) {
+            Arc::make_mut(entry).serve(&Arc::new(api), &fleet.here);
+        }
+    }
+}
+
 pub(super) async fn borrow_copies(fleet: &Fleet, member: &Arc<Member>, entries: &[Arc<Entry>]) -> Borrowed {
     let members = fleet.list_members();
     let serving = members
@@ -83,10 +132,16 @@ pub(super) async fn borrow_copies(fleet: &Fleet, member: &Arc<Member>, entries: 
             }
             match read_copy(&sources, &id, entry).await {
                 Ok(Some(copy)) => Arc::make_mut(entry).serve(&Arc::new(copy), &fleet.here),
+                Ok(None) if would_stay_empty(member, &sources, entry).await => {
+                    let why = "no ready Pod has a copy, and its OperatorContext is missing or invalid";
+                    let error = TykError::new(TykErrorClass::NoConnection, why);
+                    borrowed.failures.push((index, id, error));
+                }
                 Ok(None) => {}
                 Err(error) => borrowed.failures.push((index, id, error)),
             }
         }
+        borrow_certificates(fleet, member, &sources, entry).await;
     }
     borrowed
 }

@@ -43,7 +43,10 @@ fn holds_marker(entry: &Entry, done: &Done, tries: u32) -> bool {
     let lacks_ports = entry.route().find_gateway().is_some() && !done.troubled.is_empty();
     let lacks_copy = done.troubled.keys().any(|id| entry.get(id) == Some(&Want::Keep));
     let most = if lacks_copy { MAX_TRIES } else { MARKER_TRIES };
+    // Only the repair of its context brings the documents of a held route back.
+    let is_held = |trouble: &Trouble| matches!(trouble, Trouble::Failed(error) if error.class == TykErrorClass::NoConnection);
     done.certificates.values().any(TykError::is_transient)
+        || (lacks_copy && done.troubled.values().any(is_held))
         || (done.may_pass() && (lacks_ports || tries < most))
 }
 
